@@ -1,5 +1,5 @@
-//! Generates the interface with a protobuf compiler written in Rust, so that no system
-//! `protoc` is needed.
+//! Generates the gRPC code from `proto/nexus/v1`. It uses a protobuf compiler written in Rust, so
+//! that no system `protoc` is needed.
 
 use std::error::Error;
 use std::path::Path;
@@ -60,7 +60,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Puts a line that begins an unused client or server behind the feature `stubs`. tonic can only mark all or none of them.
+/// Puts an unused client or server module behind the feature `stubs`, given the line that opens it.
+/// tonic can add such an attribute only to all of these modules or to none.
 fn gate_stub(line: &str) -> String {
     let module = line
         .strip_prefix("pub mod ")

@@ -1,4 +1,4 @@
-//! The trail of refusals, for administrators.
+//! The audit log of denied requests, which administrators can read.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -13,33 +13,33 @@ operations! { "audit":
         "list_refusals", Get "/api/v2/refusals", "Audit/ListRefusals", for_admins [Zone];
 }
 
-/// A request that was refused for who sent it.
+/// A request that was denied because authentication or a permission check failed.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal {
-    /// When.
+    /// When the request was denied.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Who, as `kind:id`; nobody if the credential was none.
+    /// The caller, as `kind:id`. Absent if the credential was not valid.
     pub actor: Option<String>,
-    /// With which key.
+    /// The public id of the API key that the caller used.
     pub key_id: Option<String>,
     /// The id of the request.
     pub request_id: Option<String>,
-    /// What was asked.
+    /// The operation that was requested.
     pub operation: String,
-    /// Why not, with the path if there is one.
+    /// Why the request was denied, including the path if there is one.
     pub reason: String,
 }
 
-/// Who was refused what, the newest first.
+/// List denied requests, newest first.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListRefusals {
-    /// Only of this `user:ID` or `agent:ID`.
+    /// Only list the requests of this `user:ID` or `agent:ID`.
     pub actor: Option<String>,
-    /// At most so many; 1,000 unless given.
+    /// The maximum number of entries to return. Defaults to 1,000.
     pub limit: Option<usize>,
 }

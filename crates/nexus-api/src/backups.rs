@@ -1,4 +1,5 @@
-//! Backups of all zones, which the administrators of the root zone manage.
+//! Requests that create, check, prune and restore backups of all zones. Only administrators of the
+//! root zone may send them.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -30,69 +31,70 @@ operations! { "backups":
 #[serde_as]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupInfo {
-    /// Its number in the destination. A later backup has a higher one.
+    /// The number of the backup in its destination. Later backups have higher numbers.
     pub id: u64,
-    /// The folder or bucket that holds it.
+    /// The folder or bucket that holds the backup.
     pub destination: String,
-    /// When it began. It has every change that was acknowledged before then.
+    /// When the backup started. It contains every change that was acknowledged before then.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// How many zones it has, the root zone included.
+    /// The number of zones in the backup, including the root zone.
     pub zones: u64,
-    /// Whether it refers to the contents in the node's own bucket instead of copying them.
+    /// Whether the backup refers to file contents in the node's own bucket instead of copying them.
     pub metadata_only: bool,
-    /// How many bytes it added to the destination.
+    /// The number of bytes that the backup added to the destination.
     pub added_bytes: u64,
-    /// What could not be backed up. Empty for a complete backup.
+    /// Descriptions of anything that could not be backed up. Empty for a complete backup.
     pub problems: Vec<String>,
 }
 
-/// Whether the node is backed up.
+/// The backup status of a node.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct BackupStatus {
     /// The newest backup in any destination. Absent if there has been none.
     pub last: Option<BackupInfo>,
-    /// The time between scheduled backups. Absent if the node makes none.
+    /// The time between scheduled backups. Absent if no backups are scheduled.
     pub every_seconds: Option<u64>,
     /// Why the last backup to the node's own bucket failed, if it did.
     pub error: Option<String>,
 }
 
-/// What pruning removed.
+/// The result of pruning backups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct PrunedBackups {
-    /// Backups that were removed.
+    /// The number of backups that were removed.
     pub removed: u64,
-    /// Backups that remain.
+    /// The number of backups that remain.
     pub kept: u64,
-    /// Stored objects that only the removed backups needed.
+    /// The number of stored objects that only the removed backups needed.
     pub objects: u64,
 }
 
-/// A zone that was restored, for use or as a check.
+/// The result of restoring one zone, or of checking that it can be restored.
 #[serde_as]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RestoreReport {
-    /// Its name.
+    /// The name of the zone.
     pub zone: String,
-    /// The revision at which it was backed up.
+    /// The revision at which the zone was backed up.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// Whether it has its keys and users.
+    /// Whether the restored zone includes its keys and users.
     pub secrets: bool,
-    /// What is damaged or missing. Empty for a sound zone.
+    /// Descriptions of damaged or missing data. Empty if the zone is intact.
     pub problems: Vec<String>,
 }
 
 /// Back up all zones to a bucket.
 ///
-/// Only what the bucket lacks is stored. The answer comes when the backup is finished.
+/// Only data that is not yet in the bucket is uploaded. The request returns when the backup has
+/// finished.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateBackup {
-    /// The URL of a bucket. By default, the bucket that holds the node's contents.
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
     pub destination: Option<String>,
 }
 
@@ -101,7 +103,7 @@ pub struct CreateBackup {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListBackups {
-    /// The URL of a bucket. By default, the bucket that holds the node's contents.
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
     pub destination: Option<String>,
 }
 
@@ -110,7 +112,7 @@ pub struct ListBackups {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct PruneBackups {
-    /// The URL of a bucket. By default, the bucket that holds the node's contents.
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
     pub destination: Option<String>,
     /// How many of the newest backups to keep. Required; 0 removes all.
     pub keep: Option<u32>,
@@ -121,7 +123,7 @@ pub struct PruneBackups {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CheckBackup {
-    /// The URL of a bucket. By default, the bucket that holds the node's contents.
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
     pub destination: Option<String>,
     /// The number of the backup. By default, the newest.
     pub id: Option<u64>,
@@ -132,9 +134,9 @@ pub struct CheckBackup {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RestoreZone {
-    /// The zone.
+    /// The name of the zone to restore.
     pub name: String,
-    /// The URL of a bucket. By default, the bucket that holds the node's contents.
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
     pub destination: Option<String>,
     /// The number of the backup. By default, the newest.
     pub id: Option<u64>,
@@ -143,7 +145,7 @@ pub struct RestoreZone {
     pub replace: bool,
 }
 
-/// What to do with the zone archive that a client sends to a running node.
+/// The options for importing a zone archive into a running node.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ImportZone {
@@ -151,11 +153,11 @@ pub struct ImportZone {
     pub name: String,
     /// Replace the zone if it exists. It keeps its description and quota.
     pub replace: bool,
-    /// Only restore it into a scratch folder, and verify it there.
+    /// Only restore the archive into a scratch folder, and verify it there.
     pub check: bool,
-    /// The description of a zone that does not exist yet.
+    /// The description to give the zone if it does not exist yet.
     pub description: String,
-    /// The quota of a zone that does not exist yet.
+    /// The quota to give the zone if it does not exist yet.
     pub quota: Quota,
 }
 
@@ -165,11 +167,11 @@ pub struct ImportZone {
 #[non_exhaustive]
 pub struct GetBackupStatus {}
 
-/// Tell the node of a backup that a client has made, so that its status and metrics show it.
+/// Record a backup that a client made, so that the node's status and metrics show it.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RecordBackup {
-    /// The backup.
+    /// The backup to record.
     pub backup: BackupInfo,
 }

@@ -1,4 +1,4 @@
-//! Care of the zone.
+//! Requests for the maintenance of a zone: garbage collection and verification.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,52 +14,52 @@ streams! { "care":
     Verify => VerifyProgress: "verify", Post "/api/v2/verify", "Admin/Verify", for_admins, with_query [Zone];
 }
 
-/// What a collection removed, or would remove.
+/// What garbage collection removed, or would remove in a dry run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct GcReport {
-    /// Rows of history that the policies of retention let go.
+    /// The number of history rows that retention policies no longer keep.
     pub rows: u64,
-    /// Versions of files that went with them.
+    /// The number of file versions in those rows.
     pub versions: u64,
-    /// Blobs that nothing refers to.
+    /// The number of unreferenced blobs.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of those blobs, in bytes.
     pub bytes: u64,
-    /// Whether nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
 }
 
-/// How far a verification is, and what it has just found.
+/// A progress report from a verification, which may describe a problem that was just found.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct VerifyProgress {
-    /// Inodes checked, past states included.
+    /// The number of inodes checked so far, including their past states.
     pub checked_files: u64,
-    /// Blobs whose hash was checked.
+    /// The number of blobs whose hash was checked so far.
     pub checked_blobs: u64,
-    /// Their bytes.
+    /// The total size of those blobs, in bytes.
     pub checked_bytes: u64,
-    /// Bytes of the metastore that were compared with its checksums.
+    /// The number of bytes of the metastore that were compared with their checksums.
     pub checked_metadata_bytes: u64,
-    /// What is wrong, and where; none in a mere report of progress.
+    /// A description of damage and its location. Absent if the report only shows progress.
     pub problem: Option<String>,
-    /// The last report.
+    /// Whether this is the last report.
     pub done: bool,
 }
 
-/// Remove what retention lets go of history, and content that nothing refers to any more.
+/// Remove history that retention policies no longer keep, and content that is no longer referenced.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CollectGarbage {
-    /// Change nothing, just count.
+    /// Count what would be removed without changing anything.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// Read everything back and compare it with its hashes.
+/// Read all stored data and check it against its hashes.
 ///
-/// Answers one JSON object a line, as it goes.
+/// The response streams progress reports, one JSON object per line.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

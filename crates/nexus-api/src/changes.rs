@@ -1,4 +1,4 @@
-//! Changes, their conditions and their answers.
+//! Requests that change files and directories, with their options, preconditions and results.
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Revision, Timestamp};
@@ -26,83 +26,87 @@ operations! { "change":
     ChangeAttributes => Changed: "set_attributes", Post "", "Files/SetAttributes" [Path(path), retry_with_key];
 }
 
-/// What a change answers.
+/// The result of a change.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Changed {
-    /// The commit; a read with `at=>=revision` sees it on any node.
+    /// The revision of the commit. A read with `at` set to `>=revision` sees the change on any
+    /// node.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// The attributes after it; none after a removal.
+    /// The attributes of the file after the change. Absent after a removal.
     pub stat: Option<Stat>,
-    /// For people to read: who can newly read files after a move, a copy, a fork or a hard link.
+    /// Human-readable warnings that list who gained read access through a move, copy, fork or hard
+    /// link.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// What became of a write that is based on an earlier content.
+/// The result of a write that is based on an earlier version of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct MergedWrite {
-    /// The commit.
+    /// The result of the commit.
     #[serde(flatten)]
     pub changed: Changed,
-    /// The file holds lines that others have written since, too.
+    /// Whether the content was merged with lines that others wrote after the base version.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub merged: bool,
 }
 
 impl MergedWrite {
-    /// What a write did.
+    /// Creates the result of a write.
     #[must_use]
     pub const fn new(changed: Changed, merged: bool) -> Self {
         Self { changed, merged }
     }
 }
 
-/// What must hold of the target for a write to happen.
+/// A condition that the target file must meet for a write to be applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing: create or replace.
+    /// There is no condition: the file is created or replaced.
     #[default]
     None,
-    /// The file exists with this etag.
+    /// The file must exist and have this etag.
     Etag(String),
-    /// The file exists.
+    /// The file must exist.
     Exists,
-    /// There is no such file.
+    /// The file must not exist.
     Absent,
 }
 
-/// How content is written.
+/// Options for writing a file.
 #[derive(Clone, Debug, Default)]
 pub struct WriteOptions {
-    /// What must hold.
+    /// The condition that the target file must meet.
     pub precondition: Precondition,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
-    /// Make missing parent directories.
+    /// Create missing parent directories.
     pub parents: bool,
-    /// Permission bits of a file this creates; `0o644` if not given.
+    /// The permission bits of the file, if the write creates it. Defaults to `0o644`.
     pub mode: Option<u32>,
     /// Custom metadata to set in the same commit.
     pub metadata: Vec<(String, Bytes)>,
-    /// Where outside of the zone the content comes from, such as `file:///home/me/notes.txt`, for
-    /// the file's lineage; up to 4096 bytes.
+    /// The external origin of the content, such as `file:///home/me/notes.txt`, to record in the
+    /// file's lineage. At most 4,096 bytes.
     pub source: Option<String>,
 }
 
-/// How directories are made.
+/// Options for creating a directory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MkdirOptions {
-    /// Make missing parents too.
+    /// Create missing parent directories.
     pub parents: bool,
-    /// An existing directory is no error.
+    /// Succeed if the directory already exists.
     pub exist_ok: bool,
-    /// Permission bits; `0o755` if not given.
+    /// The permission bits. Defaults to `0o755`.
     pub mode: Option<u32>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 
@@ -111,180 +115,184 @@ pub struct MkdirOptions {
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum Replace {
-    /// As POSIX: a file replaces a file, a directory an empty directory.
+    /// Replace the destination as POSIX does: a file replaces a file, and a directory replaces an
+    /// empty directory.
     #[default]
     Allow,
-    /// It is an error.
+    /// Fail with an error.
     Refuse,
-    /// The two change places; for rename only.
+    /// Swap the source and the destination. Only a rename supports this.
     Exchange,
 }
 
-/// How a rename or copy is done.
+/// Options for a rename or a copy.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MoveOptions {
     /// What to do when the destination exists.
     pub replace: Replace,
-    /// Make missing parents of the destination.
+    /// Create missing parent directories of the destination.
     pub parents: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 
-/// One of several changes that apply in one commit or not at all. The durability in their
-/// options has no effect: the batch has one.
+/// One step of a [`Batch`]. The durability in a step's options is ignored, because the durability
+/// of the batch applies to all steps.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Step")]
 pub enum BatchStep {
     /// Creates a file or replaces its content.
     Write {
-        /// Where.
+        /// The path of the file.
         path: String,
-        /// All of it.
+        /// The complete new content.
         content: Bytes,
-        /// How.
+        /// The options for the write.
         options: WriteOptions,
     },
     /// Removes a file, a link, an empty directory or a tree.
     Remove {
-        /// What.
+        /// The path to remove.
         path: String,
-        /// A directory with all below it.
+        /// Remove a directory together with everything in it.
         recursive: bool,
-        /// The etag the file must have; a directory has none.
+        /// The etag that the file must have. Directories have no etag.
         if_match: Option<String>,
     },
     /// Renames a file or a tree.
     Rename {
-        /// What.
+        /// The path to rename.
         from: String,
-        /// Its new path.
+        /// The new path.
         to: String,
-        /// How.
+        /// The options for the rename.
         options: MoveOptions,
     },
-    /// Makes a directory.
+    /// Creates a directory.
     Mkdir {
-        /// Where.
+        /// The path of the new directory.
         path: String,
-        /// How.
+        /// The options for creating the directory.
         options: MkdirOptions,
     },
     /// Copies a file or a tree.
     Copy {
-        /// What.
+        /// The path to copy.
         from: String,
-        /// The copy's path.
+        /// The path of the copy.
         to: String,
-        /// How.
+        /// The options for the copy.
         options: MoveOptions,
     },
 }
 
-/// What a batch answers.
+/// The result of a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct BatchChanged {
-    /// One for each step, in order; all have the same revision.
+    /// The result of each step, in order. All results have the same revision.
     pub changes: Vec<Changed>,
 }
 
-/// A passage to replace.
+/// A replacement of one passage of text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Edit {
-    /// The passage to look for; not empty.
+    /// The text to find. It must not be empty.
     pub old: String,
-    /// What to put there.
+    /// The replacement text.
     pub new: String,
-    /// Prefer the match nearest to this line, from 1.
+    /// Prefer the match nearest to this line. Lines are numbered from 1.
     pub hint_line: Option<u64>,
-    /// Replace every occurrence; without, more than one is an error.
+    /// Replace every occurrence. Otherwise, more than one occurrence is an error.
     #[serde(default)]
     pub all: bool,
 }
 
-/// What edits did, or would do.
+/// The result of editing a file, or of a preview.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Edited {
-    /// Whether every edit found its passage. If not, the file is unchanged.
+    /// Whether every edit found its text. If not, the file is unchanged.
     pub applied: bool,
-    /// What changed or would change, as a unified diff.
+    /// The changes, as a unified diff.
     pub diff: String,
-    /// Where each edit found its passage.
+    /// Where each edit matched.
     pub matches: Vec<EditMatch>,
-    /// The file's attributes afterwards.
+    /// The attributes of the file after the edits.
     pub stat: Stat,
-    /// The commit; none if nothing was changed.
+    /// The revision of the commit. Absent if nothing was changed.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
     /// Why the edits were not applied, and what to do about it.
     pub problem: Option<String>,
 }
 
-/// Where an edit found its passage.
+/// Where and how one edit matched the file.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct EditMatch {
-    /// Which edit, from 0.
+    /// The index of the edit in the request, starting at 0.
     pub edit_index: u32,
-    /// How it was found: `exact`, `whitespace`, `fuzzy`; `none` if it was not.
+    /// How the text was matched: `exact`, `whitespace` or `fuzzy`, or `none` if it was not found.
     pub strategy: String,
-    /// Of the passage asked for and the one found, 0 to 1. If none was found, of the closest one,
-    /// which the next fields tell.
+    /// The similarity between the requested and the matched text, from 0 to 1. If nothing matched,
+    /// this field and the following ones describe the closest candidate.
     pub similarity: f64,
-    /// First line of the passage, from 1; 0 where there is none.
+    /// The first line of the match, starting at 1, or 0 if there is no match.
     pub line_start: u64,
-    /// Last line of the passage.
+    /// The last line of the match.
     pub line_end: u64,
-    /// What stood there.
+    /// The matched text, as it was before the edit.
     pub original_text: String,
-    /// Whether the edit took effect on the text.
+    /// Whether the edit was applied to the text.
     pub applied: bool,
-    /// How many places match.
+    /// The number of places that match.
     pub match_count: u64,
-    /// The first lines of some of them.
+    /// The starting lines of some of those places.
     pub lines: Vec<u64>,
     /// Why the edit was not applied, and what to do about it.
     pub problem: Option<String>,
-    /// What was forgiven, or what was in the way; the first 20.
+    /// The first 20 differences between the requested text and the file, which were either
+    /// tolerated or prevented the match.
     pub differences: Vec<EditDifference>,
-    /// The line where the new text stands already, if the old one was not found: the edit seems to
-    /// have been applied before.
+    /// The line at which the new text already appears, if the old text was not found. The edit was
+    /// then probably applied earlier.
     pub already_at: Option<u64>,
 }
 
-/// Where a passage is not as it was quoted.
+/// A difference between the text that an edit quotes and the text in the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct EditDifference {
-    /// The line in the file, from 1.
+    /// The line in the file, starting at 1.
     pub line: u64,
-    /// What the edit has there; empty for nothing.
+    /// The text that the edit has at this point. It may be empty.
     pub quoted: String,
-    /// What the file has; empty for nothing.
+    /// The text that the file has at this point. It may be empty.
     pub found: String,
 }
 
-/// Make a directory.
+/// Create a directory.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MakeDirectory {
-    /// Where.
+    /// The path of the new directory.
     pub path: String,
-    /// Make missing parents too.
+    /// Create missing parent directories.
     #[serde(default)]
     pub parents: bool,
-    /// An existing directory is no error.
+    /// Succeed if the directory already exists.
     #[serde(default)]
     pub exist_ok: bool,
-    /// Permission bits; `"0755"` unless given.
+    /// The permission bits. Defaults to `"0755"`.
     #[serde_as(as = "Option<Octal>")]
     #[serde(default)]
     pub mode: Option<u32>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
@@ -296,86 +304,91 @@ pub struct MakeDirectory {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Rename {
-    /// What.
+    /// The path to rename.
     pub from: String,
-    /// Its new path.
+    /// The new path.
     pub to: String,
     /// What to do when the destination exists.
     #[serde(default)]
     pub replace: Replace,
-    /// Make missing parents of the destination.
+    /// Create missing parent directories of the destination.
     #[serde(default)]
     pub parents: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Copy a file or a whole tree; content is shared, not copied.
+/// Copy a file or a whole tree. The copy shares its stored content with the original.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Copy {
-    /// What.
+    /// The path to copy.
     pub from: String,
-    /// The copy's path.
+    /// The path of the copy.
     pub to: String,
     /// What to do when the destination exists.
     #[serde(default)]
     pub replace: Replace,
-    /// Make missing parents of the destination.
+    /// Create missing parent directories of the destination.
     #[serde(default)]
     pub parents: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Make a symbolic link.
+/// Create a symbolic link.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MakeSymlink {
-    /// What the link says, resolved when it is followed.
+    /// The path that the link points to. It is resolved when the link is followed.
     pub target: String,
-    /// The link's own path.
+    /// The path of the new link.
     pub path: String,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Give a file one more name.
+/// Create a hard link to a file.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MakeHardLink {
-    /// The file.
+    /// The path of the existing file.
     pub existing: String,
-    /// The new name.
+    /// The path of the new link.
     pub path: String,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Several changes in one commit, or none of them.
+/// Apply several changes in one commit. If one fails, none is applied.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Batch {
-    /// In this order.
+    /// The changes, in the order in which they are applied.
     #[schemars(with = "Vec<Step>")]
     pub steps: Vec<BatchStep>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
@@ -383,55 +396,55 @@ pub struct Batch {
 
 /// Replace passages of a text file.
 ///
-/// All edits apply, or none.
+/// Either all edits are applied or none is.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct EditFile {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// Done in order, each on what the one before left.
+    /// The edits. They are applied in order, each to the result of the previous one.
     pub edits: Vec<Edit>,
-    /// Refuse if the file has another etag by now.
+    /// Fail unless the file still has this etag.
     pub if_match: Option<String>,
-    /// How similar a passage must be at least, 0 to 1; 0.85 unless given, 1 to forgive nothing
-    /// but white space. However similar, a passage with another number, name or sign is never
-    /// taken.
+    /// The minimum similarity for a fuzzy match, from 0 to 1. Defaults to 0.85; 1 tolerates only
+    /// differences in white space. Text that differs in a number, name or symbol never matches.
     pub fuzzy_threshold: Option<f64>,
-    /// Change nothing, just answer what would happen.
+    /// Report what would happen without changing anything.
     #[serde(default)]
     pub preview: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Add bytes at the end of a file, creating it where it is missing.
+/// Append bytes to a file, and create the file if it does not exist.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Append {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// What comes.
+    /// The bytes to append.
     pub content: Bytes,
-    /// How.
+    /// The options for the write.
     pub options: WriteOptions,
 }
 
-/// Replace a file's content by one that was made from an earlier content of it. What others have
-/// written since is merged with it by lines, or the write is refused.
+/// Write content that is based on an earlier version of the file. Changes that others made since
+/// then are merged line by line, and the write fails if they cannot be merged.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct WriteBasedOn {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// All of it.
+    /// The complete new content.
     pub content: Bytes,
-    /// The etag of the content that this one was made from.
+    /// The etag of the version that the new content is based on.
     pub based_on: String,
-    /// How; without a precondition.
+    /// The options for the write. Any precondition is ignored.
     pub options: WriteOptions,
 }
 
@@ -439,33 +452,36 @@ pub struct WriteBasedOn {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Remove {
-    /// What.
+    /// The path to remove.
     pub path: String,
-    /// A directory with all below it.
+    /// Remove a directory together with everything in it.
     pub recursive: bool,
-    /// The etag the file must have; a directory has none.
+    /// The etag that the file must have. Directories have no etag.
     pub if_match: Option<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 
-/// Change permission bits, owner, modification time or the size. What is `None` stays.
+/// Change the permission bits, owner, modification time or size of a file. Fields that are `None`
+/// are left unchanged.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ChangeAttributes {
-    /// What.
+    /// The path of the file or directory.
     pub path: String,
-    /// Permission bits.
+    /// The new permission bits.
     pub mode: Option<u32>,
-    /// POSIX owner.
+    /// The new POSIX user id.
     pub uid: Option<u32>,
-    /// POSIX group.
+    /// The new POSIX group id.
     pub gid: Option<u32>,
-    /// Modification time.
+    /// The new modification time.
     pub modified: Option<Timestamp>,
-    /// Truncates, or extends with zeros.
+    /// The new size. The file is truncated, or extended with zeros.
     pub size: Option<u64>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 

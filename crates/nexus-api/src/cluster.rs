@@ -1,13 +1,15 @@
-//! The headers by which clients and the members of a cluster know each other.
+//! The HTTP headers that clients and cluster members use for retries and stale reads.
 
 use std::time::Duration;
 
-/// Marks the answers of a member: a client that finds it knows that a change may be sent again. Its value is `follower` where
-/// one has answered from its own replica.
+/// The header that marks a response from a cluster member. It shows the client that a change can be
+/// retried safely. Its value is `follower` if a follower served the response from its own replica.
 pub const MEMBER_HEADER: &str = "x-nexus-cluster";
-/// Names a change of the Rust client. Only a cluster heeds it, since only there does the client send one again.
+/// The header that carries the Rust client's unique id for a change. Only a cluster uses the id,
+/// because the client retries changes only against a cluster.
 pub const CALL_HEADER: &str = "x-nexus-call";
-/// By how many milliseconds a read may be behind.
+/// The header that sets how stale a read may be, in milliseconds.
 pub const STALE_HEADER: &str = "x-nexus-stale-ms";
-/// No read is further behind, whatever it allows: for so long a key that was revoked could go on reading.
+/// The maximum staleness of a read, whatever the request allows. It bounds how long a revoked key
+/// can continue to read.
 pub const STALE_MAX: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! How files and trees differ, and where contents come from.
+//! Requests that compare files and directory trees, and that trace the lineage of a file's content.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,17 +19,18 @@ operations! { "history":
     TraceLineage => LineagePage: "lineage", Get "/api/v2/lineage", "Compare/Lineage" [Path(path), replica];
 }
 
-/// One side of a diff: `v3`, or what `at` of a read takes.
+/// One side of a diff: a version such as `v3`, or any value that the `at` parameter of a read
+/// accepts.
 #[derive(Clone, Debug, PartialEq, Eq, SerializeDisplay, DeserializeFromStr)]
 pub enum VersionAt {
     /// A version of the file.
     Version(u64),
-    /// What the file was at a point.
+    /// The file as it was at a point in time.
     At(At),
 }
 
 impl Default for VersionAt {
-    /// The newest content.
+    /// Returns the latest content.
     fn default() -> Self {
         Self::At(At::latest())
     }
@@ -41,7 +42,7 @@ impl FromStr for VersionAt {
     fn from_str(text: &str) -> Result<Self, Error> {
         match text.strip_prefix('v') {
             Some(digits) => digits.parse().map(Self::Version).map_err(|_| {
-                Error::invalid("a version is written v and its number, like v3")
+                Error::invalid("invalid version; expected v followed by a number, such as v3")
                     .with("version", text.escape_debug())
             }),
             None => Ok(Self::At(text.into())),
@@ -58,22 +59,22 @@ impl fmt::Display for VersionAt {
     }
 }
 
-/// How a difference is told.
+/// The output format of a diff.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum DiffMode {
-    /// As `diff -u` prints it.
+    /// A unified diff, as printed by `diff -u`.
     #[default]
     Unified,
-    /// By words, as `git diff --word-diff=porcelain` prints it.
+    /// A word diff, as printed by `git diff --word-diff=porcelain`.
     Words,
     /// Sizes and counts only.
     Summary,
 }
 
 impl DiffMode {
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -91,45 +92,46 @@ impl FromStr for DiffMode {
         let all = [Self::Unified, Self::Words, Self::Summary];
         let found = all.into_iter().find(|mode| mode.as_str() == text);
         found.ok_or_else(|| {
-            Error::invalid("a difference is told as unified, words or summary")
+            Error::invalid("invalid diff mode; expected unified, words or summary")
                 .with("mode", text.escape_debug())
         })
     }
 }
 
-/// How two contents differ.
+/// The difference between two file contents.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct FileDiff {
-    /// The difference as asked for; empty if there is none, or if only a summary was. Of what is
-    /// not text, one line that says that it differs.
+    /// The diff in the requested format. Empty if the contents are equal or only a summary was
+    /// requested. For binary files, one line that states that they differ.
     #[serde(rename = "diff")]
     pub text: String,
-    /// Whether they differ.
+    /// Whether the contents differ.
     pub differs: bool,
-    /// Lines that only the new text has.
+    /// The number of lines added.
     pub added: u64,
-    /// Lines that only the old text has.
+    /// The number of lines removed.
     pub removed: u64,
-    /// The old file; none if there was none.
+    /// The attributes of the old file. Absent if it did not exist.
     pub old: Option<Stat>,
-    /// The new one; none if there is none.
+    /// The attributes of the new file. Absent if it does not exist.
     pub new: Option<Stat>,
-    /// Of contents that are not UTF-8 text, or too large to be compared as such.
+    /// The byte-level comparison, for contents that are not UTF-8 text or are too large to compare
+    /// as text.
     pub binary: Option<BinaryDiff>,
 }
 
-/// Where two contents differ that are not compared as text.
+/// A byte-level comparison of two contents that are not compared as text.
 #[skip_serializing_none]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct BinaryDiff {
-    /// Bytes at the beginning that are the same, if they were counted.
+    /// The number of identical bytes at the start. Absent if they were not counted.
     pub common_prefix: Option<u64>,
-    /// Bytes after that that are the same at the end.
+    /// The number of identical bytes at the end, not counting the common prefix.
     pub common_suffix: Option<u64>,
 }
 
-/// One page of how trees differ.
+/// One page of the differences between two trees.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -137,14 +139,14 @@ pub struct TreeDiffPage {
     /// The revision of the old tree.
     #[serde_as(as = "Number")]
     pub from: Revision,
-    /// The revision of the new one.
+    /// The revision of the new tree.
     #[serde_as(as = "Number")]
     pub to: Revision,
-    /// By path in the order of a recursive listing.
+    /// The changes, ordered by path as in a recursive listing.
     pub changes: Vec<TreeChange>,
-    /// How many changes there are in all.
+    /// The total number of changes on all pages.
     pub total: u64,
-    /// The cursor of the page after this one; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
@@ -152,15 +154,15 @@ pub struct TreeDiffPage {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TreeChange {
-    /// What happened.
+    /// The kind of change.
     pub kind: TreeChangeKind,
-    /// In the new tree; of a removal, in the old one.
+    /// The path in the new tree, or in the old tree for a removal.
     pub path: String,
-    /// In the old tree, if it was elsewhere.
+    /// The path in the old tree, if it was different.
     pub old_path: Option<String>,
-    /// What it was.
+    /// The attributes in the old tree.
     pub old: Option<Stat>,
-    /// What it is.
+    /// The attributes in the new tree.
     pub new: Option<Stat>,
     /// Whether the content differs.
     pub content: bool,
@@ -168,22 +170,23 @@ pub struct TreeChange {
     pub attributes: bool,
     /// Whether custom metadata or tags differ.
     pub metadata: bool,
-    /// Of a directory that came or went: how much came or went below it that is not listed.
+    /// For an added or removed directory, the number of entries below it that are not listed
+    /// separately.
     pub below: u64,
 }
 
-/// How something differs between two trees.
+/// The kind of a difference between two trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum TreeChangeKind {
-    /// Only the old tree has it.
+    /// The entry exists only in the old tree.
     Removed,
-    /// Only the new tree has it.
+    /// The entry exists only in the new tree.
     Added,
-    /// Both have it, in the same place, and it differs. Times are not compared.
+    /// The entry has the same path in both trees but differs. Timestamps are not compared.
     Modified,
-    /// It has another name or lies in another directory; it may differ too.
+    /// The entry was renamed or moved. It may also have been modified.
     Renamed,
 }
 
@@ -191,7 +194,7 @@ impl TreeChangeKind {
     /// All kinds.
     pub const ALL: [Self; 4] = [Self::Removed, Self::Added, Self::Modified, Self::Renamed];
 
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -203,19 +206,19 @@ impl TreeChangeKind {
     }
 }
 
-/// Which way to go from a file.
+/// The direction in which to trace a file's lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum LineageDirection {
-    /// To what it comes from.
+    /// Towards the sources that the file was derived from.
     Ancestors,
-    /// To what was made of it.
+    /// Towards the files that were derived from it.
     Descendants,
 }
 
 impl LineageDirection {
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -225,17 +228,18 @@ impl LineageDirection {
     }
 }
 
-/// One page of where a file comes from and what was made of it.
+/// One page of a file's lineage: its sources, and the files derived from it.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LineagePage {
-    /// The file that was asked about.
+    /// The file whose lineage was requested.
     pub file: LineageFile,
-    /// Each before those that lead on from it.
+    /// The derivations. Each entry precedes the entries that are reached through it.
     pub entries: Vec<LineageEntry>,
-    /// Steps on the way of this page that the caller may not see; nothing beyond them is told.
+    /// The number of derivations on this page that the caller may not see. The lineage is not
+    /// followed beyond them.
     pub hidden: u64,
-    /// The cursor of the page after this one; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
@@ -243,117 +247,121 @@ pub struct LineagePage {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LineageFile {
-    /// Its inode.
+    /// The inode number of the file.
     pub ino: u64,
-    /// Its version.
+    /// The version of the file.
     pub version: u64,
-    /// A path that it had then, if the caller may see that.
+    /// A path that the file had at that time, if the caller may see it.
     pub path: Option<String>,
-    /// A path that it has now, if it has one and the caller may see that.
+    /// A current path of the file, if it has one that the caller may see.
     pub path_now: Option<String>,
 }
 
-/// That one content came from another.
+/// A record that one file content was derived from another.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LineageEntry {
-    /// Whether it leads to an ancestor or to a descendant.
+    /// Whether the entry leads to an ancestor or to a descendant.
     pub direction: LineageDirection,
-    /// Steps away from the file that was asked about, from 1.
+    /// The number of steps from the requested file, starting at 1.
     pub depth: u32,
-    /// `copy`, `edit`, `rollback`, `restore`, `merge`, `import`, `fork` or `undo`.
+    /// The kind of derivation: `copy`, `edit`, `rollback`, `restore`, `merge`, `import`, `fork` or
+    /// `undo`.
     pub kind: String,
-    /// What it came from.
+    /// The source of the content.
     #[serde(flatten)]
     pub source: LineageSource,
-    /// What came from it.
+    /// The file that was derived from the source.
     pub file: LineageFile,
-    /// The commit that made it.
+    /// The revision of the commit that created the derived content.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// When.
+    /// The time of that commit.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Who, as `kind:id`.
+    /// The principal that made the commit, as `kind:id`.
     pub actor: String,
 }
 
-/// What a content came from.
+/// The source that a file's content was derived from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub enum LineageSource {
     /// A file of the zone.
     #[serde(rename = "source")]
     File(LineageFile),
-    /// Something outside of it, as whoever brought it in named it.
+    /// A source outside the zone, as named by the client that imported the content.
     #[serde(rename = "external")]
     External(String),
 }
 
-/// What changed between two contents of a file, or between two files.
+/// Compare two versions of a file, or two files.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DiffFiles {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// A version as `v3`, or what `at` of a read takes.
+    /// The old side: a version such as `v3`, a revision, a time or a snapshot name.
     #[schemars(with = "String")]
     pub from: VersionAt,
-    /// The same; the newest content unless given.
+    /// The new side, in the same format as `from`. Defaults to the latest content.
     #[schemars(with = "Option<String>")]
     #[serde(default)]
     pub to: VersionAt,
-    /// The path at `to`, if it is another.
+    /// The path of the new side, if it differs from `path`.
     pub to_path: Option<String>,
-    /// `unified` (default), `words` as `git diff --word-diff=porcelain` prints them, or `summary`.
+    /// The output format: `unified` (the default), `words` (as `git diff --word-diff=porcelain`) or
+    /// `summary`.
     #[serde(default)]
     pub mode: DiffMode,
 }
 
-/// How a directory differs between two points, or from another directory.
+/// Compare a directory at two points in time, or two directories.
 ///
-/// Takes time in proportion to what changed. A directory that moved is one change, and so is one
-/// that came or went, unless `expand` asks for all below it. A file is compared by itself.
+/// The time taken is proportional to the number of changes. A moved directory counts as one change.
+/// So does an added or removed directory, unless `expand` is set. If the path is a file, only that
+/// file is compared.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DiffTrees {
-    /// The directory, or file.
+    /// The path of the directory or file.
     pub path: String,
-    /// What `at` of a read takes.
+    /// The old side: a revision, a time or a snapshot name.
     pub from: At,
-    /// The same; the present unless given.
+    /// The new side, in the same format as `from`. Defaults to the latest state.
     #[serde(default)]
     pub to: At,
-    /// The path at `to`, if it is another.
+    /// The path of the new side, if it differs from `path`.
     pub to_path: Option<String>,
-    /// List everything below a directory that came or went, not just the directory.
+    /// Also list everything below an added or removed directory.
     #[serde(default)]
     pub expand: bool,
-    /// Most changes; 1,000 unless given.
+    /// The maximum number of changes to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before; the points are those of the first page.
+    /// The `next` value of the previous page. Later pages compare the same revisions as the first.
     pub cursor: Option<String>,
 }
 
-/// Where a file comes from and what was made of it.
+/// Trace the sources of a file, and the files derived from it.
 ///
-/// Follows copies, edits, rollbacks, restores, merges and imports across all names of the files.
+/// The trace follows copies, edits, rollbacks, restores, merges and imports, even where files were
+/// renamed.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TraceLineage {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// A point: later derivations are left out.
+    /// Omit derivations after this revision, time or snapshot.
     #[serde(default)]
     pub at: At,
-    /// `both` (default), `ancestors` or `descendants`.
+    /// The direction to trace: `both` (the default), `ancestors` or `descendants`.
     pub direction: Option<String>,
-    /// Most steps away from the file; 16 unless given, at most 64.
+    /// The maximum number of steps from the file. Defaults to 16; at most 64.
     pub depth: Option<usize>,
-    /// Most entries; 1,000 unless given.
+    /// The maximum number of entries to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }

@@ -1,4 +1,5 @@
-//! What a model is given to read, put together within a budget.
+//! The request that assembles a context for a language model from files, search results and
+//! memories, within a token budget.
 
 use nexus_kernel::Revision;
 use schemars::JsonSchema;
@@ -14,76 +15,79 @@ operations! { "contexts":
         "build_context", Post "/api/v2/context", "Contexts/Build", reading [Zone];
 }
 
-/// Where a part of a context comes from: exactly one of `glob`, `search`, `memories` and `text`.
+/// One source of material for a context. Set exactly one of `glob`, `search`, `memories` and
+/// `text`.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ContextSource {
-    /// What it is called in the answer.
+    /// The name that identifies this source in the response.
     pub name: Option<String>,
-    /// Files by a pattern, each whole and as text.
+    /// Include the whole text of each file that matches this glob.
     pub glob: Option<String>,
-    /// Passages that a query finds.
+    /// Include the passages that this search query finds.
     pub search: Option<String>,
-    /// Memories that a query recalls.
+    /// Include the memories that this query recalls.
     pub memories: Option<String>,
-    /// This, as it is.
+    /// Include this text verbatim.
     pub text: Option<String>,
-    /// The directory to look in.
+    /// The directory to search.
     pub path: Option<String>,
-    /// For files and passages: a revision, a time or a snapshot.
+    /// The revision, time or snapshot at which files and passages are read.
     #[serde(default)]
     pub at: At,
-    /// Most files, passages or memories.
+    /// The maximum number of files, passages or memories.
     pub limit: Option<usize>,
-    /// Most tokens for this source.
+    /// The maximum number of tokens for this source.
     pub tokens: Option<usize>,
 }
 
-/// Put files, passages and memories together within a budget of tokens.
+/// Assemble files, passages and memories into one text that fits a token budget.
 ///
-/// Earlier sources come first and get room first. The same files give the same text.
+/// Earlier sources appear first and have priority in the budget. The same files always produce the
+/// same text.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct BuildContext {
-    /// Up to 100.
+    /// The sources, at most 100.
     #[serde(default)]
     pub sources: Vec<ContextSource>,
-    /// The budget: 8,000 unless given, and up to 2,000,000.
+    /// The token budget. Defaults to 8,000; at most 2,000,000.
     pub tokens: Option<usize>,
-    /// For sources that name no point of their own.
+    /// The revision, time or snapshot for sources that do not set their own `at`.
     #[serde(default)]
     pub at: At,
 }
 
-/// A context.
+/// An assembled context.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct BuiltContext {
-    /// Each part in an element that says where it is from.
+    /// The text of the context. Each part is wrapped in an element that names its origin.
     pub text: String,
-    /// What it takes, estimated.
+    /// The estimated number of tokens in the text.
     pub tokens: u32,
-    /// Files are as of this one unless they name a point; passages and memories may be later.
+    /// The revision at which files were read, unless their source sets `at`. Passages and memories
+    /// may be newer.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// In order.
+    /// The parts that were included, in order.
     pub included: Vec<ContextPart>,
-    /// Each with the reason.
+    /// The parts that were omitted, each with the reason.
     pub left_out: Vec<ContextPart>,
 }
 
-/// A file, passage, memory or text.
+/// One file, passage, memory or literal text in a context.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct ContextPart {
-    /// The name of its source, or its number.
+    /// The name of the part's source, or the number of the source if it has no name.
     pub source: String,
-    /// Of the file; with the lines, of a passage.
+    /// The path of the file. For a passage, it includes the line numbers.
     pub path: Option<String>,
-    /// What it takes; 0 if it was not read.
+    /// The number of tokens in the part, or 0 if it was not read.
     pub tokens: u32,
-    /// It was left out.
+    /// Why the part was omitted, if it was.
     pub why: Option<String>,
 }

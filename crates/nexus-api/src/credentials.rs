@@ -1,4 +1,4 @@
-//! Credentials of outside stores, for administrators.
+//! Requests that manage the stored credentials of external buckets. They require admin rights.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -17,41 +17,41 @@ operations! { "credentials":
         "remove_credential", Delete "/api/v2/credentials/{name}", "Credentials/Remove", for_admins [Zone];
 }
 
-/// A credential of a bucket; never its secret.
+/// A stored credential for a bucket. The secret is never returned.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Credential {
-    /// As in `s3://bucket?credentials=NAME`.
+    /// The name by which URLs refer to the credential, as in `s3://bucket?credentials=NAME`.
     pub name: String,
-    /// The fingerprint of the node's key that opens it.
+    /// The fingerprint of the node's encryption key that decrypts the credential.
     pub sealed_by: String,
-    /// When it was set.
+    /// When the credential was last set.
     #[serde_as(as = "Rfc3339")]
     pub changed: Timestamp,
 }
 
-/// Keep a credential of a bucket, encrypted. Mounted stores use it from their next request on.
+/// Store an encrypted credential for a bucket. Attached stores use it from their next request.
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetCredential {
-    /// What addresses call it.
+    /// The name by which bucket URLs refer to the credential.
     pub name: String,
-    /// Lines like `AWS_ACCESS_KEY_ID=...`, or the key of a service account of Google.
+    /// Lines such as `AWS_ACCESS_KEY_ID=...`, or a Google service account key.
     pub secret: String,
 }
 
-/// The credentials of buckets that are kept.
+/// List the stored bucket credentials.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListCredentials {}
 
-/// Forget a credential of a bucket.
+/// Remove a stored bucket credential.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveCredential {
-    /// Which.
+    /// The name of the credential.
     pub name: String,
 }

@@ -1,4 +1,4 @@
-//! Erasing files for good.
+//! The request that permanently erases files, including their history.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,42 +11,43 @@ operations! { "care":
 
 /// Erase a file or directory with every version. This cannot be undone.
 ///
-/// It reaches history, snapshots, forks, the search index, the SQL tables, workflow runs and the freed space of the stores.
-/// The path may be one that was deleted already.
+/// The data is removed from history, snapshots, forks, the search index, the SQL tables, workflow
+/// executions and the free space of the stores. The path may already have been deleted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ErasePath {
-    /// The file or directory.
+    /// The path of the file or directory.
     pub path: String,
     /// Change nothing, and report what would be erased.
     #[serde(default)]
     pub dry_run: bool,
-    /// The same path again. Required unless this is a dry run.
+    /// The same path again, as confirmation. Required unless this is a dry run.
     #[serde(default)]
     pub confirm: String,
 }
 
-/// What an erasure removed or would remove, and what it leaves. Each list of paths has at most 1,000.
+/// What an erasure removed or would remove, and what it leaves. Each list holds at most 1,000
+/// paths.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct EraseReport {
-    /// How many files, including deleted ones and their counterparts in forks.
+    /// The number of files, including deleted files and their counterparts in forks.
     pub files: u64,
-    /// How many versions of them had content.
+    /// The number of their versions that had content.
     pub versions: u64,
-    /// The bytes of these versions.
+    /// The total size of those versions, in bytes.
     pub bytes: u64,
-    /// Where these files are or were.
+    /// The current and former paths of the files.
     pub paths: Vec<String>,
-    /// The workflow runs that are deleted because they may hold some of the content.
+    /// The workflow executions that are deleted because they may hold some of the content.
     pub workflow_runs: Vec<u64>,
-    /// Other files, present or deleted, that are not erased and may hold the content: copies, files that were moved away,
-    /// the origins of forks, and what the deleted runs wrote.
+    /// Other existing or deleted files that may hold the content but are not erased: copies, files
+    /// that were moved away, the origins of forks, and files that the deleted executions wrote.
     pub copies: Vec<String>,
-    /// Other places where data may remain, a sentence each.
+    /// Other places where data may remain, each described in a sentence.
     pub out_of_reach: Vec<String>,
     /// Steps that failed after the files were erased. Fix their causes, and erase the path again.
     pub unfinished: Vec<String>,
-    /// Whether nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
 }

@@ -1,4 +1,5 @@
-//! How far consumers of the change feed have come.
+//! Positions in the change feed, and the requests that manage cursors. A cursor is a named, stored
+//! position from which a consumer resumes.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -22,22 +23,23 @@ operations! { "feed":
     RewindCursor => Cursor: "rewind_cursor", Post "/api/v2/cursor/rewind", "Feed/RewindCursor" [Zone];
 }
 
-/// How far a reader of the change feed has come: past a commit, or past some of its changes.
+/// A position in the change feed: after a whole commit, or after one of its changes.
 ///
-/// Written `42` after all of commit 42, and `42.3` after its change 3 (of which the first is
-/// number 0).
+/// `42` is the position after all of commit 42, and `42.3` is the position after its change
+/// number 3. Changes are numbered from 0.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, SerializeDisplay, DeserializeFromStr,
 )]
 pub struct FeedPosition {
-    /// The last commit that it has seen of.
+    /// The last commit that the reader has seen, in whole or in part.
     pub revision: Revision,
-    /// The last change of it that it has seen; none if it has seen all.
+    /// The last change of that commit that the reader has seen, or `None` if it has seen all of
+    /// them.
     pub sequence: Option<u32>,
 }
 
 impl FeedPosition {
-    /// In the middle of a commit, past one of its changes.
+    /// Returns the position after one change of a commit.
     #[must_use]
     pub const fn within(revision: Revision, sequence: u32) -> Self {
         Self {
@@ -46,7 +48,7 @@ impl FeedPosition {
         }
     }
 
-    /// The last revision of which nothing is to be told any more.
+    /// Returns the last revision whose changes all precede this position.
     #[must_use]
     pub fn whole_until(self) -> Revision {
         match self.sequence {
@@ -55,7 +57,7 @@ impl FeedPosition {
         }
     }
 
-    /// Whether a change is still to come from here.
+    /// Returns whether the given change comes after this position.
     #[must_use]
     pub fn is_before(self, revision: Revision, sequence: u32) -> bool {
         self < Self::within(revision, sequence)
@@ -63,7 +65,7 @@ impl FeedPosition {
 }
 
 impl From<Revision> for FeedPosition {
-    /// After all of a commit.
+    /// Returns the position after the whole commit.
     fn from(revision: Revision) -> Self {
         Self {
             revision,
@@ -111,29 +113,30 @@ impl FromStr for FeedPosition {
         };
         parsed.ok_or_else(|| {
             Error::invalid(
-                "a position in the change feed is a revision, like 42, or the id of an event, like 42.0",
+                "invalid change feed position; expected a revision, such as 42, or an \
+                 event id, such as 42.0",
             )
             .with("position", text.escape_debug())
         })
     }
 }
 
-/// How far a consumer of the change feed has come.
+/// The stored position of a consumer of the change feed.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "FeedCursor")]
 pub struct Cursor {
-    /// Its name, unique among those of its owner.
+    /// The name of the cursor, which is unique for its owner.
     pub name: String,
-    /// The principal it belongs to, as `kind:id`.
+    /// The principal that owns the cursor, as `kind:id`.
     pub owner: String,
-    /// Everything up to here was acknowledged.
+    /// The position up to which all changes have been acknowledged.
     #[schemars(with = "String")]
     pub position: FeedPosition,
-    /// When it was made.
+    /// When the cursor was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// When it was last moved.
+    /// When the cursor was last moved.
     #[serde_as(as = "Rfc3339")]
     pub moved: Timestamp,
 }
@@ -143,103 +146,108 @@ pub struct Cursor {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "FeedCursorPage")]
 pub struct CursorPage {
-    /// By owner and name.
+    /// The cursors, ordered by owner and name.
     pub cursors: Vec<Cursor>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
 /// Whose cursors to list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum CursorOwner {
-    /// The caller's.
+    /// The caller's cursors.
     #[default]
     Caller,
-    /// This principal's, as `kind:id`; takes admin rights.
+    /// The cursors of this principal, given as `kind:id`. Requires admin rights.
     Principal(String),
-    /// Everybody's; takes admin rights.
+    /// The cursors of all principals. Requires admin rights.
     Anyone,
 }
 
-/// Make a cursor.
+/// Create a cursor that stores a position in the change feed.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateCursor {
-    /// 1 to 128 letters, digits, dots, dashes and underscores; or `OWNER/NAME` for another
-    /// principal's, which takes admin rights.
+    /// The name of the cursor: 1 to 128 letters, digits, dots, hyphens and underscores.
+    /// Administrators can write `OWNER/NAME` to create a cursor for another principal.
     pub name: String,
-    /// Where it is to be: a revision, or the id of an event; where the feed is now, unless given.
+    /// The initial position: a revision or an event id. Defaults to the current end of the feed.
     #[schemars(with = "Option<String>")]
     #[serde(default)]
     pub position: Option<FeedPosition>,
 }
 
-/// The caller's cursors, or others'.
+/// List your change feed cursors, or those of other principals.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListCursors {
-    /// Another principal's, as `kind:id`; takes admin rights.
+    /// List the cursors of this principal, given as `kind:id`. Requires admin rights.
     pub owner: Option<String>,
-    /// Everybody's; takes admin rights.
+    /// List the cursors of all principals. Requires admin rights.
     #[serde(default)]
     pub all: bool,
-    /// Most cursors, 1,000 at most.
+    /// The maximum number of cursors to return, at most 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// How far a consumer has come.
+/// Show the position of a change feed cursor.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetCursor {
-    /// Its name, or `OWNER/NAME` for another principal's, which takes admin rights.
+    /// The name of the cursor. Administrators can write `OWNER/NAME` for another principal's
+    /// cursor.
     pub name: String,
 }
 
-/// Forget how far a consumer has come.
+/// Delete a change feed cursor.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeleteCursor {
-    /// Its name, or `OWNER/NAME` for another principal's, which takes admin rights.
+    /// The name of the cursor. Administrators can write `OWNER/NAME` for another principal's
+    /// cursor.
     pub name: String,
 }
 
-/// Note that everything up to a position has been handled.
+/// Advance a cursor to record that all changes up to a position have been handled.
 ///
-/// A cursor that is further already is a conflict.
+/// The request fails with `conflict` if the cursor is already past that position.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AcknowledgeCursor {
-    /// Its name, or `OWNER/NAME` for another principal's, which takes admin rights.
+    /// The name of the cursor. Administrators can write `OWNER/NAME` for another principal's
+    /// cursor.
     pub name: String,
-    /// A revision, or the id of an event.
+    /// The new position: a revision or an event id.
     #[schemars(with = "String")]
     pub position: FeedPosition,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Take a cursor back, or forward, to any position whose changes are kept.
+/// Move a cursor backwards or forwards to any position whose changes are still retained.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RewindCursor {
-    /// Its name, or `OWNER/NAME` for another principal's, which takes admin rights.
+    /// The name of the cursor. Administrators can write `OWNER/NAME` for another principal's
+    /// cursor.
     pub name: String,
-    /// A revision, or the id of an event.
+    /// The new position: a revision or an event id.
     #[schemars(with = "String")]
     pub position: FeedPosition,
-    /// Makes no difference: it is always durable when this answers.
+    /// Ignored. The change is always durable when the request returns.
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,

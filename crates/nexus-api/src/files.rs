@@ -1,4 +1,5 @@
-//! Files, directories and their attributes.
+//! Requests that read attributes, list directories and measure usage, and the types that describe
+//! files.
 
 use std::fmt;
 
@@ -17,40 +18,41 @@ operations! { "read":
     FindDuplicates => Vec<Duplicates>: "duplicates", Get "/api/v2/duplicates", "Files/Duplicates" [Below(path)];
 }
 
-/// Which state of the zone a read sees. Made from a text as a person would write it:
-/// `latest`, a revision (`42` or `r42`), `>=42`, a time (`2026-01-31T12:00:00Z`), or how long
-/// ago (`2h`); the node checks it.
+/// The state of the zone that a read sees: `latest`, a revision (`42` or `r42`), a minimum revision
+/// (`>=42`), a time (`2026-01-31T12:00:00Z`), an age (`2h`) or a snapshot name. The node validates
+/// the value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 #[schemars(inline)]
 pub struct At(String);
 
 impl At {
-    /// Everything acknowledged before the call.
+    /// Selects the latest state, which includes every change acknowledged before the call.
     #[must_use]
     pub fn latest() -> Self {
         Self::default()
     }
 
-    /// Exactly as of this revision.
+    /// Selects the state at exactly this revision.
     #[must_use]
     pub fn revision(revision: Revision) -> Self {
         Self(revision.to_string())
     }
 
-    /// At least this revision: reads your own writes on any node.
+    /// Selects a state that includes this revision, so that a client can read its own writes on any
+    /// node.
     #[must_use]
     pub fn at_least(revision: Revision) -> Self {
         Self(format!(">={revision}"))
     }
 
-    /// Whether this is the latest state.
+    /// Returns whether this selects the latest state.
     #[must_use]
     pub fn is_latest(&self) -> bool {
         matches!(self.as_str(), "" | "latest")
     }
 
-    /// As it was written; empty for the latest state.
+    /// Returns the original text, which is empty for the default, the latest state.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -75,7 +77,7 @@ impl fmt::Display for At {
     }
 }
 
-/// What an inode is.
+/// The type of an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
@@ -89,7 +91,7 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// The name as people read it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -105,73 +107,75 @@ impl FileKind {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Stat {
-    /// Its number: the same for as long as it exists, whatever it is called.
+    /// The inode number. It stays the same when the file is renamed.
     pub ino: u64,
-    /// What it is.
+    /// Whether this is a file, a directory or a symbolic link.
     pub kind: FileKind,
-    /// Bytes of content; of a link, of its target; 0 for a directory.
+    /// The size of the content in bytes. For a symbolic link, the length of its target. For a
+    /// directory, 0.
     pub size: u64,
-    /// Hash of the content; none for directories.
+    /// The hash of the content. Absent for directories.
     pub etag: Option<String>,
-    /// Counts the contents this file has had, from 1; 0 for directories.
+    /// The version number of the content, starting at 1. For a directory, 0.
     pub version: u64,
-    /// The commit that last changed the inode.
+    /// The revision of the commit that last changed the inode.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// Permission bits, `0o7777` at most; as octal digits in JSON.
+    /// The permission bits, at most `0o7777`. In JSON they are a string of octal digits.
     #[serde_as(as = "Octal")]
     pub mode: u32,
-    /// POSIX owner.
+    /// The POSIX user id.
     pub uid: u32,
-    /// POSIX group.
+    /// The POSIX group id.
     pub gid: u32,
-    /// The principal that created it, as `kind:id`.
+    /// The principal that created the inode, as `kind:id`.
     pub owner: String,
-    /// How many names it has.
+    /// The number of hard links.
     pub links: u32,
-    /// When it was created.
+    /// When the inode was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// When its content, or a directory's entries, last changed.
+    /// When the content of the file, or the entries of the directory, last changed.
     #[serde_as(as = "Rfc3339")]
     pub modified: Timestamp,
-    /// When its attributes last changed.
+    /// When the attributes last changed.
     #[serde_as(as = "Rfc3339")]
     pub changed: Timestamp,
-    /// The access time that was last set; reading does not change it.
+    /// The access time that was last set explicitly. Reading does not update it.
     #[serde_as(as = "Rfc3339")]
     pub accessed: Timestamp,
-    /// Where a symbolic link points.
+    /// The target of a symbolic link.
     pub target: Option<String>,
-    /// Only a mounted store has the content, and the etag is no hash of it.
+    /// Whether the content exists only in an attached store. If so, the etag is not a hash of the
+    /// content.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub external: bool,
 }
 
 impl Stat {
-    /// Whether this is a directory.
+    /// Returns whether this is a directory.
     #[must_use]
     pub fn is_dir(&self) -> bool {
         self.kind == FileKind::Directory
     }
 }
 
-/// A name in a listing.
+/// One entry of a directory listing.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct DirEntry {
     /// The absolute path.
     pub path: String,
-    /// The inode it names.
+    /// The inode number.
     pub ino: u64,
-    /// What that is.
+    /// Whether this is a file, a directory or a symbolic link.
     pub kind: FileKind,
-    /// Its attributes, if details were asked for.
+    /// The attributes, if details were requested.
     pub stat: Option<Stat>,
 }
 
 impl DirEntry {
-    /// The last component of the path.
+    /// Returns the last component of the path.
     #[must_use]
     pub fn name(&self) -> &str {
         self.path.rsplit('/').next().unwrap_or_default()
@@ -182,99 +186,102 @@ impl DirEntry {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct EntryPage {
-    /// By name in byte order, depth first.
+    /// The entries, depth first and sorted by name in byte order.
     pub entries: Vec<DirEntry>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// What a subtree holds.
+/// The number and size of the files in a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Usage {
-    /// Regular files, each hard link once per name.
+    /// The number of regular files. Each hard link counts separately.
     pub files: u64,
-    /// Directories, the top one included.
+    /// The number of directories, including the root of the subtree.
     pub directories: u64,
-    /// Symbolic links.
+    /// The number of symbolic links.
     pub symlinks: u64,
-    /// Sum of the sizes of the files.
+    /// The total size of the files, in bytes.
     pub bytes: u64,
-    /// All of these, each once however many names it has.
+    /// The number of distinct inodes. A file with several hard links counts once.
     pub inodes: u64,
-    /// How many contents the files have had, today's included.
+    /// The total number of versions of the files, including the current ones.
     pub versions: u64,
 }
 
-/// Files with the same content.
+/// A set of files with identical content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Duplicates {
-    /// Hash of the content.
+    /// The hash of the content.
     pub etag: String,
-    /// Bytes of each.
+    /// The size of each file, in bytes.
     pub size: u64,
-    /// Where it is.
+    /// The paths of the files.
     pub paths: Vec<String>,
 }
 
-/// The attributes of what a path names.
+/// Show the attributes of a file, directory or link.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StatPath {
-    /// What to look at.
+    /// The path to inspect.
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
-    /// The attributes of a symbolic link itself, not of what it points to.
+    /// Return the attributes of a symbolic link itself instead of those of its target.
     #[serde(default)]
     pub no_follow: bool,
 }
 
-/// One page of a directory, or of all below it.
+/// List a directory or a whole subtree, one page at a time.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListDirectory {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
-    /// All below, parents before children.
+    /// List the whole subtree, with parents before their children.
     #[serde(default)]
     pub recursive: bool,
-    /// With attributes.
+    /// Include the attributes of each entry.
     #[serde(default)]
     pub details: bool,
-    /// Most entries; 1,000 unless given, at most 10,000.
+    /// The maximum number of entries to return. Defaults to 1,000; at most 10,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// What a subtree holds; `/` is the whole zone.
+/// Count the files and bytes in a subtree. Use `/` for the whole zone.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MeasureUsage {
-    /// The top of it.
+    /// The root of the subtree.
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
 }
 
-/// Files with equal content, in sets.
+/// Find sets of files with identical content.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FindDuplicates {
-    /// Where to look.
+    /// The directory to search.
     pub path: String,
-    /// Leave out smaller files.
+    /// Skip files smaller than this many bytes.
     #[serde(default)]
     pub min_bytes: u64,
-    /// Most sets; 1,000 unless given.
+    /// The maximum number of sets to return. Defaults to 1,000.
     pub limit: Option<usize>,
 }

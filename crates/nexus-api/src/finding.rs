@@ -1,4 +1,4 @@
-//! Passages by their words and by what they mean, and the text of documents.
+//! Requests for keyword and semantic search, and for extracting the text of documents.
 
 use nexus_kernel::Revision;
 use schemars::JsonSchema;
@@ -18,136 +18,138 @@ operations! { "search":
         "read_text", Get "/api/v2/text", "Search/Text" [Path(path)];
 }
 
-/// What a search goes by.
+/// How a search matches passages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum SearchMode {
-    /// Words, and meaning where the node has a model.
+    /// By keywords, and also by meaning if the node has an embedding model.
     #[default]
     Both,
-    /// Words alone.
+    /// By keywords only.
     Words,
-    /// Meaning alone.
+    /// By meaning only.
     Meaning,
 }
 
-/// Search for passages of files and documents by words and by meaning.
+/// Search files and documents for passages, by keywords and by meaning.
 ///
-/// Only what you may read is searched, and nothing else counts in the order.
+/// Only files that you may read are searched, and other files do not affect the ranking.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SearchPassages {
-    /// A question, or some words; up to 4,096 bytes.
+    /// A question or keywords, at most 4,096 bytes.
     pub query: String,
-    /// The file or directory to look in; everywhere unless given.
+    /// The file or directory to search. Defaults to the whole zone.
     pub path: Option<String>,
-    /// A revision, a time or a snapshot.
+    /// The state to read: a revision, a time or a snapshot name. Defaults to the latest state.
     #[serde(default)]
     pub at: At,
-    /// Only files that match one of these globs.
+    /// Only search files that match one of these globs.
     #[serde(default)]
     pub include: Vec<String>,
-    /// Most passages: 10 unless given, and up to 1,000. Neighbours among them are one hit.
+    /// The maximum number of passages. Defaults to 10; at most 1,000. Adjacent passages are
+    /// combined into one hit.
     pub limit: Option<usize>,
-    /// Only the best passage of each file.
+    /// Return only the best passage of each file.
     #[serde(default)]
     pub one_per_file: bool,
-    /// What to go by.
+    /// Whether to match by keywords, by meaning or by both.
     #[serde(default)]
     pub mode: SearchMode,
-    /// Wait so many milliseconds at most until all that was written before is in the index.
+    /// How long to wait, in milliseconds, for earlier writes to be indexed.
     pub wait_ms: Option<u64>,
 }
 
-/// What a search found.
+/// The results of a search.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SearchAnswer {
-    /// The best first.
+    /// The hits, best first.
     pub hits: Vec<Hit>,
-    /// The files were as of this one.
+    /// The revision of the files that were searched.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// What was not searched, or not by meaning, and why.
+    /// Notes on what was not searched, or not searched by meaning, and why.
     pub missing: Vec<String>,
 }
 
-/// A place that answers a search.
+/// A passage that matches a search.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Hit {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// From 1. Of a document, in its text as `read_text` gives it.
+    /// The first line of the passage, starting at 1. For a document, lines refer to the text that
+    /// `read_text` returns.
     pub first_line: u32,
-    /// Included.
+    /// The last line of the passage, inclusive.
     pub last_line: u32,
-    /// Of a PDF, or the slide.
+    /// The page of a PDF, or the slide of a presentation.
     pub page: Option<u32>,
-    /// The headings above it, or the definition that it is in.
+    /// The headings above the passage, or the code definition that contains it.
     pub heading: Option<String>,
-    /// What stands there.
+    /// The text of the passage.
     pub text: String,
-    /// Only its order among the other hits means something.
+    /// The relevance score. It is meaningful only relative to the other hits.
     pub score: f64,
-    /// Those of the query that it has, with its heading and the file's name.
+    /// The words of the query that occur in the passage, its heading or the file name.
     pub words: Vec<String>,
-    /// How near it is to the query in meaning, up to 1.
+    /// The semantic similarity to the query, at most 1.
     pub similarity: Option<f64>,
     /// Some other files with the same content.
     pub copies: Vec<String>,
 }
 
-/// How far the index of search is, and which of your files could not be read.
+/// Show the progress of the search index, and which of your files could not be indexed.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetSearchStatus {
-    /// Of this directory; of all unless given.
+    /// Only report on this directory. Defaults to the whole zone.
     pub path: Option<String>,
-    /// Wait so many milliseconds at most until all that was written before is in the index.
+    /// How long to wait, in milliseconds, for earlier writes to be indexed.
     pub wait_ms: Option<u64>,
 }
 
-/// How far the index is, of the files that you may read.
+/// The progress of the search index, for the files that you may read.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SearchStatus {
-    /// It knows the files as of this one.
+    /// The revision up to which the index has processed changes.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// The newest of the zone.
+    /// The latest revision of the zone.
     #[serde_as(as = "Number")]
     pub newest: Revision,
-    /// With text, and in the index.
+    /// The number of indexed files that contain text.
     pub files: u64,
-    /// In those.
+    /// The number of passages in those files.
     pub passages: u64,
-    /// Pictures, programs and the like.
+    /// The number of files without text, such as images and executables.
     pub without_text: u64,
-    /// Files that are still to be read.
+    /// The number of files that are waiting to be indexed.
     pub waiting: u64,
-    /// Files that the model has not seen yet.
+    /// The number of files that have no embeddings yet.
     pub without_vectors: u64,
-    /// What makes the vectors.
+    /// The name of the embedding model.
     pub model: Option<String>,
-    /// Of those.
+    /// The dimension of the embedding vectors.
     pub dimension: Option<u32>,
-    /// Up to 1,000.
+    /// The files that could not be read, at most 1,000.
     pub unreadable: Vec<Unreadable>,
-    /// What a search would say that it lacks.
+    /// The notes that a search would currently return in `missing`.
     pub missing: Vec<String>,
 }
 
-/// A file that is not searched.
+/// A file that could not be indexed, and so is not searched.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Unreadable {
-    /// Which.
+    /// The path of the file.
     pub path: String,
-    /// What is wrong with it, and what to do.
+    /// Why the file could not be read, and what to do about it.
     pub why: String,
 }
 
@@ -156,18 +158,18 @@ pub struct Unreadable {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReadText {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// A revision, a time or a snapshot.
+    /// The state to read: a revision, a time or a snapshot name. Defaults to the latest state.
     #[serde(default)]
     pub at: At,
 }
 
-/// The text of a file.
+/// The text extracted from a file.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct FileText {
-    /// Of a document, Markdown; a form feed ends each page or slide.
+    /// The text. Documents are converted to Markdown, with a form feed after each page or slide.
     pub text: String,
-    /// What the file turned out to be, like `pdf`.
+    /// The detected file format, such as `pdf`.
     pub format: String,
 }

@@ -1,4 +1,4 @@
-//! What was: versions and the log.
+//! Requests that read file versions and the operation log, and the records that they return.
 
 use std::fmt;
 use std::str::FromStr;
@@ -26,142 +26,143 @@ streams! { "history":
     ReadLog => Record: "log", Get "/api/v2/log", "" [Below(path_prefix), replica];
 }
 
-/// A past or present content of a file.
+/// One version of a file's content.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Version {
-    /// Its number, from 1.
+    /// The version number, starting at 1.
     pub version: u64,
-    /// Hash of the content.
+    /// The hash of the content.
     pub etag: String,
-    /// Bytes of content.
+    /// The size of the content, in bytes.
     pub size: u64,
-    /// The commit that made it.
+    /// The revision of the commit that created the version.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// When.
+    /// When the version was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// Who, as `kind:id`.
+    /// The principal that created the version, as `kind:id`.
     pub author: String,
-    /// Whether it is today's.
+    /// Whether this is the current version.
     pub current: bool,
 }
 
-/// One page of the log.
+/// One page of the operation log.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LogPage {
-    /// The commits, in the order asked for.
+    /// The commits, in the requested order.
     pub records: Vec<Record>,
-    /// The cursor of the page after this one; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
-    /// The cursor of the page before this one; none before the first.
+    /// The `cursor` for the previous page. Absent on the first page.
     pub previous: Option<String>,
 }
 
-/// One commit: who did what, when.
+/// One commit in the operation log.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Record {
-    /// Its revision.
+    /// The revision of the commit.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// When.
+    /// The time of the commit.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Who, as `kind:id`.
+    /// The principal that made the commit, as `kind:id`.
     pub actor: String,
-    /// For whom.
+    /// The principal on whose behalf the actor worked.
     pub on_behalf_of: Option<String>,
-    /// The public id of the key it came with.
+    /// The public id of the API key that was used.
     pub key_id: Option<String>,
-    /// The run it belongs to.
+    /// The session that the commit belongs to.
     pub session: Option<String>,
-    /// The name of the program that asked, where it is known.
+    /// The name of the program that sent the request, if known.
     pub program: Option<String>,
-    /// The request it came with.
+    /// The id of the request that caused the commit.
     pub request_id: Option<String>,
-    /// What it was as a whole, where that is more than its changes: `undo`, `restore`, `merge`.
+    /// The higher-level operation that the commit performed, if any, such as `undo`, `restore` or
+    /// `merge`.
     pub operation: Option<String>,
-    /// The revisions that such an operation is about.
+    /// The revisions that `operation` refers to, such as those that were undone.
     #[serde_as(as = "Vec<Number>")]
     pub about: Vec<Revision>,
-    /// What it did.
+    /// The changes that the commit made.
     pub changes: Vec<Change>,
-    /// What it did beside files, for the service that `operation` names.
+    /// The changes to data other than files, made for the service that `operation` names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub service_rows: Vec<ServiceRow>,
 }
 
-/// Something of a service that a commit has changed: a key, for instance.
+/// A record of a service, such as an API key, that a commit changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ServiceRow {
-    /// What the service calls it.
+    /// The service's name for the record.
     pub name: String,
-    /// Whether it is gone, and not written.
+    /// Whether the record was removed rather than written.
     pub removed: bool,
 }
 
-/// One thing that a commit did.
+/// One change within a commit.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Change {
-    /// Its place in the commit, from 0.
+    /// The index of the change in its commit, starting at 0.
     pub sequence: u32,
-    /// What: `file_write`, `file_delete` and so on.
+    /// The kind of change, such as `file_write` or `file_delete`.
     #[schemars(with = "String")]
     pub kind: ChangeKind,
-    /// Where.
+    /// The path that changed.
     pub path: String,
-    /// Of a rename or copy: where it came from.
+    /// The source path of a rename or copy.
     pub old_path: Option<String>,
-    /// The inode.
+    /// The inode number.
     pub ino: u64,
-    /// What the inode is.
+    /// The type of the inode.
     pub file_kind: FileKind,
-    /// The file's version after it.
+    /// The version of the file after the change.
     pub version: u64,
-    /// The content after it.
+    /// The etag of the content after the change.
     pub etag: Option<String>,
-    /// The size after it.
+    /// The size of the file after the change.
     pub size: u64,
-    /// The inode of the directory that `path` is in.
+    /// The inode number of the directory that contains `path`.
     pub parent: u64,
-    /// Of a move: the inode of the directory it comes from.
+    /// For a move, the inode number of the source directory.
     pub old_parent: Option<u64>,
-    /// The lease that somebody lost by it.
+    /// The lease that this change took from its holder.
     pub lease: Option<EndedLease>,
-    /// What it is about besides the path: the name of the snapshot, the name of the workspace if it
-    /// has one, the pattern of the policy.
+    /// The name of the affected snapshot or workspace, or the pattern of the affected retention
+    /// policy.
     pub subject: Option<String>,
 }
 
 /// A lease that was taken from its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct EndedLease {
-    /// The lease.
+    /// The token of the lease.
     pub token: u64,
-    /// Who held it, as `kind:id`.
+    /// The former holder, as `kind:id`.
     pub holder: String,
 }
 
 macro_rules! change_kinds {
     ($($kind:ident = $name:literal: $doc:literal,)*) => {
-        /// What a change did.
+        /// The kind of a change.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SerializeDisplay)]
         pub enum ChangeKind {
             $(#[doc = $doc] $kind,)*
-            /// One that only a newer node knows.
+            /// A kind that a newer node reported and this release does not know.
             Unknown,
         }
 
         impl ChangeKind {
-            /// Every kind that is known.
+            /// All known kinds.
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
-            /// The name as people and doors write it.
+            /// Returns the name used in the API and on the command line.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -177,25 +178,25 @@ change_kinds! {
     FileWrite = "file_write": "A file's content was written.",
     FileDelete = "file_delete": "A file or link was removed.",
     FileRename = "file_rename": "A file or link was renamed.",
-    DirCreate = "dir_create": "A directory was made.",
-    DirDelete = "dir_delete": "A directory was removed, with all below it.",
+    DirCreate = "dir_create": "A directory was created.",
+    DirDelete = "dir_delete": "A directory was removed, with everything in it.",
     DirRename = "dir_rename": "A directory was renamed.",
-    LinkCreate = "link_create": "A file got another name.",
-    SymlinkCreate = "symlink_create": "A symbolic link was made.",
+    LinkCreate = "link_create": "A hard link was created.",
+    SymlinkCreate = "symlink_create": "A symbolic link was created.",
     MetadataChange = "metadata_change": "Custom metadata or tags changed.",
     AttributeChange = "attribute_change": "Permission bits, owner, times or size changed.",
     FileCopy = "file_copy": "A file or link was copied.",
-    DirCopy = "dir_copy": "A directory was copied, with all below it.",
-    LockForce = "lock_force": "Somebody's lease was ended by force.",
-    LockExpire = "lock_expire": "A lease had expired and its lock was granted to another.",
-    SnapshotCreate = "snapshot_create": "A snapshot of a directory was made.",
+    DirCopy = "dir_copy": "A directory was copied, with everything in it.",
+    LockForce = "lock_force": "A lease was ended by a forced unlock.",
+    LockExpire = "lock_expire": "A lease expired, and its lock was granted to another holder.",
+    SnapshotCreate = "snapshot_create": "A snapshot of a directory was created.",
     SnapshotDelete = "snapshot_delete": "A snapshot of a directory was deleted.",
-    SnapshotUpdate = "snapshot_update": "Something about a snapshot was changed.",
+    SnapshotUpdate = "snapshot_update": "A snapshot's description, tags, pin or expiry changed.",
     WorkspaceRegister = "workspace_register": "A directory was registered as a workspace.",
-    WorkspaceUnregister = "workspace_unregister": "The registration of a workspace was ended.",
-    RetentionSet = "retention_set": "A policy of retention was set.",
-    RetentionRemove = "retention_remove": "A policy of retention was removed.",
-    DirRestore = "dir_restore": "A directory came back that had been removed, with all that it held.",
+    WorkspaceUnregister = "workspace_unregister": "A workspace was unregistered.",
+    RetentionSet = "retention_set": "A retention policy was set.",
+    RetentionRemove = "retention_remove": "A retention policy was removed.",
+    DirRestore = "dir_restore": "A removed directory was restored, with everything in it.",
 }
 
 impl fmt::Display for ChangeKind {
@@ -211,14 +212,14 @@ impl FromStr for ChangeKind {
         let mut all = Self::ALL.iter().copied();
         all.find(|kind| kind.as_str() == text).ok_or_else(|| {
             Error::invalid(
-                "there is no such kind of change; they are like file_write and dir_delete",
+                "unknown kind of change; expected a kind such as file_write or dir_delete",
             )
             .with("kind", text.escape_debug())
         })
     }
 }
 
-/// A revision by itself.
+/// A response that contains only a revision.
 #[serde_as]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct CurrentRevision {
@@ -233,87 +234,91 @@ impl From<Revision> for CurrentRevision {
     }
 }
 
-/// The contents a file has had, newest first.
+/// List the versions of a file, newest first.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListVersions {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// Most versions; 1,000 unless given.
+    /// The maximum number of versions to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// Only versions before this one: the last of the page before.
+    /// Only list versions older than this one. To get the next page, pass the last version of the
+    /// previous page.
     pub before: Option<u64>,
 }
 
-/// Make an earlier content the newest version.
+/// Restore an earlier version of a file as its newest version.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Rollback {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// The version whose content it gets.
+    /// The version whose content is restored.
     pub version: u64,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// The zone's commits, filtered.
+/// List the commits in the zone's operation log, optionally filtered.
 ///
-/// A page of them; or to those who accept `application/x-ndjson` all of them, one a line.
+/// The response is one page. If the request accepts `application/x-ndjson`, all matching commits
+/// are streamed, one per line.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReadLog {
-    /// Of this path or below it.
+    /// Only list changes at or below this path.
     pub path_prefix: Option<String>,
-    /// By this principal, as `kind:id`.
+    /// Only list commits by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// For this principal, as `kind:id`.
+    /// Only list commits made on behalf of this principal, given as `kind:id`.
     pub on_behalf_of: Option<String>,
-    /// With the key of this public id.
+    /// Only list commits made with the API key that has this public id.
     pub key_id: Option<String>,
-    /// By this program.
+    /// Only list commits made by this program.
     pub program: Option<String>,
-    /// One or more of `file_write`, `file_delete` and so on, with commas between.
+    /// Only list these kinds of change, separated by commas, such as `file_write,file_delete`.
     #[serde(rename = "kind", default)]
     #[serde_as(as = "StringWithSeparator::<CommaSeparator, ChangeKind>")]
     pub kinds: Vec<ChangeKind>,
-    /// Of this run of an agent.
+    /// Only list commits of this session.
     pub session: Option<String>,
-    /// Of this request.
+    /// Only list commits caused by the request with this id.
     pub request_id: Option<String>,
-    /// What the commit was as a whole: `undo`, `restore`, `merge`. Only so are administrators told the
-    /// commits of a service, like `keys`.
+    /// Only list commits of this higher-level operation, such as `undo`, `restore` or `merge`. The
+    /// commits of a service, such as `keys`, are listed only for administrators, and only if the
+    /// service is named here.
     pub operation: Option<String>,
-    /// After this point, as `at` of a read.
+    /// Only list commits after this revision, time or snapshot.
     pub since: Option<At>,
-    /// Up to and with this point.
+    /// Only list commits up to and including this revision, time or snapshot.
     pub until: Option<At>,
-    /// Backwards.
+    /// List the newest commits first.
     #[serde(default)]
     pub newest_first: bool,
-    /// A commit that is too large for a page goes on in the next, as another record with the same revision.
+    /// Split a commit that is too large for one page into several records with the same revision.
     #[serde(default)]
     pub in_parts: bool,
-    /// Most commits; 1,000 unless given.
+    /// The maximum number of commits to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// The newest revision.
+/// Show the latest revision of the zone.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetRevision {}
 
-/// Make everything acknowledged so far durable.
+/// Make all changes acknowledged so far durable.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -1,4 +1,5 @@
-//! Hooks and plugins: code of others that has a say in what is done.
+//! Requests that manage hooks and plugins. A hook is a user's handler that is called before or
+//! after an operation.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -28,52 +29,57 @@ operations! { "hooks":
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum HookTime {
-    /// It may refuse, and rewrite what is written.
+    /// The hook is called before the operation. It can reject the operation, or rewrite the content
+    /// being written.
     #[default]
     Before,
-    /// It is told, and nobody waits for it.
+    /// The hook is notified after the operation, which does not wait for it.
     After,
 }
 
-/// What becomes of an operation whose hook fails or does not answer in time.
+/// What happens to an operation when its hook fails or times out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum HookFailure {
-    /// It is refused.
+    /// The operation is rejected.
     #[default]
     Refuse,
-    /// It goes on.
+    /// The operation proceeds.
     Allow,
 }
 
-/// Somebody who is called before or after operations.
+/// A handler that is called before or after operations.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Hook {
-    /// What it is called; of a plugin, `plugin/number`.
+    /// The name of the hook. A plugin's hooks are named `plugin/number`.
     pub name: String,
-    /// Before or after.
+    /// Whether the hook is called before or after the operation.
     pub when: HookTime,
-    /// Of `write`, `read`, `delete`, `mkdir`, `copy` and `rename`.
+    /// The actions that trigger the hook: any of `write`, `read`, `delete`, `mkdir`, `copy` and
+    /// `rename`.
     pub actions: Vec<String>,
-    /// Only where the new or the old path matches one of these globs, or is below such a directory.
+    /// Globs that limit the hook. The new or the old path must match one of them, or be below a
+    /// directory that matches.
     pub paths: Vec<String>,
-    /// Its address, program or plugin.
+    /// The URL, program or plugin that is called.
     pub target: String,
-    /// Lower ones are called first; then it goes by name.
+    /// The position in the calling order. Lower numbers are called first, and ties are ordered by
+    /// name.
     pub order: i32,
-    /// How long it may take.
+    /// The timeout of a call, in milliseconds.
     pub timeout_ms: u64,
-    /// What becomes of an operation if it fails.
+    /// What happens to an operation when the hook fails.
     pub on_failure: HookFailure,
-    /// Since the zone was opened.
+    /// The number of calls since the zone was opened.
     pub calls: u64,
-    /// Of these.
+    /// The number of those calls that failed.
     pub failures: u64,
-    /// Why it failed last.
+    /// The reason for the most recent failure.
     pub problem: Option<String>,
-    /// What requests to its address are signed with. Told only when it is made.
+    /// The secret that signs requests to the hook's URL. It is returned only when the hook is
+    /// added.
     pub secret: Option<String>,
 }
 
@@ -81,86 +87,89 @@ pub struct Hook {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct PluginInfo {
-    /// As its manifest says.
+    /// The name from the plugin's manifest.
     pub name: String,
-    /// Likewise.
+    /// The version from the plugin's manifest.
     pub version: String,
-    /// Likewise.
+    /// The description from the plugin's manifest.
     pub description: String,
-    /// Where it is.
+    /// The directory that contains the plugin.
     pub directory: String,
-    /// Whose rights it has, as `kind:id`.
+    /// The principal whose rights the plugin has, as `kind:id`.
     pub acts_as: String,
-    /// Each with its help, like `count: Counts words`.
+    /// The plugin's commands, each with its help text, such as `count: Counts words`.
     pub commands: Vec<String>,
-    /// Why it does not work.
+    /// Why the plugin is not working, if it is not.
     pub problem: Option<String>,
 }
 
-/// What a command of a plugin prints.
+/// The output of a plugin command.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct PluginOutput {
-    /// That.
+    /// The text that the command printed.
     pub text: String,
 }
 
-/// Have an address or a program called before or after operations.
+/// Add a hook that calls a URL or a program before or after operations.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AddHook {
-    /// Small letters, digits and hyphens.
+    /// The name of the hook, made of lower-case letters, digits and hyphens.
     pub name: String,
-    /// Before or after.
+    /// Whether the hook is called before or after the operation.
     #[serde(default)]
     pub when: HookTime,
-    /// Of `write`, `read`, `delete`, `mkdir`, `copy` and `rename`.
+    /// The actions that trigger the hook: any of `write`, `read`, `delete`, `mkdir`, `copy` and
+    /// `rename`.
     #[serde(default)]
     pub actions: Vec<String>,
-    /// Only where the new or the old path matches one of these globs, or is below such a directory.
+    /// Globs that limit the hook. The new or the old path must match one of them, or be below a
+    /// directory that matches.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// The address.
+    /// The URL to call. Set either this or `program`.
     pub url: Option<String>,
-    /// Or the name of a program in the node's folder `hooks.programs`.
+    /// The name of the program to run, from the folder that the node's `hooks.programs` setting
+    /// names.
     pub program: Option<String>,
-    /// Lower ones are called first.
+    /// The position in the calling order. Lower numbers are called first.
     #[serde(default)]
     pub order: i32,
-    /// How long it may take; 2 seconds if none, up to 30.
+    /// The timeout of a call, in milliseconds. Defaults to 2 seconds; at most 30 seconds.
     pub timeout_ms: Option<u64>,
-    /// What becomes of an operation if it fails.
+    /// What happens to an operation when the hook fails.
     #[serde(default)]
     pub on_failure: HookFailure,
 }
 
-/// The hooks of the zone, in the order in which they are called.
+/// List the hooks of the zone, in the order in which they are called.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListHooks {}
 
-/// End a hook.
+/// Remove a hook.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveHook {
-    /// Which.
+    /// The name of the hook.
     pub name: String,
 }
 
-/// Enable the plugin in a directory of the zone, as it is now.
+/// Enable the plugin in a directory of the zone, using its current files.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct EnablePlugin {
-    /// It has a `plugin.yaml`.
+    /// The plugin's directory, which must contain a `plugin.yaml`.
     pub directory: String,
-    /// The public id of the key whose rights it gets; yours if none.
+    /// The public id of the API key whose rights the plugin gets. Defaults to your key.
     pub key_id: Option<String>,
 }
 
-/// The plugins that are enabled.
+/// List the enabled plugins.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -171,20 +180,20 @@ pub struct ListPlugins {}
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DisablePlugin {
-    /// Which.
+    /// The name of the plugin.
     pub name: String,
 }
 
-/// Run a command of a plugin. It reads what both you and the plugin may.
+/// Run a plugin command. It can read only files that both you and the plugin may read.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CallPlugin {
-    /// Which plugin.
+    /// The name of the plugin.
     pub name: String,
-    /// Which of its commands.
+    /// The name of the command.
     pub command: String,
-    /// For that.
+    /// The arguments to pass to the command.
     #[serde(default)]
     pub arguments: Vec<String>,
 }

@@ -4,55 +4,57 @@ use std::ops::Range;
 
 use nexus_kernel::Timestamp;
 
-/// Which attributes of an inode to change; what is `None` stays.
+/// The attributes to change on an inode. Fields that are `None` are left unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InodeAttributes {
-    /// Permission bits.
+    /// The new permission bits.
     pub mode: Option<u32>,
-    /// POSIX owner.
+    /// The new POSIX user id.
     pub uid: Option<u32>,
-    /// POSIX group.
+    /// The new POSIX group id.
     pub gid: Option<u32>,
-    /// Access time.
+    /// The new access time.
     pub accessed: Option<Timestamp>,
-    /// Modification time.
+    /// The new modification time.
     pub modified: Option<Timestamp>,
-    /// Truncates, or extends with zeros.
+    /// The new size. The file is truncated, or extended with zeros.
     pub size: Option<u64>,
 }
 
-/// What must hold of a metadata key for it to be set.
+/// The precondition for setting a metadata key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KeyPresence {
-    /// Nothing.
+    /// There is no precondition.
     #[default]
     Any,
-    /// It has no value yet (`XATTR_CREATE`).
+    /// The key must not exist (`XATTR_CREATE`).
     Absent,
-    /// It has one (`XATTR_REPLACE`, removal).
+    /// The key must exist (`XATTR_REPLACE`, or a removal).
     Present,
 }
 
-/// Which call takes a lock. Those of one kind mean nothing to those of the other, as on Linux.
+/// The system call that takes a file lock. As on Linux, locks of different kinds do not conflict
+/// with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FileLockKind {
-    /// `flock(2)`: of an open file, on all of it.
+    /// A `flock(2)` lock, which belongs to an open file and covers the whole file.
     Flock,
-    /// `fcntl(2)`: of a process, on a range of bytes.
+    /// An `fcntl(2)` lock, which belongs to a process and covers a byte range.
     Fcntl,
 }
 
-/// A lock of a program on a file.
+/// An advisory lock that a program holds on a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileLock {
-    /// Which call takes it.
+    /// The system call that takes the lock.
     pub kind: FileLockKind,
-    /// The process that holds it, or the open file, by a number that its mount gives it.
+    /// The process or open file that owns the lock, identified by a number that its mount assigns.
     pub owner: u64,
-    /// Which bytes, there or not.
+    /// The locked byte range. It may extend beyond the end of the file.
     pub range: Range<u64>,
-    /// Whether nobody else may hold one on the same bytes.
+    /// Whether the lock excludes all other locks on the same bytes.
     pub exclusive: bool,
-    /// The process that took it, for who asks what is in the way; 0 if it uses another mount.
+    /// The id of the process that took the lock, for reporting conflicts. It is 0 if the process
+    /// uses another mount.
     pub process: u32,
 }

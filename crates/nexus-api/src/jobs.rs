@@ -1,4 +1,4 @@
-//! The long work of the node itself.
+//! Requests that start, inspect, pause and cancel a node's long-running maintenance jobs.
 
 use std::collections::BTreeMap;
 
@@ -22,24 +22,24 @@ operations! { "jobs":
         "cancel_job", Post "/api/v2/jobs/{id}/cancel", "Jobs/Cancel", for_admins, with_query [Zone];
 }
 
-/// What a job does.
+/// The kind of work that a job does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum JobKind {
-    /// Reads everything back and compares it with its hashes.
+    /// Reads all stored data and checks it against its hashes.
     #[default]
     Verify,
-    /// Removes what retention lets go, and content that nothing refers to.
+    /// Removes history that retention policies no longer keep, and unreferenced content.
     Gc,
-    /// Makes the tables for SQL anew. It can be neither paused nor cancelled.
+    /// Rebuilds the SQL tables. This job cannot be paused or cancelled.
     RebuildRecords,
-    /// Compares a mounted store with what is known of it.
+    /// Scans an attached store for changes made by other programs.
     SyncStore,
 }
 
 impl JobKind {
-    /// As JSON spells it.
+    /// Returns the name used in JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -51,27 +51,27 @@ impl JobKind {
     }
 }
 
-/// Where a job stands.
+/// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum JobState {
-    /// It works.
+    /// The job is running.
     Running,
-    /// It works on until it holds nothing that others need.
+    /// A pause was requested. The job continues until it holds no resources that other work needs.
     Pausing,
-    /// It waits to be resumed.
+    /// The job is waiting to be resumed.
     Paused,
-    /// It has done all of its work.
+    /// The job has finished all of its work.
     Succeeded,
-    /// It could not go on, or has found damage.
+    /// The job could not continue, or found damage.
     Failed,
-    /// It was stopped. What it had done stays done.
+    /// The job was cancelled. Work that it had completed is not reverted.
     Cancelled,
 }
 
 impl JobState {
-    /// As JSON spells it.
+    /// Returns the name used in JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -84,102 +84,103 @@ impl JobState {
         }
     }
 
-    /// Whether it stays so.
+    /// Returns whether this is a final state.
     #[must_use]
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Cancelled)
     }
 }
 
-/// Long work of the node.
+/// A long-running maintenance job on a node.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
-    /// Names it.
+    /// The id of the job.
     pub id: String,
-    /// What it does.
+    /// The kind of job.
     pub kind: JobKind,
-    /// Of `sync_store`: the directory.
+    /// For `sync_store`, the directory that is scanned.
     pub path: Option<String>,
-    /// Of `gc`: whether it only counts.
+    /// For `gc`, whether the job only counts what it would remove.
     pub dry_run: bool,
-    /// Whether it was started as a job, and so is on record. Others are listed while they run.
+    /// Whether the work was started as a background job, whose record is stored. Other work is
+    /// listed only while it runs.
     pub background: bool,
-    /// Where it stands.
+    /// The state of the job.
     pub state: JobState,
-    /// Who asked for it.
+    /// The principal that started the job.
     pub started_by: String,
-    /// When.
+    /// When the job started.
     #[serde_as(as = "Rfc3339")]
     pub started: Timestamp,
-    /// When it ended.
+    /// When the job ended.
     #[serde_as(as = "Option<Rfc3339>")]
     pub ended: Option<Timestamp>,
-    /// What it has counted so far, by name; at its end, the result.
+    /// The job's counters, by name. When the job has ended, they are its result.
     pub progress: BTreeMap<String, u64>,
-    /// Of `verify`: the first 20 things that are damaged.
+    /// For `verify`, the first 20 problems found.
     pub problems: Vec<String>,
-    /// Why it failed.
+    /// Why the job failed.
     pub error: Option<String>,
 }
 
-/// Start a job in the background: gc, verify, rebuild_records or sync_store.
+/// Start a background job: gc, verify, rebuild_records or sync_store.
 ///
-/// It is on record: after a restart of the node it runs again, from its beginning.
+/// The job is stored. If the node restarts, the job runs again from the beginning.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StartJob {
-    /// What it is to do.
+    /// The kind of job.
     pub kind: JobKind,
-    /// For `sync_store`: a directory of a mounted store.
+    /// For `sync_store`, a directory in an attached store.
     pub path: Option<String>,
-    /// For `gc`: change nothing, just count.
+    /// For `gc`, count what would be removed without changing anything.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// The jobs that have not ended, and the last 100 that have; the newest first.
+/// List all unfinished jobs and the last 100 finished ones, newest first.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListJobs {}
 
-/// A job with its progress or result.
+/// Show the progress or result of a job.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetJob {
-    /// Which.
+    /// The id of the job.
     pub id: String,
-    /// Wait so many milliseconds at most, up to 60,000, until it has ended or is paused.
+    /// How long to wait, in milliseconds, for the job to end or pause. At most 60,000.
     pub wait_ms: Option<u64>,
 }
 
-/// Pause a job, as soon as it holds nothing that others need.
+/// Pause a job as soon as it holds no resources that other work needs.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct PauseJob {
-    /// Which.
+    /// The id of the job.
     pub id: String,
 }
 
-/// Let a paused job go on.
+/// Resume a paused job.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ResumeJob {
-    /// Which.
+    /// The id of the job.
     pub id: String,
 }
 
-/// Stop a job for good. What it has done stays done.
+/// Cancel a job. Work that it has completed is not reverted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CancelJob {
-    /// Which.
+    /// The id of the job.
     pub id: String,
 }

@@ -1,4 +1,5 @@
-//! The kernel's plain types in JSON.
+//! Serde adapters that define the JSON form of revisions, timestamps, durabilities, modes and
+//! bytes.
 
 use std::borrow::Cow;
 
@@ -14,25 +15,26 @@ use serde_with::{DeserializeAs, SerializeAs};
 
 use crate::time::{format_rfc3339, parse_rfc3339};
 
-/// A revision as its number.
+/// Serialises a revision as a number.
 pub(crate) struct Number;
 
-/// A time as RFC 3339 in UTC; read with any offset.
+/// Serialises a time as RFC 3339 in UTC, and accepts any offset.
 pub(crate) struct Rfc3339;
 
-/// A durability as `sync` or `relaxed`.
+/// Serialises a durability as `sync` or `relaxed`.
 pub(crate) struct Acknowledged;
 
-/// Permission bits as octal digits: `"0644"`.
+/// Serialises permission bits as a string of octal digits, such as `"0644"`.
 pub(crate) struct Octal;
 
-/// Bytes: a string where they are UTF-8, else `{"base64": "..."}`. Either way in.
+/// Serialises bytes as a string if they are valid UTF-8, and otherwise as `{"base64": "..."}`. Both
+/// forms are accepted as input.
 pub(crate) struct TextOrBase64;
 
-/// A time, or `null` for never; what is not there is neither.
+/// Serialises an expiry time. `null` means never, which is different from an absent field.
 pub(crate) struct OrNever;
 
-/// How a type is described, wherever it stands.
+/// Defines the inline JSON Schema of a type that is serialised through an adapter.
 macro_rules! described {
     ($shape:ty as $type:ty: $schema:tt) => {
         impl JsonSchemaAs<$type> for $shape {
@@ -56,8 +58,8 @@ described!(Rfc3339 as Timestamp: { "type": "string", "format": "date-time" });
 described!(Acknowledged as Durability: {
     "type": "string",
     "enum": ["sync", "relaxed"],
-    "description": "When a change is acknowledged: when it will survive a power failure, or when it \
-        is visible; the next sync makes it durable."
+    "description": "When a change is acknowledged: once it would survive a power failure (sync), or as \
+         soon as it is visible (relaxed). The next sync makes a relaxed change durable."
 });
 
 described!(Octal as u32: { "type": "string", "examples": ["0644"] });
@@ -68,7 +70,7 @@ described!(TextOrBase64 as Bytes: {
         {
             "type": "object",
             "properties": {
-                "base64": { "type": "string", "description": "In the standard alphabet, padded." }
+                "base64": { "type": "string", "description": "Base64 in the standard alphabet, with padding." }
             },
             "required": ["base64"]
         }
@@ -96,7 +98,9 @@ impl SerializeAs<Timestamp> for Rfc3339 {
 impl<'de> DeserializeAs<'de, Timestamp> for Rfc3339 {
     fn deserialize_as<D: Deserializer<'de>>(from: D) -> Result<Timestamp, D::Error> {
         let text = Cow::<str>::deserialize(from)?;
-        parse_rfc3339(&text).ok_or_else(|| D::Error::custom("a time is like 2026-01-31T12:00:00Z"))
+        parse_rfc3339(&text).ok_or_else(|| {
+            D::Error::custom("invalid time; expected RFC 3339, such as 2026-01-31T12:00:00Z")
+        })
     }
 }
 
@@ -131,7 +135,7 @@ impl<'de> DeserializeAs<'de, u32> for Octal {
         match u32::from_str_radix(&text, 8) {
             Ok(mode) if mode <= 0o7777 => Ok(mode),
             _ => Err(D::Error::custom(
-                "a mode is up to four octal digits, like \"0644\"",
+                "invalid mode; expected up to four octal digits, such as \"0644\"",
             )),
         }
     }
@@ -157,7 +161,7 @@ impl<'de> DeserializeAs<'de, Option<Option<Timestamp>>> for OrNever {
 #[derive(Serialize, Deserialize)]
 #[serde(
     untagged,
-    expecting = "bytes are a string, or {\"base64\": \"...\"} where they are not UTF-8"
+    expecting = "expected a string, or {\"base64\": \"...\"} for bytes that are not UTF-8"
 )]
 enum Text<'a> {
     Utf8(Cow<'a, str>),
@@ -182,7 +186,7 @@ impl<'de> DeserializeAs<'de, Bytes> for TextOrBase64 {
             Text::Utf8(text) => Ok(text.into_owned().into()),
             Text::Base64 { base64 } => {
                 let bytes = STANDARD.decode(&*base64).map(Bytes::from);
-                bytes.map_err(|why| D::Error::custom(format!("this is not base64: {why}")))
+                bytes.map_err(|why| D::Error::custom(format!("invalid base64: {why}")))
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Keys: the credentials that callers come with.
+//! Requests that create, change, revoke and delegate API keys, and the types that describe a
+//! caller's identity and rights.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,7 +24,7 @@ operations! { "keys":
     ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone];
 }
 
-/// Sorts of callers.
+/// The kind of a principal, which is the identity that a caller acts as.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
@@ -31,14 +32,14 @@ pub enum PrincipalKind {
     /// A person.
     #[default]
     User,
-    /// A program acting for a person or by itself.
+    /// A program that acts for a person or on its own.
     Agent,
     /// The node itself.
     System,
 }
 
 impl PrincipalKind {
-    /// The name as people and doors write it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -49,7 +50,7 @@ impl PrincipalKind {
     }
 }
 
-/// What a key grants, each including the one before.
+/// The rights that an API key grants. Each level includes the previous one.
 #[derive(
     Clone,
     Copy,
@@ -67,17 +68,17 @@ impl PrincipalKind {
 #[serde(rename_all = "kebab-case")]
 #[schemars(inline)]
 pub enum Rights {
-    /// Read files, listings, history.
+    /// May read files, listings and history.
     #[default]
     ReadOnly,
-    /// Change files too.
+    /// May also change files.
     ReadWrite,
-    /// Manage keys, garbage collection and settings too.
+    /// May also manage keys, garbage collection and settings.
     Admin,
 }
 
 impl Rights {
-    /// The name as people and doors write it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -96,82 +97,85 @@ impl FromStr for Rights {
             "read-only" => Ok(Self::ReadOnly),
             "read-write" => Ok(Self::ReadWrite),
             "admin" => Ok(Self::Admin),
-            _ => Err(Error::invalid("rights are read-only, read-write or admin")
-                .with("rights", text.escape_debug())),
+            _ => Err(
+                Error::invalid("invalid rights; expected read-only, read-write or admin")
+                    .with("rights", text.escape_debug()),
+            ),
         }
     }
 }
 
-/// How often a key may ask.
+/// The rate limit of an API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(inline)]
 pub struct Rate {
-    /// Requests a second, on average.
+    /// The average number of requests allowed per second.
     pub per_second: u32,
-    /// Most requests at once, after a pause.
+    /// The maximum number of requests allowed in a burst after an idle period.
     pub burst: u32,
 }
 
-/// Who the key says the caller is.
+/// The identity and rights of the caller, as determined by its API key.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Identity {
-    /// Which sort of caller.
+    /// The kind of principal.
     pub kind: PrincipalKind,
-    /// Its name.
+    /// The id of the principal.
     pub id: String,
     /// The key's public id.
     pub key_id: Option<String>,
-    /// The zone the key is bound to.
+    /// The zone that the key belongs to.
     pub zone: String,
-    /// What it may do there.
+    /// The rights that the key grants in that zone.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched, but for `other_prefixes`.
+    /// The path that the key is confined to, apart from `other_prefixes`.
     pub prefix: Option<String>,
-    /// Further paths that it reaches.
+    /// Additional paths that the key may access.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_prefixes: Vec<String>,
-    /// What the node's clock says; an older node does not tell.
+    /// The current time on the node. Older nodes omit it.
     #[serde_as(as = "Option<Rfc3339>")]
     pub now: Option<Timestamp>,
 }
 
-/// What is known of a key; never its secret.
+/// The properties of an API key. The secret is never included.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Key {
-    /// Its public id.
+    /// The public id of the key.
     pub key_id: String,
-    /// What people call it.
+    /// A human-readable name for the key.
     pub name: String,
-    /// Which sort of caller bears it.
+    /// The kind of principal that the key authenticates.
     pub kind: PrincipalKind,
-    /// Who bears it.
+    /// The id of the principal that the key authenticates.
     pub id: String,
-    /// The zone it is bound to.
+    /// The zone that the key belongs to.
     pub zone: String,
-    /// What it may do there.
+    /// The rights that the key grants in that zone.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched, but for `other_prefixes`.
+    /// The path that the key is confined to, apart from `other_prefixes`.
     pub prefix: Option<String>,
-    /// Further paths that it reaches.
+    /// Additional paths that the key may access.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_prefixes: Vec<String>,
-    /// When it was made.
+    /// When the key was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// When it ends.
+    /// When the key expires.
     #[serde_as(as = "Option<Rfc3339>")]
     pub expires: Option<Timestamp>,
-    /// When it was ended.
+    /// When the key was revoked.
     #[serde_as(as = "Option<Rfc3339>")]
     pub revoked: Option<Timestamp>,
-    /// How often it may ask, if not as often as the node lets every key.
+    /// The key's own rate limit. If absent, the node's default applies.
     pub rate: Option<Rate>,
-    /// Of a delegation: the public id of the key that it was made with, and ends with.
+    /// For a delegated key, the public id of the key that created it. The delegated key becomes
+    /// invalid when that key does.
     pub delegated_by: Option<String>,
 }
 
@@ -179,23 +183,23 @@ pub struct Key {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct KeyPage {
-    /// By id.
+    /// The keys, ordered by id.
     pub keys: Vec<Key>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// A key just made.
+/// A newly created API key, with its secret.
 #[derive(Clone, Serialize, JsonSchema)]
 pub struct NewKey {
-    /// What is known of it.
+    /// The properties of the key.
     pub key: Key,
-    /// `sk-...`: kept nowhere, shown once.
+    /// The secret, `sk-...`. It is not stored, and is returned only this once.
     pub secret: String,
 }
 
 impl fmt::Debug for NewKey {
-    /// Without the secret.
+    /// Formats the key without its secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NewKey")
             .field("key", &self.key)
@@ -203,121 +207,121 @@ impl fmt::Debug for NewKey {
     }
 }
 
-/// Who the key says the caller is.
+/// Show the identity and rights of your API key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Whoami {}
 
-/// Make a key.
+/// Create an API key.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateKey {
-    /// What people call it.
+    /// A human-readable name for the key.
     pub name: String,
-    /// `user` (default) or `agent`.
+    /// The kind of principal: `user` (the default) or `agent`.
     #[serde(default)]
     pub kind: PrincipalKind,
-    /// Who the key's bearer is.
+    /// The id of the principal that the key authenticates.
     pub id: String,
-    /// The caller's zone unless given.
+    /// The zone that the key belongs to. Defaults to the caller's zone.
     pub zone: Option<String>,
-    /// `read-only`, `read-write` or `admin`.
+    /// The rights of the key: `read-only`, `read-write` or `admin`.
     pub rights: Rights,
-    /// An absolute path: nothing outside of it may be touched, but for `other_prefixes`.
+    /// An absolute path that the key is confined to, apart from `other_prefixes`.
     pub prefix: Option<String>,
-    /// Further paths that it reaches; up to 31.
+    /// Additional paths that the key may access, at most 31.
     #[serde(default)]
     pub other_prefixes: Vec<String>,
-    /// When it ends.
+    /// When the key expires.
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]
     pub expires: Option<Timestamp>,
 }
 
-/// List keys, those revoked or expired too.
+/// List API keys, including revoked and expired ones.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListKeys {
-    /// Most keys; 1,000 unless given.
+    /// The maximum number of keys to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// What is known of a key.
+/// Show the properties of an API key.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetKey {
-    /// Its public id.
+    /// The public id of the key.
     pub key_id: String,
 }
 
-/// Change a key.
+/// Change the name, rights or expiry of an API key.
 ///
-/// What is left out stays.
+/// Omitted fields are left unchanged.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdateKey {
-    /// Its public id.
+    /// The public id of the key.
     pub key_id: String,
-    /// What people call it.
+    /// The new name.
     pub name: Option<String>,
-    /// `read-only`, `read-write` or `admin`.
+    /// The new rights: `read-only`, `read-write` or `admin`.
     pub rights: Option<Rights>,
-    /// `null`: it ends no more by itself.
+    /// The new expiry time, or `null` for a key that never expires.
     #[serde_as(as = "OrNever")]
     #[serde(default)]
     pub expires: Option<Option<Timestamp>>,
 }
 
-/// Set how often a key may ask.
+/// Set the rate limit of an API key.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LimitKey {
-    /// Its public id.
+    /// The public id of the key.
     pub key_id: String,
-    /// As often as the node lets every key unless given.
+    /// The new rate limit. If omitted, the node's default applies.
     pub rate: Option<Rate>,
 }
 
-/// End a key, at once.
+/// Revoke an API key, with immediate effect.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RevokeKey {
-    /// Its public id.
+    /// The public id of the key.
     pub key_id: String,
 }
 
-/// Give an agent a part of your own rights for a time, as a key.
+/// Create a temporary API key that gives an agent a subset of your rights.
 ///
-/// It may do what you may at each moment, within these bounds, and may pass on less. Revoking that key or
-/// yours ends it.
+/// Within the given limits, the agent may do whatever you may do at the time of each request, and
+/// it may delegate a subset in turn. Revoking either its key or yours ends the delegation.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Delegate {
-    /// What to call the agent. In the log it is `agent:NAME~KEY`.
+    /// A name for the agent. The operation log shows it as `agent:NAME~KEY`.
     pub agent: String,
-    /// `read-only` or `read-write`.
+    /// The rights to delegate: `read-only` or `read-write`.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched.
+    /// The path that the agent is confined to.
     pub path: String,
-    /// When it ends, unless your key does before.
+    /// When the delegation expires. It ends earlier if your own key does.
     #[serde_as(as = "Rfc3339")]
     pub until: Timestamp,
 }
 
-/// What you have delegated, and what was passed on of it; for an administrator, all delegations.
+/// List the keys that you delegated, directly or indirectly. Administrators see all delegations.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -1,4 +1,5 @@
-//! What agents did, and the playbooks that they draw from it.
+//! Requests for trajectories and playbooks. A trajectory records what an agent did for one task,
+//! and a playbook collects advice learned from such tasks.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -29,247 +30,249 @@ operations! { "learning":
         "list_playbooks", Get "/api/v2/playbooks", "Learning/AllPlaybooks" [Zone];
 }
 
-/// What happened in a trajectory.
+/// The kind of an event in a trajectory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum TrajectoryEventKind {
-    /// Something was done, decided or seen; the label says which.
+    /// An action, decision or observation. The label states which.
     #[default]
     Step,
-    /// It began; the text is the task, the label its kind.
+    /// The start of the trajectory. The text is the task, and the label is the kind of task.
     Start,
-    /// It ended; the label says how, like `success` or `failure`.
+    /// The end of the trajectory. The label is the outcome, such as `success` or `failure`.
     End,
-    /// Somebody judged it; the label says who or what.
+    /// An evaluation of the trajectory. The label names its source.
     Feedback,
-    /// Its lessons are to be drawn again; the text says why.
+    /// A request to extract the lessons again. The text gives the reason.
     Relearn,
-    /// Its lessons were drawn.
+    /// Lessons were extracted from the trajectory.
     Reflected,
 }
 
-/// One line of a trajectory.
+/// One event in a trajectory, stored as one line of its file.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TrajectoryEvent {
-    /// What.
+    /// The kind of event.
     #[serde(default)]
     pub kind: TrajectoryEventKind,
-    /// A word, as the kind says.
+    /// A short label, whose meaning depends on the kind of event.
     pub label: Option<String>,
-    /// What there is to say.
+    /// A description of the event.
     pub text: Option<String>,
-    /// From 0 to 1.
+    /// A score from 0 to 1.
     pub score: Option<f64>,
-    /// Anything else.
+    /// Arbitrary additional data, as JSON.
     pub data: Option<Value>,
-    /// As `kind:id`. The node sets it.
+    /// The principal that added the event, as `kind:id`. The node sets this field.
     pub by: Option<String>,
-    /// When. The node sets it.
+    /// When the event was added. The node sets this field.
     #[serde_as(as = "Option<Rfc3339>")]
     pub time: Option<Timestamp>,
 }
 
-/// What an agent did for one task: a file of JSON lines.
+/// The record of what an agent did for one task, stored as a JSON Lines file.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Trajectory {
-    /// It sorts by time.
+    /// The id of the trajectory. Ids sort by creation time.
     pub id: String,
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// What was to be done.
+    /// A description of the task.
     pub task: String,
-    /// Of the task.
+    /// The kind of task.
     pub kind: Option<String>,
-    /// Who began it.
+    /// The principal that started the trajectory.
     pub by: String,
-    /// `in_progress`, or the label of its end.
+    /// `in_progress`, or the label of the end event.
     pub status: String,
-    /// The latest that it was given.
+    /// The most recent score.
     pub score: Option<f64>,
-    /// It was marked since its lessons were last drawn.
+    /// Whether relearning was requested after lessons were last extracted.
     pub needs_relearning: bool,
-    /// In order.
+    /// The events, in order.
     pub events: Vec<TrajectoryEvent>,
 }
 
-/// Begin to record what you do for a task.
+/// Start a trajectory, which records what you do for a task.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StartTrajectory {
-    /// What is to be done.
+    /// A description of the task.
     pub task: String,
-    /// Of the task.
+    /// The kind of task.
     pub kind: Option<String>,
 }
 
-/// Add a step, its end, or feedback to a trajectory.
+/// Add a step, an end event or feedback to a trajectory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AddToTrajectory {
-    /// Which.
+    /// The id of the trajectory.
     pub id: String,
-    /// What happened.
+    /// The event to add.
     pub event: TrajectoryEvent,
 }
 
-/// A trajectory with all its events.
+/// Show a trajectory with all of its events.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetTrajectory {
-    /// Which.
+    /// The id of the trajectory.
     pub id: String,
 }
 
-/// The newest trajectories, without their steps.
+/// List the newest trajectories, without their steps.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListTrajectories {
-    /// Only with this.
+    /// Only list trajectories with this status.
     pub status: Option<String>,
-    /// Only for tasks of this kind.
+    /// Only list trajectories for this kind of task.
     pub kind: Option<String>,
-    /// Only those that this agent or user began.
+    /// Only list trajectories that this agent or user started.
     pub by: Option<String>,
-    /// Only those that were marked.
+    /// Only list trajectories that are marked for relearning.
     #[serde(default)]
     pub needs_relearning: bool,
-    /// Most: 50 unless given, and up to 1,000.
+    /// The maximum number of trajectories to return. Defaults to 50; at most 1,000.
     pub limit: Option<usize>,
 }
 
-/// Some trajectories.
+/// A list of trajectories.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Trajectories {
-    /// The newest first.
+    /// The trajectories, newest first.
     pub trajectories: Vec<Trajectory>,
 }
 
-/// Let the node's language model draw lessons from a trajectory. They become memories that wait for approval.
+/// Extract lessons from a trajectory with the node's language model. The lessons are stored as
+/// memories that await approval.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Reflect {
-    /// Which.
+    /// The id of the trajectory.
     pub id: String,
 }
 
-/// What was learned.
+/// The lessons extracted from a trajectory.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Lessons {
-    /// Of the kind `lesson`.
+    /// The lessons, as memories of the kind `lesson`.
     pub memories: Vec<Memory>,
 }
 
-/// How a playbook changes.
+/// The kind of a change to a playbook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum DeltaKind {
-    /// A new entry with this text, unless one says it already.
+    /// Add an entry with the given text, unless one already exists.
     #[default]
     Add,
-    /// The entry gets this text.
+    /// Replace the text of the entry.
     Update,
-    /// The entries become the first, with the sum of their counters, and this text if there is one.
+    /// Merge the entries into the first one, summing their counters. If a text is given, it
+    /// replaces the entry's text.
     Merge,
-    /// The entries go.
+    /// Delete the entries.
     Delete,
-    /// The entries have helped once more.
+    /// Increment the `helpful` counter of the entries.
     Helpful,
-    /// The entries have misled once more.
+    /// Increment the `harmful` counter of the entries.
     Harmful,
 }
 
-/// One change of a playbook.
+/// One change to a playbook.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlaybookDelta {
-    /// Which.
+    /// The kind of change.
     #[serde(default)]
     pub kind: DeltaKind,
-    /// The entries that it is about.
+    /// The ids of the entries to change.
     #[serde(default)]
     pub ids: Vec<String>,
-    /// One line.
+    /// The text of the entry, on one line.
     pub text: Option<String>,
-    /// Where a new entry goes; `Strategies` unless given.
+    /// The section for a new entry. Defaults to `Strategies`.
     pub section: Option<String>,
 }
 
-/// Advice that is changed entry by entry: a file of Markdown.
+/// A Markdown file of advice that is updated one entry at a time.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Playbook {
-    /// What it is called.
+    /// The name of the playbook.
     pub name: String,
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// What it is for.
+    /// A description of the playbook's purpose.
     pub description: String,
-    /// Of the file.
+    /// The version of the file.
     pub version: u64,
-    /// In order.
+    /// The entries, in order.
     pub entries: Vec<PlaybookEntry>,
 }
 
 /// One piece of advice.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct PlaybookEntry {
-    /// The same wherever the same text is added.
+    /// The id of the entry. Adding the same text always produces the same id.
     pub id: String,
-    /// The heading above it.
+    /// The heading that the entry is under.
     pub section: String,
-    /// What it says.
+    /// The text of the entry.
     pub text: String,
-    /// How often it has helped.
+    /// How many times the entry was reported as helpful.
     pub helpful: u64,
-    /// How often it has misled.
+    /// How many times the entry was reported as harmful.
     pub harmful: u64,
 }
 
-/// Change a playbook by deltas, all or none; it is made if it is missing.
+/// Apply changes to a playbook atomically, and create the playbook if it does not exist.
 ///
-/// What others change at the same time is kept.
+/// Concurrent changes by others are preserved.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdatePlaybook {
-    /// Which.
+    /// The name of the playbook.
     pub name: String,
-    /// What it is for.
+    /// A description of the playbook's purpose.
     pub description: Option<String>,
-    /// In order.
+    /// The changes, in the order in which they are applied.
     #[serde(default)]
     pub deltas: Vec<PlaybookDelta>,
 }
 
-/// A playbook with its entries.
+/// Show a playbook with its entries.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetPlaybook {
-    /// Which.
+    /// The name of the playbook.
     pub name: String,
 }
 
-/// All playbooks.
+/// List all playbooks.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListPlaybooks {}
 
-/// Up to 1,000.
+/// A list of at most 1,000 playbooks.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Playbooks {
-    /// By name.
+    /// The playbooks, ordered by name.
     pub playbooks: Vec<Playbook>,
 }

@@ -1,9 +1,10 @@
-//! The nouns that every door speaks, and the operations that they offer.
-//! This crate is meant for users who call a node or embed Nexus.
+//! The requests, responses and data types of the Nexus API, shared by every protocol. This crate is
+//! meant for users who call a node or embed Nexus.
 //!
-//! A noun stands here once, as a type of Rust that is also the JSON of REST and of the command line;
-//! `nexus-proto` has it as a message of gRPC. A request is an [`Operation`]: its [`Row`] says how
-//! each door offers it.
+//! Each type is defined here in Rust, and its serialised form is the JSON that the REST API and the
+//! command line use. `nexus-proto` converts the types to and from gRPC messages. Each request
+//! implements [`Operation`] or [`Streamed`], and its descriptor, a [`Row`], gives its REST route
+//! and gRPC method.
 #![deny(missing_docs)]
 
 mod audit;

@@ -1,4 +1,5 @@
-//! Links that people without a key can follow.
+//! Requests that manage public links, which give read access to a file or directory without an API
+//! key.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -17,57 +18,62 @@ operations! { "links":
         "revoke_public_link", Delete "/api/v2/public-links/{id}", "Links/Revoke" [Zone];
 }
 
-/// An address at which a file or directory is read without a key.
+/// A URL at which a file or directory can be read without an API key.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct PublicLink {
-    /// Its public id.
+    /// The public id of the link.
     pub id: String,
-    /// What it shows.
+    /// The path of the file or directory that the link shares.
     pub path: String,
-    /// With whose eyes, as `kind:id`.
+    /// The principal that created the link, as `kind:id`. The link shows only what this principal
+    /// may read.
     pub maker: String,
-    /// Whether it asks for one.
+    /// Whether the link requires a password.
     pub has_password: bool,
-    /// When it ends.
+    /// When the link expires.
     #[serde_as(as = "Option<Rfc3339>")]
     pub until: Option<Timestamp>,
-    /// Told once, when it is made. Without the setting `public_url` it is only what follows the node's URL.
+    /// The URL of the link, returned only when the link is created. Unless the `public_url` setting
+    /// is set, it is a path relative to the node's URL.
     pub address: Option<String>,
-    /// For people to read, when it is made: the restricted files that it shows.
+    /// Human-readable warnings about restricted files that the link exposes, returned when the link
+    /// is created.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Make an address at which a file or directory is read without a key. For its owners.
+/// Create a URL at which a file or directory can be read without an API key. Only its owners may do
+/// this.
 ///
-/// It shows what you may read at that path at the moment of each request.
+/// The link shows whatever you may read at that path at the time of each request.
 #[serde_as]
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreatePublicLink {
-    /// What.
+    /// The path of the file or directory that the link shares.
     pub path: String,
-    /// When it ends; never unless given.
+    /// When the link expires. By default it never does.
     #[serde_as(as = "Option<Rfc3339>")]
     pub until: Option<Timestamp>,
-    /// Asked for by Basic authentication, with any name.
+    /// A password that the link requires through HTTP Basic authentication, with any user name.
     pub password: Option<String>,
 }
 
-/// The links that you have made; for administrators, all.
+/// List the public links that you created. Administrators see all links.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListPublicLinks {}
 
-/// End a link, at once. For its maker and the owners of what it shows.
+/// Revoke a public link, with immediate effect. Its creator and the owners of the shared path may
+/// do this.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RevokePublicLink {
-    /// Which.
+    /// The public id of the link.
     pub id: String,
 }

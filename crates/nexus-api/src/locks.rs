@@ -1,4 +1,5 @@
-//! Locks: leases on a file, a directory or a free name.
+//! Requests for advisory locks. A lock is held through a lease that expires, and applies to a file,
+//! a directory or an arbitrary name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,45 +23,50 @@ operations! { "locks":
     ForceUnlock => Forced: "force_unlock", Post "/api/v2/locks/force-unlock", "Locks/ForceUnlock" [Zone];
 }
 
-/// Who may hold a lock together.
+/// How many holders a lock may have at the same time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, JsonSchema)]
 #[serde(tag = "mode", rename_all = "snake_case")]
 pub enum LockMode {
-    /// One.
+    /// The lock has a single holder.
     #[default]
     Exclusive,
-    /// All who share it.
+    /// The lock has any number of holders, all in shared mode.
     Shared,
-    /// So many: a semaphore. Everybody who uses it at a time has to say the same number.
+    /// The lock is a semaphore with a fixed number of permits. All concurrent users must specify
+    /// the same number.
     Counting {
-        /// 1 to 1,000.
+        /// The number of permits, from 1 to 1,000.
         permits: u32,
     },
 }
 
 impl LockMode {
-    /// The mode of that name; `permits` are a counting lock's.
+    /// Parses the name of a mode. `permits` applies only to a counting lock.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for another name, for permits of another mode, and for a counting lock
-    /// without any.
+    /// Returns `InvalidArgument` if the name is unknown, if a counting lock has no `permits`, or if
+    /// another mode has them.
     pub fn named(name: &str, permits: Option<u32>) -> Result<Self> {
         match (name, permits) {
             ("exclusive", None) => Ok(Self::Exclusive),
             ("shared", None) => Ok(Self::Shared),
             ("counting", Some(permits)) => Ok(Self::Counting { permits }),
-            ("counting", None) => Err(Error::invalid("say how many permits the lock has")),
+            ("counting", None) => Err(Error::invalid(
+                "a counting lock needs a number of permits; specify how many",
+            )),
             ("exclusive" | "shared", Some(_)) => Err(Error::invalid(
-                "only a counting lock has permits; leave them out, or ask for a counting one",
+                "only a counting lock has permits; omit them, or request a counting lock",
             )
             .with("mode", name)),
-            _ => Err(Error::invalid("a lock is exclusive, shared or counting")
-                .with("mode", name.escape_debug())),
+            _ => Err(
+                Error::invalid("invalid lock mode; expected exclusive, shared or counting")
+                    .with("mode", name.escape_debug()),
+            ),
         }
     }
 
-    /// The name as people and doors write it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -70,7 +76,7 @@ impl LockMode {
         }
     }
 
-    /// Of a counting lock, how many may hold it.
+    /// Returns the number of permits of a counting lock.
     #[must_use]
     pub const fn permits(self) -> Option<u32> {
         match self {
@@ -80,22 +86,22 @@ impl LockMode {
     }
 }
 
-/// How to ask for a lease.
+/// Options for acquiring a lease.
 #[derive(Clone, Copy, Debug)]
 pub struct AcquireOptions {
-    /// Who may hold the lock besides.
+    /// The lock mode, which determines who else may hold the lock at the same time.
     pub mode: LockMode,
-    /// How long the lease holds unless it is extended: 1 ms to 24 hours.
+    /// How long the lease lasts unless it is extended, from 1 ms to 24 hours.
     pub ttl: Duration,
-    /// How long to wait while others hold the lock: up to an hour, 0 for not at all.
+    /// How long to wait while others hold the lock, at most one hour. Zero means not to wait.
     pub wait: Duration,
-    /// When the grant is acknowledged. A `Relaxed` one that a power failure takes back is no
-    /// danger: its fence holds nothing from then on, and its token is never given again.
+    /// When the grant is acknowledged. Losing a `Relaxed` grant in a power failure is safe: changes
+    /// fenced by that lease are rejected from then on, and its token is never reused.
     pub durability: Durability,
 }
 
 impl Default for AcquireOptions {
-    /// Exclusive, for 30 seconds, without waiting, durable.
+    /// Returns options for a durable, exclusive lease of 30 seconds, without waiting.
     fn default() -> Self {
         Self {
             mode: LockMode::Exclusive,
@@ -106,36 +112,38 @@ impl Default for AcquireOptions {
     }
 }
 
-/// A lease that is held.
+/// A lease that is currently held on a lock.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Lease {
-    /// What it is on, by a name that renames do not change: `ino:42` or `name:deploy`.
+    /// The locked resource, in a form that renames do not affect: `ino:42` or `name:deploy`.
     pub resource: String,
-    /// Where that is now; none for a free name, and for a file that is gone.
+    /// The current path of the resource. Absent for a `name:` lock and for a deleted file.
     pub path: Option<String>,
-    /// The commit that granted it: of one lock, later tokens are larger.
+    /// The fencing token, which is the revision of the commit that granted the lease. Later leases
+    /// on the same lock have larger tokens.
     pub token: u64,
-    /// Who may hold the lock besides.
+    /// The lock mode, which determines who else may hold the lock at the same time.
     #[serde(flatten)]
     pub mode: LockMode,
-    /// Whose it is, as `kind:id`.
+    /// The holder, as `kind:id`.
     pub holder: String,
-    /// For whom the holder acts.
+    /// The principal on whose behalf the holder acts.
     pub on_behalf_of: Option<String>,
-    /// In which run of an agent.
+    /// The session in which the lease was acquired.
     pub session: Option<String>,
-    /// When it was granted.
+    /// When the lease was granted.
     #[serde_as(as = "Rfc3339")]
     pub acquired: Timestamp,
-    /// When it ends unless it is extended.
+    /// When the lease expires unless it is extended.
     #[serde_as(as = "Rfc3339")]
     pub expires: Timestamp,
 }
 
 impl Lease {
-    /// What a change carries that is to be committed only while this lease is held.
+    /// Returns the fence to send with a change that must be committed only while this lease is
+    /// held.
     #[must_use]
     pub fn fence(&self) -> Fence {
         Fence {
@@ -148,9 +156,9 @@ impl Lease {
 /// A lease that must still be held when a change is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fence {
-    /// The lease.
+    /// The token of the lease.
     pub token: u64,
-    /// What it is on: `/a/path`, `ino:42` or `name:deploy`.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: String,
 }
 
@@ -163,7 +171,7 @@ impl fmt::Display for Fence {
 impl FromStr for Fence {
     type Err = Error;
 
-    /// Reads `TOKEN RESOURCE`.
+    /// Parses `TOKEN RESOURCE`.
     fn from_str(text: &str) -> Result<Self> {
         let parts = text.split_once(' ').filter(|(_, rest)| !rest.is_empty());
         let fence = parts.and_then(|(token, resource)| {
@@ -174,43 +182,43 @@ impl FromStr for Fence {
         });
         fence.ok_or_else(|| {
             Error::invalid(
-                "a fence is the token of a lease and what it is on, like '4711 /docs/a.txt' or \
-                 '4711 name:deploy'",
+                "invalid fence; expected a lease token and a resource, such as '4711 \
+                 /docs/a.txt' or '4711 name:deploy'",
             )
         })
     }
 }
 
-/// Somebody who waits for a lease.
+/// A caller that is waiting for a lease.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LockWaiter {
-    /// Who, as `kind:id`.
+    /// The waiting principal, as `kind:id`.
     pub holder: String,
-    /// For whom.
+    /// The principal on whose behalf the waiter acts.
     pub on_behalf_of: Option<String>,
-    /// In which run of an agent.
+    /// The waiter's session.
     pub session: Option<String>,
-    /// What it asks for.
+    /// The requested lock mode.
     #[serde(flatten)]
     pub mode: LockMode,
-    /// Since when.
+    /// When the wait began.
     #[serde_as(as = "Rfc3339")]
     pub since: Timestamp,
 }
 
-/// A lock that somebody holds or waits for.
+/// The holders and waiters of a lock.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LockState {
-    /// What it is on: `ino:42` or `name:deploy`.
+    /// The locked resource, in a form that renames do not affect: `ino:42` or `name:deploy`.
     pub resource: String,
-    /// Where that is now; none for a free name.
+    /// The current path of the resource. Absent for a `name:` lock.
     pub path: Option<String>,
-    /// Those who hold it, in the order of their tokens.
+    /// The leases that are held, ordered by token.
     pub leases: Vec<Lease>,
-    /// Those who wait, first come first.
+    /// The waiters, in order of arrival.
     pub waiters: Vec<LockWaiter>,
 }
 
@@ -218,52 +226,55 @@ pub struct LockState {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LockPage {
-    /// By resource.
+    /// The locks, ordered by resource.
     pub locks: Vec<LockState>,
-    /// Where the next page begins; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// What a forced unlock did.
+/// The result of a forced unlock.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Forced {
-    /// Under which it is in the log.
+    /// The revision at which the operation log records the unlock.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// The leases that ended.
+    /// The leases that were ended.
     pub leases: Vec<Lease>,
 }
 
-/// Ask for a lease.
+/// Acquire a lease on a lock.
 ///
-/// Who waits is served in the order of asking; a request that is broken off leaves the queue. A
-/// change that carries the header `x-nexus-fence: TOKEN RESOURCE`, percent-encoded, up to 8 times,
-/// is refused with `conflict` unless those leases are held when it is committed.
+/// Waiters are served in order of arrival, and a cancelled request leaves the queue. To fence a
+/// change, send it with the header `x-nexus-fence: TOKEN RESOURCE`, percent-encoded, for up to 8
+/// leases. The change fails with `conflict` unless all those leases are held when it is committed.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AcquireLock {
-    /// A file or directory, `/a/path` or `ino:42`, or a free name, `name:deploy`.
+    /// The resource to lock: a file or directory (`/a/path` or `ino:42`), or an arbitrary name
+    /// (`name:deploy`).
     pub resource: String,
-    /// `exclusive` (default), `shared` or `counting`.
+    /// The lock mode: `exclusive` (the default), `shared` or `counting`.
     pub mode: Option<String>,
-    /// Of a counting lock, 1 to 1,000; everybody who uses it at a time says the same number.
+    /// The number of permits of a counting lock, from 1 to 1,000. All concurrent users must specify
+    /// the same number.
     pub permits: Option<u32>,
-    /// How long the lease holds unless it is extended: 1 to 86,400,000.
+    /// How long the lease lasts unless it is extended, from 1 to 86,400,000 milliseconds.
     pub ttl_ms: u64,
-    /// How long to wait while others hold the lock: up to 3,600,000.
+    /// How long to wait while others hold the lock, at most 3,600,000 milliseconds.
     #[serde(default)]
     pub wait_ms: u64,
-    /// When the grant is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
 impl AcquireLock {
-    /// Asks for a lease on `resource`.
+    /// Creates a request for a lease on `resource`.
     #[must_use]
     pub fn new(resource: &str, options: AcquireOptions) -> Self {
         Self {
@@ -276,11 +287,11 @@ impl AcquireLock {
         }
     }
 
-    /// How it asks.
+    /// Returns the options of this request.
     ///
     /// # Errors
     ///
-    /// As [`LockMode::named`].
+    /// Fails in the same cases as [`LockMode::named`].
     pub fn options(&self) -> Result<AcquireOptions> {
         Ok(AcquireOptions {
             mode: LockMode::named(self.mode.as_deref().unwrap_or("exclusive"), self.permits)?,
@@ -295,73 +306,77 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Let a lease hold for longer.
+/// Extend a lease.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExtendLock {
-    /// What it is on.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: String,
-    /// The lease.
+    /// The token of the lease.
     pub token: u64,
-    /// From now on: 1 to 86,400,000. A lease is never shortened.
+    /// How long the lease lasts from now, from 1 to 86,400,000 milliseconds. A lease is never
+    /// shortened.
     pub ttl_ms: u64,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Give a lease up.
+/// Release a lease.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReleaseLock {
-    /// What it is on.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: String,
-    /// The lease.
+    /// The token of the lease.
     pub token: u64,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Who holds a lock and who waits for it.
+/// Show the holders and waiters of a lock.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct InspectLock {
-    /// What it is on.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: String,
 }
 
-/// The locks that somebody holds or waits for.
+/// List the locks that have holders or waiters.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListLocks {
-    /// Those on this path and below it.
+    /// Only list locks at or below this path.
     pub path_prefix: Option<String>,
-    /// Those that somebody, as `kind:id`, holds or waits for.
+    /// Only list locks that this principal, given as `kind:id`, holds or waits for.
     pub holder: Option<String>,
-    /// Most locks; 1,000 unless given.
+    /// The maximum number of locks to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// End leases whoever holds them.
+/// End the leases on a lock, regardless of who holds them.
 ///
-/// Those of others take admin rights. It is on record in the log.
+/// Ending another principal's lease requires admin rights. The unlock is recorded in the operation
+/// log.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ForceUnlock {
-    /// What they are on.
+    /// The locked resource: `/a/path`, `ino:42` or `name:deploy`.
     pub resource: String,
-    /// One lease; all unless given.
+    /// The token of the lease to end. By default, all leases are ended.
     pub token: Option<u64>,
 }

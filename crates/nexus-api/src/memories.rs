@@ -1,4 +1,5 @@
-//! What agents and people have learned.
+//! Requests that store, recall and erase memories. A memory is a Markdown file that holds something
+//! an agent or a person has learned.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -28,355 +29,360 @@ operations! { "memories":
         "list_memory_directories", Get "/api/v2/memories/directories", "Memories/Directories" [Zone];
 }
 
-/// For whom a memory is. It says who recalls it without asking for it; who may read it is up to the permissions.
+/// The audience of a memory. The scope determines who recalls the memory by default; permissions
+/// determine who may read it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum MemoryScope {
-    /// To remember: that of the agent or user who asks. To recall: all but those of other agents and users.
+    /// When storing, the scope of the calling agent or user. When recalling, all memories except
+    /// the personal ones of other agents and users.
     #[default]
     Mine,
-    /// For one agent.
+    /// Memories for one agent.
     Agent,
-    /// For one user, and their agents.
+    /// Memories for one user and that user's agents.
     User,
-    /// For all who work here.
+    /// Memories for everyone who works in the zone.
     Zone,
-    /// For all, and not about this work alone.
+    /// General memories for everyone, which are not specific to the work in this zone.
     Global,
-    /// To recall: those of others too.
+    /// When recalling, all memories, including those of other agents and users.
     All,
 }
 
-/// Whether a memory is in use.
+/// Whether the memory is active or awaits approval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum MemoryState {
-    /// It is recalled.
+    /// The memory is active, and can be recalled.
     #[default]
     Active,
-    /// It waits for approval.
+    /// The memory awaits approval.
     Pending,
 }
 
-/// What became of something that was to be remembered.
+/// The outcome of storing a memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum RememberOutcome {
-    /// It is a new memory.
+    /// A new memory was created.
     #[default]
     Stored,
-    /// It was known; that memory says who else told it.
+    /// An equivalent memory existed, and the caller was added to its sources.
     Merged,
-    /// It was only what had been recalled, and nothing changed.
+    /// The text only repeated a recalled memory, so nothing changed.
     Recalled,
-    /// The memory of that name has a new version.
+    /// A memory with the same name existed, and now has a new version.
     Replaced,
 }
 
-/// That one thing has to do with another.
+/// A relation between two entities.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemoryRelation {
-    /// Like `Ada`.
+    /// The subject, such as `Ada`.
     pub subject: String,
-    /// Like `leads`.
+    /// The relation, such as `leads`.
     pub relation: String,
-    /// Like `billing`.
+    /// The object, such as `billing`.
     pub object: String,
 }
 
-/// A memory: a file of Markdown.
+/// A memory, which is stored as a Markdown file.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Memory {
-    /// Which is its id, too.
+    /// The path of the file, which is also the id of the memory.
     pub path: String,
-    /// What it says. Of a long one that was recalled, the passage that fits.
+    /// The text of the memory. When a long memory is recalled, only the matching passage is
+    /// returned.
     pub text: String,
-    /// For whom it is.
+    /// The audience of the memory.
     pub scope: MemoryScope,
-    /// Like `fact`, `preference` or `lesson`.
+    /// The kind of memory, such as `fact`, `preference` or `lesson`.
     pub kind: String,
-    /// Whether it is in use.
+    /// Whether the memory is active or awaits approval.
     pub state: MemoryState,
-    /// From 0 to 1.
+    /// The importance, from 0 to 1.
     pub importance: f64,
-    /// What is left of that by now.
+    /// The current importance, after decay over time.
     pub weight: f64,
-    /// It does not fade.
+    /// Whether the memory is exempt from decay.
     pub pinned: bool,
-    /// To choose by.
+    /// Tags by which memories can be filtered.
     pub tags: Vec<String>,
-    /// What it is about.
+    /// The entities that the memory is about.
     pub entities: Vec<String>,
-    /// Among those.
+    /// The relations between those entities.
     pub relations: Vec<MemoryRelation>,
-    /// Who told it, the first and the latest.
+    /// The first and the most recent contributors of the memory.
     pub sources: Vec<MemorySource>,
-    /// Since when it holds.
+    /// When the memory became valid.
     #[serde_as(as = "Rfc3339")]
     pub valid_from: Timestamp,
-    /// When it ceased to.
+    /// When the memory stopped being valid.
     #[serde_as(as = "Option<Rfc3339>")]
     pub valid_until: Option<Timestamp>,
-    /// The memory that holds since.
+    /// The path of the memory that superseded this one.
     pub superseded_by: Option<String>,
-    /// When it is forgotten.
+    /// When the memory is erased automatically.
     #[serde_as(as = "Option<Rfc3339>")]
     pub forget_after: Option<Timestamp>,
-    /// Of one that a query found; only its order means something.
+    /// The relevance score, if a query found the memory. It is meaningful only relative to the
+    /// other results.
     pub score: Option<f64>,
 }
 
-/// Somebody who told a memory.
+/// A record of who contributed a memory.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct MemorySource {
-    /// As `kind:id`.
+    /// The contributor, as `kind:id`.
     pub by: String,
-    /// When.
+    /// When the memory was contributed.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Where they had it from.
+    /// Where the contributor got the information.
     pub source: Option<String>,
-    /// Their words, where those were others.
+    /// The contributor's wording, if it differed from the text of the memory.
     pub wording: Option<String>,
 }
 
-/// Remember something for later tasks.
+/// Store a memory for later tasks.
 ///
-/// What is known already is merged with the memory that says it.
+/// If an equivalent memory already exists, the two are merged.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Remember {
-    /// What, in a sentence or a few; up to 32 KiB.
+    /// The text to remember, in one or a few sentences. At most 32 KiB.
     pub text: String,
-    /// For whom.
+    /// The audience of the memory.
     #[serde(default)]
     pub scope: MemoryScope,
-    /// Among which memories; `/memories` unless given.
+    /// The memory directory to store it in. Defaults to `/memories`.
     pub directory: Option<String>,
-    /// Like `preferences/editor`. A memory of that name is replaced.
+    /// A name such as `preferences/editor`. An existing memory with that name is replaced.
     pub name: Option<String>,
-    /// `fact` unless given.
+    /// The kind of memory. Defaults to `fact`.
     pub kind: Option<String>,
-    /// From 0 to 1; 0.5 unless given. It halves in 90 days unless it is told again.
+    /// The importance, from 0 to 1. Defaults to 0.5. It halves every 90 days unless the memory is
+    /// stored again.
     pub importance: Option<f64>,
-    /// It does not fade.
+    /// Exempt the memory from decay.
     #[serde(default)]
     pub pinned: bool,
-    /// It is not recalled until it is approved.
+    /// Do not recall the memory until it has been approved.
     #[serde(default)]
     pub pending: bool,
-    /// To choose by.
+    /// Tags by which memories can be filtered.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// What it is about.
+    /// The entities that the memory is about.
     #[serde(default)]
     pub entities: Vec<String>,
-    /// Among those.
+    /// The relations between those entities.
     #[serde(default)]
     pub relations: Vec<MemoryRelation>,
-    /// Where you have it from.
+    /// Where you got the information.
     pub source: Option<String>,
-    /// The path of a memory that ceases to hold by this one.
+    /// The path of an existing memory that this one supersedes.
     pub supersedes: Option<String>,
-    /// Since when it holds; now unless given.
+    /// When the memory became valid. Defaults to now.
     #[serde_as(as = "Option<Rfc3339>")]
     pub valid_from: Option<Timestamp>,
-    /// When it is forgotten, pinned or not.
+    /// When to erase the memory automatically, even if it is pinned.
     #[serde_as(as = "Option<Rfc3339>")]
     pub forget_after: Option<Timestamp>,
 }
 
-/// What remembering did.
+/// The result of storing a memory.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Remembered {
-    /// That says it.
+    /// The memory that holds the information.
     pub memory: Memory,
-    /// Whether it was new.
+    /// Whether a memory was created, merged, replaced or left unchanged.
     pub outcome: RememberOutcome,
 }
 
-/// Recall memories that fit a question; without one, the newest.
+/// Recall the memories that match a query, or the newest memories if there is no query.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Recall {
-    /// A question, or some words.
+    /// A question or keywords.
     pub query: Option<String>,
-    /// Whose.
+    /// The scope of the memories to include.
     #[serde(default)]
     pub scope: MemoryScope,
-    /// Only below this one.
+    /// Only recall memories below this directory.
     pub directory: Option<String>,
-    /// Only of this kind.
+    /// Only recall memories of this kind.
     pub kind: Option<String>,
-    /// Only with all of these.
+    /// Only recall memories that have all of these tags.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// Only about this.
+    /// Only recall memories about this entity.
     pub entity: Option<String>,
-    /// Those in use, or those that wait.
+    /// Whether to recall active memories or those that await approval.
     #[serde(default)]
     pub state: MemoryState,
-    /// Those that held then, superseded since or not.
+    /// Recall the memories that were valid at this time, even if they have since been superseded.
     #[serde_as(as = "Option<Rfc3339>")]
     pub at: Option<Timestamp>,
-    /// Most memories: 10 unless given, and up to 1,000.
+    /// The maximum number of memories to return. Defaults to 10; at most 1,000.
     pub limit: Option<usize>,
-    /// Most tokens of their texts and paths: 2,000 unless given.
+    /// The maximum number of tokens in the returned texts and paths. Defaults to 2,000.
     pub tokens: Option<usize>,
-    /// What to go by.
+    /// Whether to match by keywords, by meaning or by both.
     #[serde(default)]
     pub mode: SearchMode,
-    /// Wait so many milliseconds at most until all that was written before is in the index.
+    /// How long to wait, in milliseconds, for earlier writes to be indexed.
     pub wait_ms: Option<u64>,
 }
 
-/// What was recalled.
+/// The result of recalling memories.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Recollection {
-    /// The best first.
+    /// The memories, best match first.
     pub memories: Vec<Memory>,
-    /// What their texts and paths take, estimated.
+    /// The estimated number of tokens in their texts and paths.
     pub tokens: u32,
-    /// How many more there was no room for.
+    /// The number of further memories that did not fit.
     pub left_out: u32,
-    /// The files were as of this one.
+    /// The revision of the files that were searched.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// What was not searched, or not by meaning, and why.
+    /// Notes on what was not searched, or not searched by meaning, and why.
     pub missing: Vec<String>,
 }
 
-/// Approve, hold back, pin or weigh a memory.
+/// Change the approval state, pin or importance of a memory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdateMemory {
-    /// Which.
+    /// The path of the memory.
     pub path: String,
-    /// Whether it is in use.
+    /// Whether the memory is active or awaits approval.
     pub state: Option<MemoryState>,
-    /// Whether it does not fade.
+    /// Whether the memory is exempt from decay.
     pub pinned: Option<bool>,
-    /// From 0 to 1.
+    /// The new importance, from 0 to 1.
     pub importance: Option<f64>,
 }
 
-/// Forget a memory for good: in history, snapshots and forks too. No undo brings it back.
+/// Erase a memory permanently, including from history, snapshots and forks. This cannot be undone.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Forget {
-    /// Which.
+    /// The path of the memory.
     pub path: String,
 }
 
-/// What is left of a memory.
+/// The result of erasing a memory.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Forgotten {
-    /// Where it was.
+    /// The path that the memory had.
     pub path: String,
-    /// The commit, which is in the log as `forget`.
+    /// The revision of the commit, which the operation log shows as `forget`.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// How many contents were erased.
+    /// The number of versions that were erased.
     pub versions: u32,
 }
 
-/// The entities that memories are about, and their relations.
+/// Show the entities that memories are about, and the relations between them.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetMemoryGraph {
-    /// Only what is near this one.
+    /// Only include the neighbourhood of this entity.
     pub entity: Option<String>,
-    /// How many relations away: 2 unless given.
+    /// The maximum distance from `entity`, counted in relations. Defaults to 2.
     pub depth: Option<usize>,
-    /// Whose memories.
+    /// The scope of the memories to include.
     #[serde(default)]
     pub scope: MemoryScope,
-    /// Of those that held then.
+    /// Use the memories that were valid at this time.
     #[serde_as(as = "Option<Rfc3339>")]
     pub at: Option<Timestamp>,
 }
 
-/// Up to 1,000 entities, and as many relations.
+/// A graph of at most 1,000 entities and 1,000 relations.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct MemoryGraph {
-    /// By name.
+    /// The entities, ordered by name.
     pub entities: Vec<MemoryEntity>,
-    /// By subject.
+    /// The relations, ordered by subject.
     pub relations: Vec<ToldRelation>,
-    /// Whether there were more.
+    /// Whether entities or relations were omitted because of the limit.
     pub truncated: bool,
 }
 
-/// What memories are about.
+/// An entity that memories are about.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct MemoryEntity {
-    /// As one of them spells it.
+    /// The name of the entity, as one of the memories spells it.
     pub name: String,
-    /// The paths of up to 20.
+    /// The paths of up to 20 memories about the entity.
     pub memories: Vec<String>,
 }
 
-/// A relation, and where it is from.
+/// A relation, with the memory that states it.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct ToldRelation {
-    /// Which.
+    /// The relation.
     pub relation: MemoryRelation,
-    /// The path of a memory that says so.
+    /// The path of a memory that states the relation.
     pub memory: String,
 }
 
-/// Let the files below a directory be memories, as those below `/memories` are.
+/// Register a directory so that its files are treated as memories, like those below `/memories`.
 ///
-/// Whoever may delete one can then erase its history.
+/// Anyone who may delete such a file can then also erase its history.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RegisterMemories {
-    /// It is made if it is missing.
+    /// The path of the directory. It is created if it does not exist.
     pub path: String,
-    /// For people.
+    /// A human-readable name for the directory.
     pub name: Option<String>,
-    /// What is kept there.
+    /// A description of the memories in the directory.
     pub description: Option<String>,
 }
 
-/// Let the files below a directory be plain files again.
+/// Unregister a memory directory, so that its files become ordinary files again.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UnregisterMemories {
-    /// Which.
+    /// The path of the directory.
     pub path: String,
 }
 
-/// The registered directories of memories.
+/// List the registered memory directories.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListMemoryDirectories {}
 
-/// Those that you may see.
+/// The memory directories that you may see.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct MemoryDirectories {
-    /// By path.
+    /// The directories, ordered by path.
     pub directories: Vec<MemoryDirectory>,
 }
 
@@ -384,22 +390,23 @@ pub struct MemoryDirectories {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct MemoryDirectory {
-    /// Which.
+    /// The path of the directory.
     pub path: String,
-    /// For people.
+    /// A human-readable name for the directory.
     pub name: Option<String>,
-    /// What is kept there.
+    /// A description of the memories in the directory.
     pub description: Option<String>,
 }
 
 impl Memory {
-    /// In one line, with its path at the end. Such a line is never remembered as something new.
+    /// Formats the memory as one line that ends with its path. Storing such a line again never
+    /// creates a new memory.
     #[must_use]
     pub fn cited(&self) -> String {
         Self::cite(&self.text, &self.path)
     }
 
-    /// The line of [`cited`](Self::cited), from its parts.
+    /// Formats a text and a path in the same way as [`cited`](Self::cited).
     #[doc(hidden)]
     #[must_use]
     pub fn cite(text: &str, path: &str) -> String {

@@ -1,4 +1,4 @@
-//! Custom metadata and tags.
+//! Requests that read, set and search the custom metadata and tags of files.
 
 use std::collections::BTreeMap;
 
@@ -24,30 +24,31 @@ operations! { "metadata":
     FindByMetadata => EntryPage: "find_by_metadata", Get "", "Files/FindByMetadata" [Zone, replica];
 }
 
-/// Custom metadata.
+/// The custom metadata of a file or directory.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Metadata {
-    /// Values by key.
+    /// The values, by key.
     #[serde_as(as = "BTreeMap<_, TextOrBase64>")]
     pub metadata: BTreeMap<String, Bytes>,
 }
 
-/// Tags.
+/// The tags of a file or directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Tags {
-    /// In byte order.
+    /// The tags, sorted in byte order.
     pub tags: Vec<String>,
 }
 
-/// A file's custom metadata.
+/// Show the custom metadata of a file or directory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetMetadata {
-    /// The file or directory.
+    /// The path of the file or directory.
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
 }
@@ -58,29 +59,31 @@ pub struct GetMetadata {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetMetadata {
-    /// The file or directory.
+    /// The path of the file or directory.
     pub path: String,
-    /// Values by key.
+    /// The values to set, by key.
     #[serde_as(as = "BTreeMap<_, TextOrBase64>")]
     #[serde(default)]
     pub set: BTreeMap<String, Bytes>,
-    /// Keys that go.
+    /// The keys to remove.
     #[serde(default)]
     pub remove: Vec<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// A file's tags.
+/// Show the tags of a file or directory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetTags {
-    /// The file or directory.
+    /// The path of the file or directory.
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
 }
@@ -91,64 +94,65 @@ pub struct GetTags {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetTags {
-    /// The file or directory.
+    /// The path of the file or directory.
     pub path: String,
-    /// Tags that come.
+    /// The tags to add.
     #[serde(default)]
     pub add: Vec<String>,
-    /// Tags that go.
+    /// The tags to remove.
     #[serde(default)]
     pub remove: Vec<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Find by tag or by custom metadata.
+/// Find files and directories by tag or by custom metadata.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Find {
-    /// What has this tag.
+    /// Find entries that have this tag.
     pub tag: Option<String>,
-    /// What has this key in its custom metadata.
+    /// Find entries that have this key in their custom metadata.
     pub key: Option<String>,
-    /// With `key`: what has this value under it.
+    /// Only find entries in which `key` has this value.
     pub value: Option<String>,
-    /// Most entries; 1,000 unless given, at most 10,000.
+    /// The maximum number of entries to return. Defaults to 1,000; at most 10,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// Everything with a tag.
+/// Find the files and directories that have a tag.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FindByTag {
-    /// The tag.
+    /// The tag to find.
     pub tag: String,
-    /// Most entries; 1,000 unless given, at most 10,000.
+    /// The maximum number of entries to return. Defaults to 1,000; at most 10,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// Everything with a key in its custom metadata.
+/// Find the files and directories that have a key in their custom metadata.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FindByMetadata {
-    /// The key.
+    /// The metadata key to find.
     pub key: String,
-    /// Only what has this value under it.
+    /// Only find entries in which `key` has this value.
     #[serde_as(as = "Option<TextOrBase64>")]
     #[serde(default)]
     pub value: Option<Bytes>,
-    /// Most entries; 1,000 unless given, at most 10,000.
+    /// The maximum number of entries to return. Defaults to 1,000; at most 10,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }

@@ -1,104 +1,112 @@
-//! What can be asked of a node with one request and one answer.
+//! The traits and macros that declare API operations, and the descriptor that maps each operation
+//! to its REST route and gRPC method.
 
 use crate::policy::{Policy, Routing};
 
-/// A request. Its documentation is what the doors say of it: a line, and more after an empty one.
+/// An API request that has a single response. The doc comment of the request type is published in
+/// the OpenAPI reference and in MCP tool descriptions: the first paragraph is the summary, and the
+/// rest is the description.
 pub trait Operation: Send + Sized + 'static {
-    /// What it answers.
+    /// The type of the response.
     type Answer: Send + 'static;
-    /// How the doors offer it.
+    /// The descriptor of the operation: its name, required right, REST route and gRPC method.
     const ROW: Row;
-    /// How it is routed, who may answer it, and whether it may be retried.
+    /// How the request is routed, whether a replica may serve it, and whether it may be retried.
     const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
 
-    /// Of the paths that it is routed by, the first that is this directory or below it.
+    /// Returns the first of the request's routing paths that is at or below the given directory.
     fn path_within(&self, _directory: &str) -> Option<&str> {
         None
     }
 
-    /// Whether it only reads the files as they are now, and nothing of their history.
+    /// Returns whether the request reads only the current state of files, and none of their
+    /// history.
     fn reads_present(&self) -> bool {
         false
     }
 }
 
-/// A request that is answered bit by bit. Its documentation is what the doors say of it.
+/// An API request whose response is a stream of items. Its doc comment is published in the same way
+/// as that of an [`Operation`].
 pub trait Streamed: Send + Sized + 'static {
-    /// One of what it answers.
+    /// The type of the items in the stream.
     type Item: Send + 'static;
-    /// How the doors offer it.
+    /// The descriptor of the operation: its name, required right, REST route and gRPC method.
     const ROW: Row;
-    /// How it is routed, who may answer it, and whether it may be retried.
+    /// How the request is routed, whether a replica may serve it, and whether it may be retried.
     const POLICY: Policy = Policy::new(&Self::ROW, Routing::Zone);
 
-    /// Of the paths that it is routed by, the first that is this directory or below it.
+    /// Returns the first of the request's routing paths that is at or below the given directory.
     fn path_within(&self, _directory: &str) -> Option<&str> {
         None
     }
 
-    /// Whether it only reads the files as they are now, and nothing of their history.
+    /// Returns whether the request reads only the current state of files, and none of their
+    /// history.
     fn reads_present(&self) -> bool {
         false
     }
 }
 
-/// How the doors offer an operation.
+/// The descriptor of an API operation, which defines how each protocol exposes it.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// Its name among all, like `force_unlock`.
+    /// The unique name of the operation, such as `force_unlock`.
     pub name: &'static str,
-    /// What it takes to ask for it.
+    /// The right that a caller needs.
     pub right: Right,
-    /// The verb of REST.
+    /// The HTTP method of the REST route.
     pub verb: Verb,
-    /// The address of REST; a field of the request stands in it in braces. Empty for what REST offers
-    /// in its own way.
+    /// The path of the REST route. A name in braces is a field of the request. Empty if the
+    /// operation has no generated REST route.
     pub address: &'static str,
-    /// Where REST takes the other fields from.
+    /// Where the REST route reads the remaining fields from.
     pub asks: Asks,
-    /// The method of gRPC, as `Service/Method`; empty for what gRPC offers in its own way.
+    /// The gRPC method, as `Service/Method`. Empty if the operation has no generated gRPC method.
     pub method: &'static str,
-    /// What it belongs to, in descriptions.
+    /// The group under which the API reference lists the operation.
     pub group: &'static str,
 }
 
-/// What it takes to ask for an operation. The filesystem decides; this is what the doors tell.
+/// The right that an operation requires. This value describes the operation to the protocols; the
+/// filesystem enforces the actual permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
-    /// To read what it is about.
+    /// The caller must be allowed to read the target.
     Read,
-    /// To change that.
+    /// The caller must be allowed to change the target.
     Change,
-    /// To manage the zone.
+    /// The caller must be an administrator of the zone.
     Admin,
 }
 
-/// A verb of HTTP.
+/// An HTTP method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// Reads.
+    /// `GET`, which reads a resource.
     Get,
-    /// Does something.
+    /// `POST`, which performs an action.
     Post,
-    /// Sets something as a whole.
+    /// `PUT`, which replaces a resource.
     Put,
-    /// Changes something in part.
+    /// `PATCH`, which changes part of a resource.
     Patch,
-    /// Takes something away.
+    /// `DELETE`, which removes a resource.
     Delete,
 }
 
-/// Where REST takes the fields of a request from.
+/// Where a REST route reads the fields of a request from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asks {
-    /// From what follows the question mark.
+    /// From the query string.
     Query,
     /// From a JSON object in the body.
     Body,
 }
 
 impl Row {
-    /// A row, for [`Right::Change`] or, with [`Verb::Get`], for [`Right::Read`].
+    /// Creates a descriptor. It requires [`Right::Read`] for [`Verb::Get`], and [`Right::Change`]
+    /// for other methods.
     #[must_use]
     pub const fn new(
         name: &'static str,
@@ -123,7 +131,7 @@ impl Row {
         }
     }
 
-    /// The same, for administrators.
+    /// Marks the operation as requiring admin rights.
     #[must_use]
     pub const fn for_admins(self) -> Self {
         Self {
@@ -132,7 +140,7 @@ impl Row {
         }
     }
 
-    /// The same, changing nothing although it has a body.
+    /// Marks the operation as read-only, although its request has a body.
     #[must_use]
     pub const fn reading(self) -> Self {
         Self {
@@ -141,7 +149,7 @@ impl Row {
         }
     }
 
-    /// The same, with all fields after the question mark.
+    /// Makes the REST route read all fields from the query string.
     #[must_use]
     pub const fn with_query(self) -> Self {
         Self {
@@ -151,8 +159,8 @@ impl Row {
     }
 }
 
-/// Makes a request: with the fields that are named, and what is usual in all others. Requests gain
-/// fields from release to release, and what is made like this goes on compiling.
+/// Builds a request from the given fields, with default values for the rest. Requests gain fields
+/// in new releases, and code that uses this macro continues to compile.
 ///
 /// ```
 /// use nexus_api::{StatPath, ask};
@@ -182,8 +190,9 @@ macro_rules! ask {
     };
 }
 
-/// Declares the operations of a group. A row has the request, its answer, its name, its REST route, its gRPC method,
-/// methods of [`Row`] to apply, and in brackets its policy:
+/// Declares a group of operations. Each entry lists the request type, the response type, the name,
+/// the REST route, the gRPC method, any [`Row`] modifiers, and a policy in brackets. The policy
+/// consists of:
 ///
 /// * a [`Routing`], with the fields that hold the paths,
 /// * `at(field)` if it reads the files as they are now unless that field names another state,
@@ -192,7 +201,7 @@ macro_rules! operations {
     ($($rows:tt)*) => { $crate::operation::declare! { Operation Answer OPERATIONS $($rows)* } };
 }
 
-/// Declares operations that answer with a stream of items.
+/// Declares operations whose response is a stream of items.
 macro_rules! streams {
     ($($rows:tt)*) => { $crate::operation::declare! { Streamed Item STREAMS $($rows)* } };
 }
@@ -216,7 +225,7 @@ macro_rules! declare {
 
 pub(crate) use {declare, operations, streams};
 
-/// The members of [`Operation`] or [`Streamed`] that a declaration's policy stands for.
+/// Expands the policy of a declaration into the members of [`Operation`] or [`Streamed`].
 #[doc(hidden)]
 #[macro_export]
 macro_rules! policy {

@@ -1,13 +1,13 @@
-//! Paged answers.
+//! A generic page of results, for operations that use cursor pagination.
 
 use crate::{Fork, ForkPage, Workspace, WorkspacePage};
 
-/// A part of a longer answer.
+/// One page of a longer result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// What is in it.
+    /// The items on this page.
     pub items: Vec<T>,
-    /// The cursor of the next part; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 

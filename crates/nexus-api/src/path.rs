@@ -1,19 +1,20 @@
-//! Joining and comparing the paths of a zone.
+//! Helper functions that join, compare and print the paths of a zone.
 
-/// `name` in the directory `parent`.
+/// Returns the path of `name` in the directory `parent`.
 #[must_use]
 pub fn join(parent: &str, name: &str) -> String {
     [parent.trim_end_matches('/'), "/", name].concat()
 }
 
-/// What follows `directory` and its slash in a path below it; empty for the directory itself.
+/// Returns `path` relative to `directory`, or `None` if it is outside. The result is empty for the
+/// directory itself.
 #[must_use]
 pub fn below<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
     let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
     rest.strip_prefix('/').or(rest.is_empty().then_some(rest))
 }
 
-/// Whether a normalised path is `dir` or below it.
+/// Returns whether a normalised path is `dir` or below it.
 #[must_use]
 pub fn is_within(path: &str, dir: &str) -> bool {
     match path.strip_prefix(dir) {
@@ -22,7 +23,7 @@ pub fn is_within(path: &str, dir: &str) -> bool {
     }
 }
 
-/// The beginning of a text from outside, safe to print.
+/// Truncates and escapes untrusted text so that it is safe to print.
 #[must_use]
 pub fn shown(text: &str) -> String {
     text.chars()

@@ -1,4 +1,4 @@
-//! Users, and the agents that belong to them.
+//! Requests that manage user accounts, logins, and the agents that users own.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -39,115 +39,119 @@ operations! { "people":
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct User {
-    /// As in `user:NAME`.
+    /// The name of the user, as in `user:NAME`.
     pub name: String,
-    /// By which a provider of OpenID Connect finds them the first time.
+    /// The email address, which identifies the user at their first OpenID Connect login.
     pub email: Option<String>,
-    /// What that provider calls them.
+    /// The user's subject identifier at the OpenID Connect provider.
     pub subject: Option<String>,
-    /// What their sessions have, and the most that their keys and agents have.
+    /// The rights of the user's logins, and the upper limit for the user's keys and agents.
     pub rights: Rights,
-    /// Whether they can sign in by one.
+    /// Whether the user can sign in with a password.
     pub has_password: bool,
-    /// Whether their keys, sessions, agents and links are refused.
+    /// Whether the account is disabled. If so, its keys, logins, agents and links are rejected.
     pub disabled: bool,
-    /// Since when.
+    /// When the account was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// When they were deleted.
+    /// When the account was deleted.
     #[serde_as(as = "Option<Rfc3339>")]
     pub deleted: Option<Timestamp>,
 }
 
-/// Make an account. Keys that were made for this name before are theirs.
+/// Create a user account. Existing keys for this user name become keys of the account.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateUser {
-    /// As in `user:NAME`.
+    /// The name of the user, as in `user:NAME`.
     pub name: String,
-    /// Their address.
+    /// The email address of the user.
     pub email: Option<String>,
-    /// What the provider of OpenID Connect calls them, if it verifies no addresses.
+    /// The user's subject identifier at the OpenID Connect provider, for providers that do not
+    /// verify email addresses.
     pub subject: Option<String>,
-    /// `read-write` unless given.
+    /// The rights of the user. Defaults to `read-write`.
     pub rights: Option<Rights>,
 }
 
-/// The accounts, also deleted ones.
+/// List user accounts, including deleted ones.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListUsers {}
 
-/// Change an account, from the next request on.
+/// Change a user account. The change applies from the user's next request.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdateUser {
-    /// Whose.
+    /// The name of the user.
     pub name: String,
-    /// Their address; empty for none.
+    /// The new email address. An empty string removes it.
     pub email: Option<String>,
-    /// What the provider of OpenID Connect calls them; empty to go by the address again.
+    /// The new OpenID Connect subject identifier. An empty string makes the node identify the user
+    /// by email address again.
     pub subject: Option<String>,
-    /// The most that they may do.
+    /// The new upper limit of the user's rights.
     pub rights: Option<Rights>,
-    /// Whether they are kept out. False also brings back a deleted account.
+    /// Whether the account is disabled. Setting this to false also restores a deleted account.
     pub disabled: Option<bool>,
 }
 
-/// Delete an account, and revoke its keys. Their files stay, and nobody else gets the name.
+/// Delete a user account and revoke its keys. The user's files remain, and the name cannot be
+/// reused.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeleteUser {
-    /// Whose.
+    /// The name of the user.
     pub name: String,
 }
 
-/// Set a password, and end the sessions of its user.
+/// Set a user's password, and end that user's logins.
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetPassword {
-    /// Whose.
+    /// The name of the user.
     pub name: String,
-    /// At least 8 characters.
+    /// The new password, at least 8 characters long.
     pub password: String,
-    /// The one until now; an administrator needs none.
+    /// The current password. Administrators may omit it.
     pub current: Option<String>,
 }
 
-/// Sign in by a password, without a key; answers a key that lasts 12 hours.
+/// Sign in with a password. The request needs no API key, and returns one that is valid for 12
+/// hours.
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SignIn {
-    /// A name or an e-mail address.
+    /// A user name or an email address.
     pub user: String,
-    /// Theirs.
+    /// The user's password.
     pub password: String,
 }
 
-/// What an agent is doing.
+/// The state of an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum AgentState {
-    /// No heartbeat for 90 seconds, or none since the node started.
+    /// The agent has sent no heartbeat for 90 seconds, or none since the node started.
     #[default]
     Offline,
-    /// It waits for work.
+    /// The agent is waiting for work.
     Idle,
-    /// It works.
+    /// The agent is working.
     Busy,
-    /// Its keys are refused.
+    /// The agent is suspended, and its keys are rejected.
     Suspended,
 }
 
 impl AgentState {
-    /// The name as people and doors write it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -164,77 +168,77 @@ impl AgentState {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Agent {
-    /// As in `agent:NAME`.
+    /// The name of the agent, as in `agent:NAME`.
     pub name: String,
-    /// The name of the user.
+    /// The name of the user who owns the agent.
     pub owner: String,
-    /// What people call it.
+    /// A human-readable title for the agent.
     pub title: String,
-    /// What it is for.
+    /// A description of the agent's purpose.
     pub description: String,
-    /// What it says that it can do; they grant nothing.
+    /// The capabilities that the agent declares. They are informational, and grant no rights.
     pub capabilities: Vec<String>,
-    /// What it is doing.
+    /// The current state of the agent.
     pub state: AgentState,
-    /// Since when.
+    /// When the agent was registered.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// Its last heartbeat.
+    /// The time of the agent's last heartbeat.
     #[serde_as(as = "Option<Rfc3339>")]
     pub seen: Option<Timestamp>,
 }
 
-/// Register an agent as your own, or describe one of yours anew.
+/// Register an agent that you own, or update the registration of one.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RegisterAgent {
-    /// As in `agent:NAME`.
+    /// The name of the agent, as in `agent:NAME`.
     pub name: String,
-    /// Whose it is; only administrators name somebody else.
+    /// The user who owns the agent. Only administrators may name someone other than themselves.
     pub owner: Option<String>,
-    /// What people call it.
+    /// A human-readable title for the agent.
     pub title: Option<String>,
-    /// What it is for.
+    /// A description of the agent's purpose.
     pub description: Option<String>,
-    /// What it can do.
+    /// The capabilities that the agent declares. They are informational, and grant no rights.
     #[serde(default)]
     pub capabilities: Vec<String>,
 }
 
-/// Your agents; for administrators, all.
+/// List your agents. Administrators see all agents.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListAgents {}
 
-/// Refuse the keys of an agent from the next request on, or no longer.
+/// Suspend an agent, so that its keys are rejected from its next request, or lift a suspension.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SuspendAgent {
-    /// Which.
+    /// The name of the agent.
     pub name: String,
-    /// Let it work again instead.
+    /// Lift the suspension instead.
     #[serde(default)]
     pub lift: bool,
 }
 
-/// Forget an agent, and revoke its keys.
+/// Remove an agent and revoke its keys.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveAgent {
-    /// Which.
+    /// The name of the agent.
     pub name: String,
 }
 
-/// Say that the agent whose key this is lives. Send one every 30 seconds.
+/// Report that the calling agent is alive. Send a heartbeat every 30 seconds.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Heartbeat {
-    /// Whether it works.
+    /// Whether the agent is currently working.
     #[serde(default)]
     pub busy: bool,
 }

@@ -2,30 +2,31 @@
 
 use crate::PrincipalKind;
 
-/// Holds the personal directories of users.
+/// The directory that holds the personal directories of users.
 pub const USERS: &str = "users";
-/// Holds the personal directories of agents.
+/// The directory that holds the personal directories of agents.
 pub const AGENTS: &str = "agents";
 
-/// The percent sign comes first.
+/// The percent sign must be escaped first, because the other escapes contain it.
 const ESCAPES: [(&str, &str); 3] = [("%", "%25"), ("/", "%2F"), ("..", "%2E%2E")];
 
-/// An id as the name of a directory.
+/// Escapes a principal's id for use as a directory name.
 #[must_use]
 pub fn name(id: &str) -> String {
     let escape = |id: String, (text, code): &(&str, &str)| id.replace(text, code);
     ESCAPES.iter().fold(id.to_owned(), escape)
 }
 
-/// The directory name of an agent that works with rights delegated by `delegator`, which is `user:ID` or `agent:ID`.
-/// It is the same for every delegation. Anybody can delegate to any name, so the name of the agent is not enough.
+/// Returns the directory name of an agent whose rights were delegated by `delegator`, which is
+/// `user:ID` or `agent:ID`. The name is the same for every such delegation. It includes the
+/// delegator because anyone can delegate to any agent name.
 #[must_use]
 pub fn delegated_name(agent: &str, delegator: &str) -> String {
     format!("{}~{}", name(agent), name(delegator).replace('~', "%7E"))
 }
 
-/// Who owns the directory `name` in `parent`; none unless `parent` is [`USERS`] or [`AGENTS`]. The directory of a
-/// delegated agent belongs to its delegator.
+/// Returns the owner of the directory `name` in `parent`, or `None` unless `parent` is [`USERS`] or
+/// [`AGENTS`]. The directory of a delegated agent belongs to its delegator.
 ///
 /// ```
 /// use nexus_api::{PrincipalKind, personal};

@@ -1,47 +1,49 @@
-//! How an operation is routed, who may answer it, and whether it may be retried.
+//! The policy of an API operation: how it is routed, whether a replica may serve it, and whether it
+//! may be retried.
 
 use crate::operation::{Right, Row};
 
-/// What a dispatcher, a cluster and a client need to know about an operation.
+/// The properties of an operation that dispatchers, clusters and clients act on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Policy {
-    /// What decides which zone answers.
+    /// How the zone that serves the request is chosen.
     pub routing: Routing,
-    /// Whether any replica may answer, because the operation reads only files and their history.
+    /// Whether any replica may serve the request, because it reads only files and their history.
     pub replica: bool,
-    /// Whether a client may send the request again when the answer was lost.
+    /// Whether a client may resend the request if the response was lost.
     pub retry: Retry,
 }
 
-/// What decides which zone answers a request.
+/// How the zone that serves a request is chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Routing {
-    /// The request is about the caller's zone as a whole.
+    /// The request applies to the caller's zone as a whole.
     Zone,
-    /// The request is about one path.
+    /// The request applies to one path.
     Path,
-    /// The request is about several paths, which must be in one zone.
+    /// The request applies to several paths, which must be in one zone.
     Paths,
-    /// The request is about everything below a path.
+    /// The request applies to everything below a path.
     Below,
 }
 
-/// Whether a request that may have arrived can be sent again.
+/// Whether a request can be resent when the node may already have received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {
-    /// It changes nothing.
+    /// The request changes nothing, so it is always safe to resend.
     Always,
-    /// It takes an idempotency key, and is applied once for each key.
+    /// The request takes an idempotency key, and is applied once for each key.
     WithKey,
-    /// It might be applied twice.
+    /// The request must not be resent, because it could be applied twice.
     Never,
 }
 
 impl Policy {
-    /// The policy of an operation that only the leader answers, and that is retried only if it needs no more than the right to read.
+    /// Creates the default policy: only the leader serves the request, and it is retried only if it
+    /// requires no more than the right to read.
     #[must_use]
     pub const fn new(row: &Row, routing: Routing) -> Self {
         let retry = match row.right {
@@ -55,7 +57,7 @@ impl Policy {
         }
     }
 
-    /// The same, but any replica may answer.
+    /// Allows any replica to serve the request.
     #[must_use]
     pub const fn replica(self) -> Self {
         Self {
@@ -64,7 +66,7 @@ impl Policy {
         }
     }
 
-    /// The same, but with an idempotency key.
+    /// Allows the request to be retried with an idempotency key.
     #[must_use]
     pub const fn retry_with_key(self) -> Self {
         Self {
@@ -77,7 +79,7 @@ impl Policy {
 /// A field of a request that names paths.
 #[doc(hidden)]
 pub trait PathField {
-    /// The first of them that is `directory` or below it.
+    /// Returns the first path in the field that is at or below `directory`.
     fn within(&self, directory: &str) -> Option<&str>;
 }
 

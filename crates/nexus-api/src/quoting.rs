@@ -1,8 +1,8 @@
-//! How messages about edits quote text.
+//! Formats quoted text for the messages that explain why an edit did not match.
 
 use crate::EditDifference;
 
-/// How much of a text a sentence shows, in characters.
+/// The maximum number of characters that a message quotes.
 const SHOWN_CHARS_MAX: usize = 200;
 
 impl std::fmt::Display for EditDifference {
@@ -16,7 +16,8 @@ impl std::fmt::Display for EditDifference {
     }
 }
 
-/// A text as a sentence shows it; escaped if it would not be seen as it is.
+/// Quotes a text for a message. Long text is truncated, and text with invisible characters is
+/// escaped.
 #[must_use]
 pub fn shown(text: &str) -> String {
     let mut start: String = text.chars().take(SHOWN_CHARS_MAX).collect();

@@ -1,4 +1,4 @@
-//! Questions in SQL, and the tables that answer them.
+//! Requests that run SQL queries, and that manage the SQL tables derived from a zone.
 
 use nexus_kernel::Revision;
 use schemars::JsonSchema;
@@ -19,132 +19,134 @@ operations! { "records":
         "rebuild_records", Post "/api/v2/records/rebuild", "Records/Rebuild", for_admins, with_query [Zone];
 }
 
-/// Ask a question in SQL about files, metadata, tags, operations, versions and snapshots.
+/// Run a SQL query over files, metadata, tags, operations, versions and snapshots.
 ///
-/// One SELECT; nothing can be changed. `sql_schema` tells the tables and whose SQL it is. The answer
-/// knows of every change that was acknowledged before.
+/// The query must be a single SELECT, and cannot change anything. `sql_schema` returns the tables
+/// and the SQL dialect. The result reflects every change that was acknowledged before the request.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AskSql {
-    /// The statement, like `select path, size from files order by size desc limit 10`.
+    /// The statement, such as `select path, size from files order by size desc limit 10`.
     pub sql: String,
-    /// Most rows: 1,000 unless given, and up to 100,000.
+    /// The maximum number of rows to return. Defaults to 1,000; at most 100,000.
     pub limit: Option<usize>,
-    /// How long it may take: 10,000 milliseconds unless given.
+    /// The timeout in milliseconds. Defaults to 10,000.
     pub timeout_ms: Option<u64>,
-    /// Answer from the tables as they are, without waiting for the newest changes.
+    /// Query the tables as they are, without waiting for them to include the latest changes.
     #[serde(default)]
     pub stale: bool,
 }
 
-/// What a question found.
+/// The result of a SQL query.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SqlAnswer {
     /// The names of the columns.
     pub columns: Vec<String>,
-    /// A value for each column in each.
+    /// The rows, each with one value per column.
     pub rows: Vec<Vec<SqlValue>>,
-    /// Whether there were more rows than the limit, or than an answer holds.
+    /// Whether rows were omitted because of the row limit or the maximum response size.
     pub truncated: bool,
-    /// The tables knew of every change up to this one.
+    /// The revision up to which the tables included all changes.
     #[serde_as(as = "Number")]
     pub revision: Revision,
 }
 
-/// A value in an answer.
+/// A value in the result of a SQL query.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum SqlValue {
-    /// None.
+    /// SQL `NULL`.
     Null,
-    /// A whole number; also 1 for true and 0 for false.
+    /// An integer. Booleans are returned as 1 and 0.
     Integer(i64),
-    /// Another number.
+    /// A floating-point number.
     Real(f64),
-    /// Anything else. A time is like `2026-01-31 12:00:00.000000`, in UTC.
+    /// Any other value, as text. Times are in UTC, formatted as `2026-01-31 12:00:00.000000`.
     Text(String),
 }
 
-/// The tables and columns that a question in SQL can ask about.
+/// List the tables and columns that SQL queries can use.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetSqlSchema {}
 
-/// What can be asked about.
+/// The schema that SQL queries can use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SqlSchema {
-    /// Whose SQL questions are in: `sqlite` or `postgresql`.
+    /// The SQL dialect: `sqlite` or `postgresql`.
     pub dialect: String,
     /// The tables.
     pub tables: Vec<SqlTable>,
 }
 
-/// A table.
+/// A table that SQL queries can use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SqlTable {
-    /// Its name.
+    /// The name of the table.
     pub name: String,
-    /// What its rows are.
+    /// A description of what each row represents.
     pub about: String,
-    /// In order.
+    /// The columns, in order.
     pub columns: Vec<SqlColumn>,
 }
 
 /// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SqlColumn {
-    /// Its name.
+    /// The name of the column.
     pub name: String,
-    /// `text`, `integer` or `time`.
+    /// The type of the column: `text`, `integer` or `time`.
     pub kind: String,
-    /// What it means.
+    /// A description of the column.
     pub about: String,
 }
 
-/// How far the tables for SQL have followed the zone.
+/// Show how up to date the SQL tables are.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetRecordsStatus {}
 
-/// Wait until the tables for SQL know of a revision.
+/// Wait until the SQL tables include a revision.
 #[serde_as]
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct WaitForRecords {
-    /// The newest unless given.
+    /// The revision to wait for. Defaults to the latest.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
-    /// How long at most: 10,000 milliseconds unless given.
+    /// The timeout in milliseconds. Defaults to 10,000.
     pub timeout_ms: Option<u64>,
 }
 
-/// Make the tables for SQL anew from the zone, in the background.
+/// Rebuild the SQL tables from the zone, in the background.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RebuildRecords {}
 
-/// How far the tables have come.
+/// The state and progress of the SQL tables.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RecordsStatus {
-    /// `sqlite` or `postgresql`.
+    /// The SQL dialect: `sqlite` or `postgresql`.
     pub dialect: String,
-    /// `starting`, `projecting`, `rebuilding`, `standing_by` while another node writes them, or `failing`.
+    /// `starting`, `projecting` (applying new changes), `rebuilding`, `standing_by` (another node
+    /// writes the tables) or `failing`.
     pub state: String,
-    /// They know of every change up to this one; none while they cannot be used.
+    /// The revision up to which the tables include all changes. Absent while the tables cannot be
+    /// used.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
-    /// The newest revision of the zone.
+    /// The latest revision of the zone.
     #[serde_as(as = "Number")]
     pub newest: Revision,
-    /// For how long they have been behind, in milliseconds.
+    /// How long the tables have been behind the zone, in milliseconds.
     pub lag_ms: u64,
-    /// Why they are failing.
+    /// The reason, if the state is `failing`.
     pub problem: Option<String>,
 }

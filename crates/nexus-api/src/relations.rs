@@ -1,4 +1,5 @@
-//! Permissions on a program's own things, by a schema and relationships.
+//! Requests for relationship-based access control, with which an application defines and checks
+//! permissions on its own objects.
 
 use nexus_kernel::Revision;
 use schemars::JsonSchema;
@@ -29,81 +30,84 @@ operations! { "relations":
         "watch_relations", Get "/api/v2/relations/changes", "Relations/Watch", for_admins [Zone];
 }
 
-/// The types of things that relationships are between.
+/// Show the schema that defines the object types for relationships.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetRelationSchema {}
 
-/// The types of things that relationships are between.
+/// The schema that defines the object types for relationships.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RelationSchema {
-    /// Users, agents, groups and files.
+    /// The built-in definitions of users, agents, groups and files.
     pub built_in: String,
-    /// The zone's own, as they were given.
+    /// The zone's own definitions, exactly as they were submitted.
     pub definitions: String,
 }
 
-/// Replace the zone's own definitions of types; refused while a relationship does not fit them.
+/// Replace the zone's own type definitions. The request fails if an existing relationship does not
+/// fit the new schema.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetRelationSchema {
-    /// In SpiceDB's schema language, or a model of OpenFGA.
+    /// The definitions, in SpiceDB's schema language or as an OpenFGA model.
     pub definitions: String,
 }
 
-/// Write and delete relationships, like `report:plan#reader@user:ann`, in one commit.
+/// Write and delete relationships, such as `report:plan#reader@user:ann`, in one commit.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct WriteRelations {
-    /// Those that are to be there.
+    /// The relationships to write.
     #[serde(default)]
     pub write: Vec<String>,
-    /// Those that are not.
+    /// The relationships to delete.
     #[serde(default)]
     pub delete: Vec<String>,
 }
 
-/// Relationships as they were written.
+/// List the stored relationships, without evaluating permissions.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReadRelations {
-    /// Only to this `type` or `type:id`.
+    /// Only list relationships whose object is this `type` or `type:id`.
     pub object: Option<String>,
-    /// Only of this `type` or `type:id`.
+    /// Only list relationships whose subject is this `type` or `type:id`.
     pub subject: Option<String>,
-    /// Most in a page; 1,000 unless given.
+    /// The maximum number of results to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// Whether subjects have permissions, each with its reasons.
+/// Check whether subjects have permissions, and return the reasons for each result.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CheckRelations {
-    /// Up to 100, like `report:plan#read@user:ann`.
+    /// Up to 100 checks, such as `report:plan#read@user:ann`.
     pub questions: Vec<String>,
-    /// What caveats go by, as the text of a JSON object.
+    /// The context in which caveats are evaluated, as the text of a JSON object.
     pub facts: Option<String>,
 }
 
-/// The objects on which a subject has a permission, or the subjects that have it on an object.
+/// List the objects on which a subject has a permission, or the subjects that have a permission on
+/// an object.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LookUpRelations {
-    /// With only a type on one side: `report#read@user:ann`, or `report:plan#read@user`.
+    /// The query, with only a type on the side to look up: `report#read@user:ann` or
+    /// `report:plan#read@user`.
     pub question: String,
-    /// What caveats go by, as the text of a JSON object.
+    /// The context in which caveats are evaluated, as the text of a JSON object.
     pub facts: Option<String>,
-    /// Most in a page; 1,000 unless given.
+    /// The maximum number of results to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
@@ -111,50 +115,54 @@ pub struct LookUpRelations {
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RelationPage {
-    /// In order. `user:*` stands for all users that are in neither of the other lists, on any page.
+    /// The results, in order. `user:*` means all users except those listed in `conditional` or
+    /// `except` on any page.
     pub items: Vec<String>,
-    /// Those for which it depends on facts that were not given.
+    /// The results that depend on caveat context that the request did not provide.
     pub conditional: Vec<String>,
-    /// Those that a `*` does not stand for.
+    /// The subjects that are excluded from a `*` wildcard.
     pub except: Vec<String>,
-    /// The cursor of the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// What a permission on an object consists of, one level deep.
+/// Expand a permission on an object by one level, to show how it is composed.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExpandRelation {
-    /// Like `report:plan#read`.
+    /// The object and permission, such as `report:plan#read`.
     pub question: String,
 }
 
-/// What a permission on an object consists of.
+/// The composition of a permission on an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RelationExpansion {
-    /// Subjects joined by `+`, `&` and `-`; those with a `#` can be expanded in turn.
+    /// An expression of subjects joined by `+`, `&` and `-`. Subjects that contain `#` can be
+    /// expanded further.
     pub expression: String,
 }
 
-/// The changes of relationships, roles and groups after a revision; waits up to 30 seconds for one.
+/// List the changes to relationships, roles and groups after a revision. The request waits up to 30
+/// seconds for a change.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct WatchRelations {
-    /// `revision` of the answer before. Without it, only the newest revision is told.
+    /// The `revision` of the previous response. If it is omitted, the response contains only the
+    /// latest revision.
     #[serde_as(as = "Option<Number>")]
     pub after: Option<Revision>,
 }
 
-/// Changes of relationships, in order.
+/// A sequence of changes to relationships.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RelationChanges {
-    /// Of whole commits.
+    /// The changes, in order. A commit is never split across responses.
     pub changes: Vec<RelationChange>,
-    /// Where to go on.
+    /// The revision to pass as `after` in the next request.
     #[serde_as(as = "Number")]
     pub revision: Revision,
 }
@@ -163,13 +171,13 @@ pub struct RelationChanges {
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RelationChange {
-    /// The commit.
+    /// The revision of the commit.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// By whom.
+    /// The principal that made the change.
     pub actor: String,
-    /// Without its brackets; `schema` for the definitions.
+    /// The relationship, without its caveat or expiry, or `schema` if the definitions changed.
     pub relationship: String,
-    /// Whether it has gone.
+    /// Whether the relationship was deleted rather than written.
     pub deleted: bool,
 }

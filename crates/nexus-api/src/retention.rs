@@ -1,4 +1,5 @@
-//! Retention: how much of history is kept, and where.
+//! Requests that manage retention policies, which limit how much history is kept for matching
+//! paths.
 
 use std::time::Duration;
 
@@ -21,95 +22,95 @@ operations! { "retention":
         "run_retention", Post "/api/v2/retention/run", "Retention/Run", for_admins, with_query [Zone];
 }
 
-/// How much of the history of some files is kept.
+/// A policy that limits how much history is kept for the files that match a pattern.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RetentionPolicy {
-    /// For which paths: an absolute glob.
+    /// The absolute glob that selects the paths.
     pub pattern: String,
-    /// What it lets go.
+    /// The limits beyond which history is deleted.
     #[serde(flatten)]
     pub limits: RetentionLimits,
-    /// Who set it, as `kind:id`.
+    /// The principal that set the policy, as `kind:id`.
     pub actor: String,
-    /// When.
+    /// When the policy was set.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
 }
 
-/// What a policy lets go; without limits everything is kept.
+/// The limits of a retention policy. Without limits, all history is kept.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct RetentionLimits {
-    /// States that ended longer ago than this.
+    /// States of a file that were superseded longer ago than this are deleted.
     #[serde(rename = "max_age_ms")]
     #[serde_as(as = "Option<DurationMilliSeconds<u64>>")]
     pub max_age: Option<Duration>,
-    /// Versions of a file beyond so many of the newest, today's included.
+    /// The number of versions to keep for each file, including the current one.
     pub max_versions: Option<u64>,
 }
 
-/// The policies that are left.
+/// The retention policies that remain after one was removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(transparent)]
 #[schemars(inline)]
 pub struct PoliciesLeft(pub Vec<RetentionPolicy>);
 
-/// What a collection of history removed, or would remove.
+/// What retention removed, or would remove in a dry run.
 #[serde_as]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct CompactReport {
-    /// Rows of history and of the log.
+    /// The number of rows of history and of the operation log.
     pub rows: u64,
-    /// Versions of files that can no longer be read.
+    /// The number of file versions that can no longer be read.
     pub versions: u64,
-    /// Snapshots that have expired.
+    /// The number of expired snapshots.
     pub snapshots: u64,
-    /// The oldest readable revision after it; 0 while all are.
+    /// The oldest revision that is readable afterwards, or 0 if all revisions are.
     #[serde_as(as = "Number")]
     pub oldest_readable: Revision,
-    /// Whether nothing was changed.
+    /// Whether this was a dry run, which changes nothing.
     pub dry_run: bool,
 }
 
-/// Set how much history some paths keep.
+/// Set how much history is kept for the paths that match a pattern.
 ///
-/// Without an age or a number of versions everything is kept. Of several policies that match a path
-/// the most specific one holds; where none does, everything is kept.
+/// A policy with no age or version limit keeps everything. If several policies match a path, the
+/// most specific one applies. If none matches, everything is kept.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetRetention {
-    /// An absolute glob; `/**` for the zone.
+    /// An absolute glob. Use `/**` for the whole zone.
     pub pattern: String,
-    /// 1,000 to 3,153,600,000,000.
+    /// How long superseded states are kept, from 1,000 to 3,153,600,000,000 milliseconds.
     pub max_age_ms: Option<u64>,
-    /// At least 1.
+    /// The number of versions to keep for each file, at least 1.
     pub max_versions: Option<u64>,
 }
 
-/// How much history is kept where.
+/// List the retention policies.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListRetention {}
 
-/// Remove a policy. What was collected stays collected.
+/// Remove a retention policy. History that was already deleted is not restored.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveRetention {
-    /// As it was set.
+    /// The pattern of the policy, exactly as it was set.
     pub pattern: String,
 }
 
-/// Collect history now.
+/// Apply the retention policies now, and delete the history that they no longer keep.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RunRetention {
-    /// Change nothing, just count.
+    /// Count what would be removed without changing anything.
     #[serde(default)]
     pub dry_run: bool,
 }

@@ -1,23 +1,25 @@
-//! The policy of an operation, for a caller that has only its [`Row`].
+//! Looks up the policy of an operation for callers that have only its descriptor, a [`Row`].
 
 use crate::{Policy, Retry, Row, changes, compare, files, history, metadata, search};
 
 impl Row {
-    /// Whether it takes an idempotency key, and so may be sent again when its answer was lost. Writing a file does too.
-    /// [`Operation::POLICY`](crate::Operation::POLICY) says the same.
+    /// Returns whether the operation takes an idempotency key, and so may be resent if its response
+    /// was lost. Writing a file also takes one. [`Operation::POLICY`](crate::Operation::POLICY)
+    /// gives the same information.
     #[must_use]
     pub fn is_recognised_again(&self) -> bool {
         self.policy().is_some_and(|it| it.retry == Retry::WithKey)
     }
 
-    /// Whether the files and their history are all that it asks, so that any replica can answer. Reading a file is such too.
-    /// [`Operation::POLICY`](crate::Operation::POLICY) says the same.
+    /// Returns whether the operation reads only files and their history, so that any replica can
+    /// serve it. Reading a file also qualifies. [`Operation::POLICY`](crate::Operation::POLICY)
+    /// gives the same information.
     #[must_use]
     pub fn is_plain_read(&self) -> bool {
         self.policy().is_some_and(|it| it.replica)
     }
 
-    /// The declared policy, if this is an operation on files.
+    /// Returns the declared policy, if this is an operation on files.
     fn policy(&self) -> Option<Policy> {
         let groups = [
             changes::OPERATIONS,

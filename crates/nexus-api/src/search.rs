@@ -1,4 +1,4 @@
-//! Finding files and lines.
+//! The streaming requests that find paths by glob and lines by regular expression.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,27 +11,27 @@ streams! { "read":
     Grep => GrepMatch: "grep", Get "/api/v2/grep", "Files/Grep" [Below(path) at(at), replica];
 }
 
-/// A line that matched.
+/// A line that matches a regular expression.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct GrepMatch {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// From 1.
+    /// The line number, starting at 1.
     pub line: u64,
     /// The whole line.
     pub content: String,
-    /// The part of it that matched.
+    /// The part of the line that matched.
     pub matched: String,
-    /// Where the match begins in the line, in bytes, from 1.
+    /// The byte position of the match in the line, starting at 1.
     pub column: u64,
-    /// Lines before it.
+    /// The context lines before the match.
     pub before: Vec<String>,
-    /// Lines after it.
+    /// The context lines after the match.
     pub after: Vec<String>,
-    /// Whether one of these texts was too long and has been cut.
+    /// Whether any text in this match was too long and was truncated.
     pub truncated: bool,
-    /// Whether this stands for all matches from the first zero byte of the file on, which is at
-    /// `line` and `column`. Then `content` is "binary file matches".
+    /// Whether this entry replaces all matches after the file's first zero byte, which is at `line`
+    /// and `column`. If so, `content` is "binary file matches".
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub binary: bool,
 }
@@ -40,69 +40,73 @@ fn root() -> String {
     "/".to_owned()
 }
 
-/// Paths that match a pattern.
+/// Find the paths that match a glob.
 ///
-/// Answers one JSON object a line, as they are found.
+/// The response streams the results as they are found, one JSON object per line.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Glob {
-    /// Absolute, or relative to `path`. `*` stays within a name, `**` crosses directories.
+    /// The glob, either absolute or relative to `path`. `*` matches within a name, and `**` matches
+    /// across directories.
     pub pattern: String,
-    /// Where to look.
+    /// The path to search.
     #[serde(default = "root")]
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
-    /// Leave out hidden names and what .gitignore and .ignore files say.
+    /// Skip hidden files, and files excluded by .gitignore and .ignore files.
     #[serde(default)]
     pub ignore: bool,
 }
 
-/// Lines that match a regular expression.
+/// Find the lines that match a regular expression.
 ///
-/// Answers one JSON object a line, as they are found. A file that cannot be searched does not keep
-/// the others from it; the last line is an error then, with how many there were.
+/// The response streams the results as they are found, one JSON object per line. If some files
+/// cannot be searched, the search continues, and the last line is an error that states how many
+/// were skipped.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Grep {
     /// A regular expression.
     pub pattern: String,
-    /// Where to look.
+    /// The path to search.
     #[serde(default = "root")]
     pub path: String,
-    /// A revision, `>=revision`, or a time.
+    /// The state to read: a revision, `>=revision`, a time or a snapshot name. Defaults to the
+    /// latest state.
     #[serde(default)]
     pub at: At,
-    /// Only files that match this glob, or are below the directory that it names.
+    /// Only search files that match this glob, or that are below the directory that it names.
     pub file_pattern: Option<String>,
-    /// Upper and lower case are the same.
+    /// Match without regard to case.
     #[serde(default)]
     pub ignore_case: bool,
-    /// The pattern is plain text.
+    /// Treat the pattern as literal text.
     #[serde(default)]
     pub literal: bool,
-    /// The pattern may span lines.
+    /// Allow matches to span lines.
     #[serde(default)]
     pub multi_line: bool,
-    /// Lines of context before each match.
+    /// The number of context lines before each match.
     #[serde(default)]
     pub before: usize,
-    /// Lines of context after each match.
+    /// The number of context lines after each match.
     #[serde(default)]
     pub after: usize,
-    /// Most matches of one file.
+    /// The maximum number of matches in each file.
     pub max_per_file: Option<u64>,
-    /// Leave out hidden names and what .gitignore and .ignore files say.
+    /// Skip hidden files, and files excluded by .gitignore and .ignore files.
     #[serde(default)]
     pub ignore: bool,
-    /// Skip larger files.
+    /// Skip files larger than this many bytes.
     pub file_bytes_max: Option<u64>,
     /// Stop after this many matches.
     pub max_results: Option<u64>,
-    /// A zero byte is a character as any other, and no file is binary.
+    /// Treat every file as text, even if it contains zero bytes.
     #[serde(default)]
     pub text: bool,
 }

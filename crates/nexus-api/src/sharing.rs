@@ -1,4 +1,5 @@
-//! Who may use which files.
+//! Requests that share files by granting roles, restrict directories, explain access and manage
+//! groups.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -18,7 +19,7 @@ operations! { "sharing":
     ListGroups => Vec<Group>: "list_groups", Get "/api/v2/groups", "Shares/ListGroups", for_admins [Zone];
 }
 
-/// What somebody is to a file, or to a directory and all below it.
+/// The access that a subject has to a file, or to a directory and everything in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
@@ -26,19 +27,19 @@ pub enum Role {
     /// May read.
     #[default]
     Viewer,
-    /// May change, too.
+    /// May read and change.
     Editor,
-    /// May share, too.
+    /// May read, change and share.
     Owner,
-    /// May do nothing, whatever else is granted.
+    /// Has no access, regardless of other grants.
     Denied,
 }
 
 impl Role {
-    /// All of them.
+    /// All roles.
     pub const ALL: [Self; 4] = [Self::Viewer, Self::Editor, Self::Owner, Self::Denied];
 
-    /// The name as people and doors write it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -50,158 +51,164 @@ impl Role {
     }
 }
 
-/// Give somebody a role on a file or directory, in place of the one they had there.
+/// Grant a role on a file or directory, replacing the subject's existing role there.
 ///
-/// For its owners. The role follows it through renames, and holds from the next request on.
+/// Only owners may share. The role applies from the next request, and follows the file through
+/// renames.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Share {
-    /// What.
+    /// The path of the file or directory.
     pub path: String,
-    /// With whom: `user:ID`, `agent:ID`, `group:ID`, an id that only one of them has, or `everyone`.
+    /// The subject to share with: `user:ID`, `agent:ID`, `group:ID`, a bare id if it is
+    /// unambiguous, or `everyone`.
     pub with: String,
-    /// As what; `viewer` unless given.
+    /// The role to grant. Defaults to `viewer`.
     #[serde(default)]
     pub role: Role,
-    /// When it ends by itself.
+    /// When the grant expires.
     #[serde_as(as = "Option<Rfc3339>")]
     pub until: Option<Timestamp>,
 }
 
-/// Take the role away that somebody was given on a file or directory.
+/// Revoke the role that a subject was granted on a file or directory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Unshare {
-    /// What.
+    /// The path of the file or directory.
     pub path: String,
-    /// From whom.
+    /// The subject whose role is revoked.
     pub with: String,
 }
 
-/// Make a directory private: it is there only for those it is shared with, and for administrators.
+/// Restrict a directory, so that it is visible only to administrators and to those it is shared
+/// with.
 ///
-/// Nothing that is granted above it counts in it. Whoever restricts it stays its owner.
+/// Roles granted on its parent directories do not apply inside it. The caller remains an owner.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Restrict {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
-    /// Take the restriction away instead.
+    /// Lift the restriction instead.
     #[serde(default)]
     pub lift: bool,
 }
 
-/// Who has which role on a file or directory, and from where.
+/// Show who has which role on a file or directory, and where each role was granted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetSharing {
-    /// What.
+    /// The path of the file or directory.
     pub path: String,
 }
 
-/// Who may use a file or directory.
+/// The access rules that apply to a file or directory.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Sharing {
-    /// What, after following links.
+    /// The path, after resolving symbolic links.
     pub path: String,
-    /// The nearest restricted directory. Without one, every key that is not denied may do here what its
-    /// rights and prefix allow.
+    /// The nearest restricted directory. If there is none, any key that is not denied has the
+    /// access that its rights and prefix allow.
     pub restricted_at: Option<String>,
-    /// The roles that count here, the nearest first.
+    /// The grants that apply to the path, nearest first.
     pub grants: Vec<Grant>,
-    /// The last commit that changed anybody's role.
+    /// The revision of the last commit that changed any role.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// The other names of a file, 100 at most. Each gives access by the roles of its own directory.
+    /// The other hard links to the file, at most 100. Each gives access according to the roles of
+    /// its own directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hard_links: Vec<HardLinkAccess>,
 }
 
-/// Who may use a file through another of its names.
+/// The access to a file through one of its other hard links.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct HardLinkAccess {
-    /// The name; none if it is hidden from the caller.
+    /// The path of the link. Absent if it is hidden from the caller.
     pub path: Option<String>,
-    /// Whether it is in a restricted directory. If not, every key that is not denied may use it.
+    /// Whether the link is in a restricted directory. If not, any key that is not denied may use
+    /// it.
     pub restricted: bool,
-    /// The roles that count there. For a hidden name only the file's owners get them, with empty paths.
+    /// The grants that apply to the link. For a hidden link they are returned only to the file's
+    /// owners, and with empty paths.
     pub grants: Vec<Grant>,
 }
 
-/// A role that somebody was given.
+/// A role that was granted to a subject.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Grant {
-    /// On what.
+    /// The path on which the role was granted.
     pub path: String,
-    /// To whom: `user:ID`, `agent:ID`, `group:ID` or `everyone`.
+    /// The subject: `user:ID`, `agent:ID`, `group:ID` or `everyone`.
     pub subject: String,
-    /// Which.
+    /// The role that was granted.
     pub role: Role,
-    /// When it ends.
+    /// When the grant expires.
     #[serde_as(as = "Option<Rfc3339>")]
     pub until: Option<Timestamp>,
 }
 
-/// Why somebody has a role on a file or directory, or why not.
+/// Explain why a subject does or does not have a role on a file or directory.
 ///
-/// Everybody may ask about themselves, and owners about others.
+/// Anyone may check their own access. Owners may also check the access of others.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExplainAccess {
-    /// On what.
+    /// The path of the file or directory.
     pub path: String,
-    /// A user or an agent.
+    /// The user or agent to check.
     pub subject: String,
-    /// At least which role; `viewer` unless given.
+    /// The minimum role to check for. Defaults to `viewer`.
     #[serde(default)]
     pub role: Role,
 }
 
-/// Whether somebody may, and why.
+/// The result of a permission check, with its reasons.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Verdict {
-    /// Whether they may.
+    /// Whether access is allowed.
     pub allowed: bool,
-    /// What proves it, or what stands in the way; for people to read.
+    /// Human-readable explanations of what grants or prevents the access.
     pub reasons: Vec<String>,
 }
 
-/// Add members to a group, or remove them. A group is there while it has members.
+/// Add members to a group, or remove them. A group exists as long as it has members.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ChangeGroup {
-    /// Its name.
+    /// The name of the group.
     pub name: String,
-    /// Users, agents and groups that join.
+    /// The users, agents and groups to add.
     #[serde(default)]
     pub add: Vec<String>,
-    /// Those that leave.
+    /// The members to remove.
     #[serde(default)]
     pub remove: Vec<String>,
 }
 
-/// The groups and their members.
+/// List the groups and their members.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListGroups {}
 
-/// Users, agents and groups that are shared with together.
+/// A named set of users, agents and groups that can be granted a role together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Group {
-    /// Its name.
+    /// The name of the group.
     pub name: String,
-    /// Each as `kind:id`.
+    /// The members, each as `kind:id`.
     pub members: Vec<String>,
 }

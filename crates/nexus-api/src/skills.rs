@@ -1,4 +1,5 @@
-//! Skills in the format of <https://agentskills.io/specification>.
+//! Requests that list, install, export and publish agent skills, in the format of
+//! <https://agentskills.io/specification>.
 
 use bytes::Bytes;
 use schemars::JsonSchema;
@@ -28,214 +29,224 @@ operations! { "skills":
         "decide_skill", Post "/api/v2/skills/proposals/{id}", "Skills/Decide" [Zone];
 }
 
-/// Where a skill is. Of several with one name, the first of these counts.
+/// Where a skill is installed. If several tiers have a skill with the same name, the tier listed
+/// first takes precedence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum SkillTier {
-    /// In `.agents/skills` of a directory.
+    /// In the `.agents/skills` subdirectory of a workspace.
     #[default]
     Workspace,
-    /// In `/skills/shared`, for all, once it was approved.
+    /// In `/skills/shared`, which holds approved skills for everyone.
     Shared,
-    /// In `/skills/system`, from administrators.
+    /// In `/skills/system`, which administrators manage.
     System,
 }
 
-/// A directory with a `SKILL.md`.
+/// A skill, which is a directory that contains a `SKILL.md`.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Skill {
-    /// That of the directory.
+    /// The name of the skill, which is the name of its directory.
     pub name: String,
-    /// What it does, and when to use it.
+    /// What the skill does, and when to use it.
     pub description: String,
-    /// None for one that lies elsewhere.
+    /// The tier of the skill. Absent if its directory is not in a tier.
     pub tier: Option<SkillTier>,
-    /// The directory.
+    /// The path of the skill's directory.
     pub path: String,
-    /// The skills that it needs: `dependencies` below `metadata`.
+    /// The skills that this skill needs, from `metadata.dependencies` in its front matter.
     pub dependencies: Vec<String>,
-    /// All of it.
+    /// The complete front matter of `SKILL.md`.
     pub front_matter: Value,
-    /// Where they were asked for.
+    /// The files of the skill, if the request asks for them.
     pub files: Vec<SkillFile>,
-    /// Why it cannot be used.
+    /// The reasons why the skill cannot be used.
     pub problems: Vec<String>,
-    /// Where else it departs from the format, as with fields that only some programs know. After an install,
-    /// also who can read the copy and could not read the original.
+    /// Other deviations from the format, such as fields that only some programs support. After an
+    /// installation, also lists who can read the copy but could not read the original.
     pub warnings: Vec<String>,
 }
 
 /// A file of a skill.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SkillFile {
-    /// Below its directory.
+    /// The path relative to the skill's directory.
     pub path: String,
-    /// In bytes.
+    /// The size in bytes.
     pub size: u64,
-    /// In hexadecimal.
+    /// The SHA-256 hash of the content, in hexadecimal.
     pub sha256: String,
 }
 
-/// Some skills.
+/// A list of skills.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SkillList {
-    /// By name, or the best for a query first.
+    /// The skills, ordered by name, or by relevance if there was a query.
     pub skills: Vec<Skill>,
 }
 
-/// The skills that you can use, or those that fit a task.
+/// List the skills that you can use, or search for those that fit a task.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListSkills {
-    /// Words that their names and descriptions are searched for.
+    /// Keywords to search for in the names and descriptions of skills.
     pub query: Option<String>,
-    /// Only of this one.
+    /// Only list skills in this tier.
     pub tier: Option<SkillTier>,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
 }
 
-/// A skill with its files, and what is wrong with it.
+/// Show a skill with its files and any problems.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetSkill {
-    /// Its name, or the path of a directory.
+    /// The name of the skill, or the path of its directory.
     pub name: String,
-    /// Only from this one.
+    /// Only look in this tier.
     pub tier: Option<SkillTier>,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
 }
 
-/// Copy a skill into a tier, with those that it needs and that are not there.
+/// Install a skill by copying it into a tier, together with any missing dependencies.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct InstallSkill {
-    /// Its name, or the path of a directory.
+    /// The name of the skill, or the path of its directory.
     pub name: String,
-    /// Into which. But for a workspace, that takes an administrator.
+    /// The tier to install into. Tiers other than `workspace` require admin rights.
     #[serde(default)]
     pub tier: SkillTier,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
-    /// What the copy is called.
+    /// A different name for the installed copy.
     pub rename: Option<String>,
-    /// Over one of that name.
+    /// Replace an existing skill with the same name.
     #[serde(default)]
     pub replace: bool,
 }
 
-/// Install the skills in a zip archive, all or none.
+/// Install the skills in a zip archive. Either all are installed or none is.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ImportSkills {
-    /// Up to 16 MiB.
+    /// The zip archive, at most 16 MiB.
     #[serde_as(as = "TextOrBase64")]
     pub zip: Bytes,
-    /// Into which. But for a workspace, that takes an administrator.
+    /// The tier to install into. Tiers other than `workspace` require admin rights.
     #[serde(default)]
     pub tier: SkillTier,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
-    /// Over those of the same names.
+    /// Replace existing skills with the same names.
     #[serde(default)]
     pub replace: bool,
-    /// Only tell them, with their problems.
+    /// Only list the skills and their problems, without installing them.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// A skill as a zip archive.
+/// Export a skill as a zip archive.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ExportSkill {
-    /// Its name, or the path of a directory.
+    /// The name of the skill, or the path of its directory.
     pub name: String,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
-    /// With the skills that it needs.
+    /// Include the skills that it depends on.
     #[serde(default)]
     pub dependencies: bool,
 }
 
-/// Skills in one file.
+/// An archive of exported skills.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SkillArchive {
-    /// With a directory for each.
+    /// The zip archive, with one directory for each skill.
     #[serde_as(as = "TextOrBase64")]
     pub zip: Bytes,
 }
 
-/// Propose a skill for the shared tier. It gets there when somebody else approves it.
+/// Propose a skill for the shared tier. It is installed there once someone else approves it.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct PublishSkill {
-    /// Its name, or the path of a directory.
+    /// The name of the skill, or the path of its directory.
     pub name: String,
-    /// Whose `.agents/skills` count; the directory of your key unless given.
+    /// The directory whose `.agents/skills` is the workspace tier. Defaults to the directory of
+    /// your key.
     pub workspace: Option<String>,
-    /// For who decides.
+    /// A comment for the reviewer.
     pub comment: Option<String>,
 }
 
-/// The skills that were proposed, and what became of them.
+/// List the skill proposals and their status.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListSkillProposals {}
 
-/// Up to 1,000.
+/// A list of at most 1,000 skill proposals.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SkillProposals {
-    /// By id.
+    /// The proposals, ordered by id.
     pub proposals: Vec<SkillProposal>,
 }
 
-/// A skill as it was proposed.
+/// A proposal to add a skill to the shared tier.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct SkillProposal {
-    /// Its name and a hash of its files, so that what is approved is what was read.
+    /// The id of the proposal. It contains the skill's name and a hash of its files, so an approval
+    /// applies to exactly the files that were reviewed.
     pub id: String,
-    /// Of the skill.
+    /// The name of the skill.
     pub name: String,
-    /// Where the copy is that can be read.
+    /// The path of the copy that reviewers can read.
     pub path: String,
-    /// Who proposed it.
+    /// The principal that proposed the skill.
     pub by: String,
     /// `pending`, `approved` or `rejected`.
     pub status: String,
-    /// Of who proposed it.
+    /// The proposer's comment.
     pub comment: Option<String>,
-    /// Who approved or rejected it.
+    /// The principal that approved or rejected the proposal.
     pub decided_by: Option<String>,
-    /// What they said.
+    /// The reason that the reviewer gave.
     pub reason: Option<String>,
-    /// After publishing or approving: who can read the copy and could not read the original.
+    /// After publishing or approving, warnings that list who can read the copy but could not read
+    /// the original.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Approve or reject a proposed skill. For administrators, and for others who may write `/skills/shared`.
+/// Approve or reject a proposed skill. This requires admin rights or write access to
+/// `/skills/shared`. Only administrators may approve their own proposals.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DecideSkill {
-    /// Of the proposal.
+    /// The id of the proposal.
     pub id: String,
-    /// Else it is rejected.
+    /// Approve the proposal. If false, it is rejected.
     #[serde(default)]
     pub approve: bool,
-    /// For who proposed it.
+    /// A reason to show to the proposer.
     pub reason: Option<String>,
 }

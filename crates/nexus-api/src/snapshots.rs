@@ -1,4 +1,4 @@
-//! Snapshots: named revisions of a directory.
+//! Requests that manage snapshots. A snapshot is a named revision of a directory.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -21,29 +21,29 @@ operations! { "snapshots":
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Snapshot {
-    /// Its name: a point in time wherever an `at` is.
+    /// The name of the snapshot. It is accepted wherever a request takes `at`.
     pub name: String,
-    /// Counts the snapshots of the directory, from 1.
+    /// The number of the snapshot among those of its directory, starting at 1.
     pub number: u64,
-    /// The inode of the directory.
+    /// The inode number of the directory.
     pub directory: u64,
-    /// Where the directory was then.
+    /// The path of the directory when the snapshot was created.
     pub path: String,
-    /// The state that it names.
+    /// The revision that the snapshot refers to.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// What it is for.
+    /// A description of the snapshot.
     pub description: String,
-    /// In byte order.
+    /// The tags, sorted in byte order.
     pub tags: Vec<String>,
-    /// Who made it, as `kind:id`.
+    /// The principal that created the snapshot, as `kind:id`.
     pub actor: String,
-    /// When.
+    /// When the snapshot was created.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// It can neither be deleted nor expire.
+    /// Whether the snapshot is protected from deletion and expiry.
     pub pinned: bool,
-    /// When it may go by itself, if ever.
+    /// When the snapshot expires and may be deleted automatically.
     #[serde_as(as = "Option<Rfc3339>")]
     pub expires: Option<Timestamp>,
 }
@@ -52,96 +52,99 @@ pub struct Snapshot {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SnapshotPage {
-    /// By name.
+    /// The snapshots, ordered by name.
     pub snapshots: Vec<Snapshot>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// A snapshot to be made.
+/// The properties of a snapshot to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewSnapshot {
-    /// Its name; one is made of the directory's number and its own unless given.
+    /// The name of the snapshot. By default, it is generated from the directory's inode number and
+    /// the snapshot's number.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the snapshot.
     pub description: String,
-    /// To find it by.
+    /// Tags by which the snapshot can be found.
     pub tags: Vec<String>,
-    /// It can neither be deleted nor expire.
+    /// Whether the snapshot is protected from deletion and expiry.
     pub pinned: bool,
-    /// When it may go by itself.
+    /// When the snapshot expires and may be deleted automatically.
     pub expires: Option<Timestamp>,
 }
 
-/// Make a snapshot of a directory.
+/// Create a snapshot of a directory.
 ///
-/// It copies nothing, and costs the same for any number of files. Its name is a point in time
-/// wherever `at` is.
+/// A snapshot copies nothing, so its cost does not depend on the number of files. Its name is
+/// accepted wherever a request takes `at`.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateSnapshot {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
-    /// 1 to 128 bytes, beginning with a letter; made up unless given.
+    /// The name of the snapshot: 1 to 128 bytes, starting with a letter. By default, a name is
+    /// generated.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the snapshot.
     #[serde(default)]
     pub description: String,
-    /// At most 64.
+    /// Tags by which the snapshot can be found, at most 64.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// It can neither be deleted nor expire.
+    /// Whether the snapshot is protected from deletion and expiry.
     #[serde(default)]
     pub pinned: bool,
-    /// When it may go by itself.
+    /// When the snapshot expires and may be deleted automatically.
     #[serde_as(as = "Option<Rfc3339>")]
     #[serde(default)]
     pub expires: Option<Timestamp>,
 }
 
-/// The snapshots, by name.
+/// List snapshots, ordered by name.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListSnapshots {
-    /// Of the directory at this path, now or when they were made.
+    /// Only list snapshots of the directory that has this path now, or had it when the snapshot was
+    /// created.
     pub path: Option<String>,
-    /// With this tag.
+    /// Only list snapshots with this tag.
     pub tag: Option<String>,
-    /// Most snapshots; 1,000 unless given.
+    /// The maximum number of snapshots to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// A snapshot.
+/// Show a snapshot.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetSnapshot {
-    /// Its name.
+    /// The name of the snapshot.
     pub name: String,
 }
 
-/// Change what is said of a snapshot.
+/// Change the description, tags, pin or expiry of a snapshot.
 ///
-/// What is left out stays.
+/// Omitted fields are left unchanged.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdateSnapshot {
-    /// Its name.
+    /// The name of the snapshot.
     pub name: String,
-    /// What it is for.
+    /// The new description.
     pub description: Option<String>,
-    /// All its tags.
+    /// The new tags, which replace all existing ones.
     pub tags: Option<Vec<String>>,
-    /// Whether it is held against deletion and expiry.
+    /// Whether the snapshot is protected from deletion and expiry.
     pub pinned: Option<bool>,
-    /// `null`: it goes no more by itself.
+    /// The new expiry time, or `null` for a snapshot that never expires.
     #[serde_as(as = "OrNever")]
     #[serde(default)]
     pub expires: Option<Option<Timestamp>>,
@@ -152,6 +155,6 @@ pub struct UpdateSnapshot {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeleteSnapshot {
-    /// Its name.
+    /// The name of the snapshot.
     pub name: String,
 }

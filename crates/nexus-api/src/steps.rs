@@ -1,4 +1,4 @@
-//! A step of a batch, as JSON has it.
+//! The JSON form of a batch step, and its conversion to `BatchStep`.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde_with::serde_as;
 use crate::changes::{BatchStep, MkdirOptions, MoveOptions, Precondition, Replace, WriteOptions};
 use crate::json::{Octal, TextOrBase64};
 
-/// One change of a batch.
+/// One change in a batch.
 #[serde_as]
 #[derive(Deserialize, JsonSchema)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -21,21 +21,21 @@ pub(crate) enum Step {
         path: String,
         #[serde_as(as = "TextOrBase64")]
         content: Bytes,
-        /// The etag of the content to replace, or `*` for any.
+        /// The etag that the existing file must have, or `*` to require that the file exists.
         if_match: Option<String>,
-        /// `*`: replace nothing.
+        /// Set to `*` to require that the file does not exist.
         if_none_match: Option<String>,
-        /// Make missing parent directories.
+        /// Create missing parent directories.
         #[serde(default)]
         parents: bool,
         #[serde_as(as = "Option<Octal>")]
         #[serde(default)]
         mode: Option<u32>,
-        /// Custom metadata to set with it.
+        /// Custom metadata to set in the same commit.
         #[serde_as(as = "BTreeMap<_, TextOrBase64>")]
         #[serde(default)]
         metadata: BTreeMap<String, Bytes>,
-        /// Where outside of the zone the content comes from, for its lineage.
+        /// The external origin of the content, to record in the file's lineage.
         source: Option<String>,
     },
     /// Remove a file, a link, an empty directory, or a tree.
@@ -48,7 +48,7 @@ pub(crate) enum Step {
     },
     /// Rename a file or a tree.
     Rename(Moved),
-    /// Make a directory.
+    /// Create a directory.
     Mkdir {
         path: String,
         #[serde(default)]
@@ -155,7 +155,8 @@ fn precondition(if_match: Option<String>, if_none_match: Option<&str>) -> Result
         (Some(etag), None) => Ok(Precondition::Etag(etag)),
         (None, Some("*")) => Ok(Precondition::Absent),
         _ => Err(Error::invalid(
-            "give if_match as an etag or *, or if_none_match as *, not both",
+            "invalid precondition; set either if_match to an etag or *, or if_none_match \
+             to *",
         )),
     }
 }

@@ -1,4 +1,5 @@
-//! Buckets and folders that are mounted in their own layout.
+//! Requests that manage attached stores. An attached store is an external bucket or folder that
+//! appears as a directory and keeps its own layout.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,79 +17,80 @@ operations! { "stores":
         "sync_store", Post "/api/v2/stores/sync", "Stores/Sync", for_admins [Path(path)];
 }
 
-/// A bucket or folder that shows as a directory.
+/// An external bucket or folder that is attached as a directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct StoreMount {
-    /// The directory.
+    /// The directory at which the store is attached.
     pub path: String,
-    /// The address of the bucket or folder.
+    /// The URL of the bucket or folder.
     pub store: String,
-    /// Whether writes below the directory are refused.
+    /// Whether writes below the directory are rejected.
     pub read_only: bool,
-    /// How long a list of names counts as fresh, in milliseconds.
+    /// How long a listing of the store is cached, in milliseconds.
     pub fresh_ms: u64,
 }
 
-/// What others have changed in a store, found by a comparison.
+/// The external changes that a scan of an attached store found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct StoreSync {
-    /// Names that are looked at.
+    /// The number of names that were examined.
     pub names: u64,
-    /// Files and folders that are new.
+    /// The number of files and directories that were added.
     pub added: u64,
-    /// Files with another content.
+    /// The number of files whose content changed.
     pub changed: u64,
-    /// Files and folders that have gone.
+    /// The number of files and directories that were removed.
     pub removed: u64,
-    /// Objects whose key is too long for a name of a file. They don't show.
+    /// The number of objects that are hidden because their object key is too long for a file name.
     pub hidden: u64,
-    /// Of a shallow comparison: the directories that were not looked into, in order.
+    /// After a shallow scan, the subdirectories that were not scanned, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub directories: Vec<String>,
 }
 
-/// Show a bucket or a folder as a directory, in its own layout.
+/// Attach an external bucket or folder as a directory, keeping its own layout.
 ///
-/// Its objects are files under their own names, and other programs go on using it. What is written
-/// below the directory is written there. What others change shows after a stated time at the latest.
+/// Its objects appear as files under their own names, and other programs can continue to use it.
+/// Writes below the directory go to the store. External changes become visible within `fresh_ms`.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MountStore {
-    /// A directory that is empty, or not there yet.
+    /// The directory at which to attach the store. It must be empty or not exist.
     pub path: String,
-    /// The address: `s3://bucket/folder`. It holds no credentials; the node has them.
+    /// The URL of the store, such as `s3://bucket/folder`. It contains no secrets; the node holds
+    /// the credentials.
     pub store: String,
-    /// Refuse to write to it.
+    /// Reject writes to the store.
     #[serde(default)]
     pub read_only: bool,
-    /// How long a list of names counts as fresh: 10,000 milliseconds if it is not given.
+    /// How long a listing of the store is cached, in milliseconds. Defaults to 10,000.
     pub fresh_ms: Option<u64>,
 }
 
-/// The buckets and folders that are mounted.
+/// List the attached stores.
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListStores {}
 
-/// Take a bucket or folder out of the tree. Nothing is removed from it.
+/// Detach a store from the tree. Nothing is deleted from the store.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UnmountStore {
-    /// The directory.
+    /// The directory at which the store is attached.
     pub path: String,
 }
 
-/// Compare a mounted bucket or folder, or a directory in it, with what is known of it.
+/// Scan an attached store, or a directory in it, for changes made by other programs.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SyncStore {
-    /// The directory.
+    /// The directory to scan.
     pub path: String,
-    /// Only its own names, for who goes through a large store step by step.
+    /// Do not scan subdirectories. This lets a client scan a large store in steps.
     #[serde(default)]
     pub shallow: bool,
 }

@@ -1,4 +1,5 @@
-//! Webhooks and exporters: the changes of a zone, sent to others.
+//! Requests that manage webhooks and exporters, which send a zone's changes to HTTP endpoints and
+//! message brokers.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -29,17 +30,17 @@ operations! { "subscriptions":
         "remove_exporter", Delete "/api/v2/exporters/{name}", "Exporters/Remove", for_admins [Zone];
 }
 
-/// What came of sending an event.
+/// The state of the delivery of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum DeliveryState {
-    /// It failed, and will be sent again.
+    /// The delivery failed, and will be retried.
     #[default]
     Retrying,
-    /// It was answered with 2xx.
+    /// The endpoint responded with a 2xx status.
     Delivered,
-    /// It is sent no more unless somebody asks for that.
+    /// The event is a dead letter. It is not sent again unless it is replayed.
     Dead,
 }
 
@@ -48,26 +49,27 @@ pub enum DeliveryState {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Subscription {
-    /// What it is called.
+    /// The name of the webhook or exporter.
     pub name: String,
-    /// Where it sends to, without a password.
+    /// The destination URL, with any password removed.
     pub url: String,
-    /// Only changes at paths that match one of these globs, or are below such a directory.
+    /// Globs that select changes. A path must match one of them, or be below a directory that
+    /// matches.
     pub paths: Vec<String>,
-    /// Only such, like `file_write`.
+    /// Only send these kinds of change, such as `file_write`.
     pub kinds: Vec<String>,
-    /// Only by this one, as `kind:id`.
+    /// Only send changes by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Whose sight it has, as `kind:id`.
+    /// The owner, as `kind:id`. Only changes that the owner may see are sent.
     pub owner: String,
-    /// How far it has come.
+    /// The revision up to which changes have been processed.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// How many events wait to be sent again.
+    /// The number of events that are waiting to be retried.
     pub retrying: u64,
-    /// What holds it up.
+    /// Why delivery is stalled, if it is.
     pub problem: Option<String>,
-    /// What a webhook signs with. Told only when it is made.
+    /// The secret that signs a webhook's requests. It is returned only when it is generated.
     pub secret: Option<String>,
 }
 
@@ -76,152 +78,155 @@ pub struct Subscription {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Delivery {
-    /// As in `webhook-id`.
+    /// The id of the event, as sent in the `webhook-id` header.
     pub id: String,
-    /// Of its commit.
+    /// The revision of the commit that caused the event.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// Like `file_write`.
+    /// The kind of change, such as `file_write`.
     pub kind: String,
-    /// What changed.
+    /// The path that changed.
     pub path: String,
-    /// What came of it.
+    /// The state of the delivery of an event.
     pub state: DeliveryState,
-    /// When it is sent again.
+    /// When the next attempt is due.
     #[serde_as(as = "Option<Rfc3339>")]
     pub next: Option<Timestamp>,
-    /// The last ones, from the first on.
+    /// The most recent attempts, oldest first.
     pub attempts: Vec<DeliveryAttempt>,
 }
 
-/// One request to a webhook.
+/// One attempt to deliver an event to a webhook.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct DeliveryAttempt {
-    /// When.
+    /// When the attempt was made.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Of its answer, if one came.
+    /// The HTTP status of the response, if there was one.
     pub status: Option<u32>,
-    /// The beginning of that, or why none came.
+    /// The start of the response, or the reason why there was none.
     pub answer: String,
 }
 
-/// Deliveries, from the newest on.
+/// A page of deliveries.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct DeliveryPage {
-    /// These.
+    /// The deliveries, newest first.
     pub deliveries: Vec<Delivery>,
-    /// The cursor of the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// Have the changes that you may see sent to an address, signed.
+/// Create a webhook that sends the changes that you may see to a URL, in signed requests.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateWebhook {
-    /// Small letters, digits and hyphens.
+    /// A name made of lower-case letters, digits and hyphens.
     pub name: String,
-    /// With `http` or `https`.
+    /// The `http` or `https` URL to send events to.
     pub url: String,
-    /// Only changes at paths that match one of these globs, or are below such a directory.
+    /// Globs that select changes. A path must match one of them, or be below a directory that
+    /// matches.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// Only such, like `file_write`.
+    /// Only send these kinds of change, such as `file_write`.
     #[serde(default)]
     pub kinds: Vec<String>,
-    /// Only by this one, as `kind:id`.
+    /// Only send changes by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Where to begin; now if none.
+    /// Send changes after this revision. Defaults to the latest revision.
     #[serde_as(as = "Option<Number>")]
     pub after: Option<Revision>,
 }
 
-/// Your webhooks; for an administrator, all.
+/// List your webhooks. Administrators see all webhooks.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListWebhooks {}
 
-/// End a webhook, and forget its deliveries.
+/// Remove a webhook and its delivery history.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveWebhook {
-    /// Which.
+    /// The name of the webhook.
     pub name: String,
 }
 
-/// Give a webhook a new secret.
+/// Generate a new signing secret for a webhook.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RotateWebhookSecret {
-    /// Which.
+    /// The name of the webhook.
     pub name: String,
-    /// How long it signs with the old one too; a day if none, up to 30.
+    /// How long requests are also signed with the old secret, in seconds. Defaults to one day; at
+    /// most 30 days.
     pub overlap_seconds: Option<u64>,
 }
 
-/// Let a webhook go on that was switched off, and send events again.
+/// Resume a webhook that was disabled, and resend events.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReplayWebhook {
-    /// Which.
+    /// The name of the webhook.
     pub name: String,
-    /// Send all after this revision.
+    /// Resend all events after this revision.
     #[serde_as(as = "Option<Number>")]
     pub after: Option<Revision>,
-    /// Send the dead letters, and what waits for its next attempt, now.
+    /// Immediately resend the dead letters and the events that are waiting to be retried.
     #[serde(default)]
     pub dead: bool,
 }
 
-/// What was sent to a webhook, with its answers.
+/// List the deliveries of a webhook, with the responses.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListDeliveries {
-    /// Which webhook.
+    /// The name of the webhook.
     pub name: String,
-    /// Only such.
+    /// Only list deliveries in this state.
     pub state: Option<DeliveryState>,
-    /// Most in the page; 50 if none, up to 1000.
+    /// The maximum number of deliveries to return. Defaults to 50; at most 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// Have the changes of the zone published to a message broker.
+/// Create an exporter that publishes the zone's changes to a message broker.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateExporter {
-    /// Small letters, digits and hyphens.
+    /// A name made of lower-case letters, digits and hyphens.
     pub name: String,
-    /// Like `nats://host:4222/subject`.
+    /// The URL of the broker, such as `nats://host:4222/subject`.
     pub url: String,
-    /// Only changes at paths that match one of these globs, or are below such a directory.
+    /// Globs that select changes. A path must match one of them, or be below a directory that
+    /// matches.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// Only such, like `file_write`.
+    /// Only send these kinds of change, such as `file_write`.
     #[serde(default)]
     pub kinds: Vec<String>,
-    /// Only by this one, as `kind:id`.
+    /// Only send changes by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Where to begin; now if none.
+    /// Send changes after this revision. Defaults to the latest revision.
     #[serde_as(as = "Option<Number>")]
     pub after: Option<Revision>,
 }
 
-/// The exporters of the zone.
+/// List the exporters of the zone.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -230,15 +235,15 @@ pub struct ListExporters {}
 /// The exporters of a zone.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct ExporterList {
-    /// By name.
+    /// The exporters, ordered by name.
     pub exporters: Vec<Subscription>,
 }
 
-/// End an exporter.
+/// Remove an exporter.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RemoveExporter {
-    /// Which.
+    /// The name of the exporter.
     pub name: String,
 }

@@ -1,8 +1,8 @@
-//! Times as people and protocols write them.
+//! Functions that format and parse timestamps as RFC 3339 text.
 
 use nexus_kernel::Timestamp;
 
-/// A time as RFC 3339 in UTC, with as many fractional digits as it needs.
+/// Formats a time as RFC 3339 in UTC, with as many fractional digits as it needs.
 #[must_use]
 pub fn format_rfc3339(time: Timestamp) -> String {
     match jiff::Timestamp::from_nanosecond(i128::from(time.0)) {
@@ -11,15 +11,16 @@ pub fn format_rfc3339(time: Timestamp) -> String {
     }
 }
 
-/// Reads an RFC 3339 time with any offset; none if it is not one or lies beyond
-/// [`Timestamp`]'s range.
+/// Parses an RFC 3339 time with any offset. Returns `None` if the text is invalid or outside the
+/// range of [`Timestamp`].
 #[must_use]
 pub fn parse_rfc3339(text: &str) -> Option<Timestamp> {
     let time: jiff::Timestamp = text.parse().ok()?;
     i64::try_from(time.as_nanosecond()).ok().map(Timestamp)
 }
 
-/// As [`parse_rfc3339`], but UTC is assumed where the offset is missing, and a date alone is the start of that day.
+/// Parses like [`parse_rfc3339`], but assumes UTC if the offset is missing, and treats a date alone
+/// as the start of that day.
 #[doc(hidden)]
 #[must_use]
 pub fn parse_time_or_date(text: &str) -> Option<Timestamp> {
@@ -28,7 +29,8 @@ pub fn parse_time_or_date(text: &str) -> Option<Timestamp> {
         .find_map(|rest| parse_rfc3339(&format!("{text}{rest}")))
 }
 
-/// A duration in nanoseconds, as timestamps count them; at most 292 years.
+/// Converts a duration to nanoseconds, the unit of timestamps. The result saturates at about 292
+/// years.
 #[doc(hidden)]
 #[must_use]
 pub fn nanos(duration: std::time::Duration) -> i64 {

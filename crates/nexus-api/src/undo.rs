@@ -1,4 +1,4 @@
-//! Undo and restore.
+//! Requests that undo operations and restore earlier states, and the reports that they return.
 
 use std::str::FromStr;
 
@@ -16,22 +16,23 @@ operations! { "history":
     Restore => UndoReport: "restore", Post "/api/v2/restore", "Undo/Restore" [Path(path)];
 }
 
-/// What becomes of files that others have changed since.
+/// What an undo does with files that others have changed since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum OnConflict {
-    /// Nothing is undone at all.
+    /// Undo nothing.
     #[default]
     Abort,
-    /// They stay as they are, the others are undone.
+    /// Leave the conflicting files unchanged, and undo the rest.
     Skip,
-    /// What was done to them is undone too, as far as that loses nothing that others have made.
+    /// Also undo the changes to conflicting files, as far as that loses nothing that others
+    /// created.
     Force,
 }
 
 impl OnConflict {
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -51,7 +52,7 @@ impl FromStr for OnConflict {
             "skip" => Ok(Self::Skip),
             "force" => Ok(Self::Force),
             _ => Err(
-                Error::invalid("what to do on a conflict is abort, skip or force")
+                Error::invalid("invalid conflict strategy; expected abort, skip or force")
                     .with("on_conflict", text.escape_debug()),
             ),
         }
@@ -62,50 +63,52 @@ impl FromStr for OnConflict {
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct UndoReport {
-    /// The commits that did it, oldest first; none of a dry run, or if there was nothing to do.
+    /// The commits that were made, oldest first. Empty for a dry run, or if there was nothing to
+    /// do.
     #[serde_as(as = "Vec<Number>")]
     pub revisions: Vec<Revision>,
-    /// The operations that were undone, oldest first; none of a restore.
+    /// The operations that were undone, oldest first. Empty for a restore.
     #[serde_as(as = "Vec<Number>")]
     pub operations: Vec<Revision>,
-    /// What became of each file, by path.
+    /// The effect on each file, ordered by path.
     pub effects: Vec<UndoEffect>,
-    /// The files that stay as they are, or were overruled.
+    /// The conflicting files, which were either left unchanged or forced.
     pub conflicts: Vec<UndoConflict>,
-    /// The texts that others have changed too, by path: they keep the lines of others.
+    /// The text files that others also changed, ordered by path. The lines that others changed are
+    /// kept.
     pub merged: Vec<UndoMerged>,
-    /// The paths at which others have made something that stands in the way and stays, unless they are
-    /// named in `discard`.
+    /// The paths at which the work of others blocks the undo. That work is kept unless the path is
+    /// listed in `discard`.
     pub kept: Vec<String>,
 }
 
-/// A text that others have changed too.
+/// A text file that others also changed, and into which the undo was merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct UndoMerged {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// The lines that both have changed, as others have them.
+    /// The conflicting lines, which both sides changed. The version that others wrote is kept.
     pub odds: Vec<UndoLines>,
 }
 
-/// Lines of a text, as it is before the undo.
+/// A range of lines in a text file, numbered as they were before the undo.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct UndoLines {
-    /// The first, counted from 1.
+    /// The first line, starting at 1.
     pub first: u64,
-    /// How many; 0 where others have deleted what stood before the first.
+    /// The number of lines. It is 0 if others deleted the lines just before `first`.
     pub count: u64,
 }
 
-/// What becomes of one file or directory.
+/// The effect of an undo or a restore on one file or directory.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct UndoEffect {
-    /// Where it is afterwards; of what is removed, where it was.
+    /// The path afterwards. For a removal, the path that was removed.
     pub path: String,
-    /// What becomes of it.
+    /// The kind of effect.
     pub kind: UndoKind,
-    /// Of what is renamed back, where it was.
+    /// The path before the undo, if a rename is reverted.
     pub from: Option<String>,
 }
 
@@ -114,24 +117,24 @@ pub struct UndoEffect {
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum UndoKind {
-    /// It goes; a directory with all that it holds.
+    /// The entry is removed. A directory is removed with its contents.
     Remove,
-    /// It comes back; a directory with all that it held.
+    /// The deleted entry is restored. A directory is restored with its contents.
     BringBack,
-    /// It gets the name back that it had.
+    /// The entry is renamed to its earlier name.
     RenameBack,
-    /// It gets the content back that it had.
+    /// The file's earlier content is restored.
     RestoreContent,
-    /// Mode, owner or times become what they were.
+    /// The earlier mode, owner or times are restored.
     Attributes,
-    /// Custom metadata or tags become what they were.
+    /// The earlier custom metadata or tags are restored.
     Metadata,
-    /// Something that this version does not know.
+    /// An effect that this release does not know.
     Unknown,
 }
 
 impl UndoKind {
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -146,100 +149,108 @@ impl UndoKind {
     }
 }
 
-/// A file that somebody else's later work stands on, or that cannot become what it was.
+/// A file that cannot be reverted, because later work by someone else depends on it or because its
+/// earlier state is no longer available.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct UndoConflict {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// What stands on it; none if it is not the caller's to know.
+    /// The revision of the later commit that conflicts. Absent if the caller may not see it.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
-    /// Who did that, as `kind:id`.
+    /// The principal that made that commit, as `kind:id`.
     pub actor: Option<String>,
-    /// Whether `force` would overrule it.
+    /// Whether `force` would override the conflict.
     pub can_force: bool,
-    /// Nothing stands on it: what the file was has been collected from history by retention.
+    /// Whether the cause is that retention has deleted the file's earlier state, rather than later
+    /// work.
     pub collected: bool,
 }
 
 /// Undo operations.
 ///
-/// They are taken back by a new one, which can be undone itself. Refused with `already_exists`
-/// when the operation is undone already, with `not_found` when there is nothing to undo, and with
-/// `conflict` when later work of others stands on it and `on_conflict` says nothing else. Exactly one
-/// of `operation`, `from` with `to`, `session` and `actor` says what to undo.
+/// The operations are reverted by a new operation, which can itself be undone. Select them with
+/// exactly one of `operation`, `from` and `to`, `session` or `actor`. The request fails with
+/// `already_exists` if the operation is already undone, with `not_found` if there is nothing to
+/// undo, and with `conflict` if later work by others depends on it and `on_conflict` is `abort`.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Undo {
-    /// One operation, by its revision.
+    /// Undo the operation with this revision.
     pub operation: Option<u64>,
-    /// All from this revision up to and with `to`.
+    /// Undo all operations from this revision up to and including `to`.
     pub from: Option<u64>,
-    /// The last of them.
+    /// The last revision of the range that starts at `from`.
     pub to: Option<u64>,
-    /// All of one run of an agent.
+    /// Undo all operations of this session.
     pub session: Option<String>,
-    /// All of an actor, as `kind:id`.
+    /// Undo all operations by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Of an actor: only after this point, as `at` of a read.
+    /// With `actor`, only undo operations after this revision, time or snapshot.
     pub since: Option<At>,
-    /// Of an actor: only up to this point.
+    /// With `actor`, only undo operations up to this revision, time or snapshot.
     pub until: Option<At>,
-    /// Only tell what would happen.
+    /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,
-    /// What becomes of files that others have changed since: `abort` (default) undoes nothing at
-    /// all, `skip` leaves them as they are, `force` undoes them too, as far as that loses nothing that
-    /// others have made.
+    /// What to do with files that others have changed since. `abort` (the default) undoes nothing,
+    /// `skip` leaves those files unchanged, and `force` undoes them too, as far as that loses
+    /// nothing that others created.
     #[serde(default)]
     pub on_conflict: OnConflict,
-    /// Paths at which the work of others may be lost, each by itself: the `kept` of a dry run.
+    /// The paths at which the work of others may be discarded. List each path individually, as
+    /// reported in `kept` by a dry run.
     #[serde(default)]
     pub discard: Vec<String>,
-    /// Only what was done at this path or below it.
+    /// Only undo changes at or below this path.
     pub path_prefix: Option<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// Make a directory, some paths of it or a file what it was at a point.
+/// Restore a directory, selected paths in it, or a file to an earlier state.
 ///
-/// What was added since goes, what was deleted comes back, what was moved gets its old name back.
-/// It is one operation, which can be undone.
+/// Entries added since then are removed, deleted entries are restored, and moved entries get their
+/// old names back. The restore is one operation, which can be undone.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Restore {
-    /// A directory or a file.
+    /// The path of the directory or file.
     pub path: String,
-    /// The point it is to be as of; what `at` of a read takes.
+    /// The state to restore: a revision, a time or a snapshot name.
     pub at: At,
-    /// Only tell what would happen.
+    /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,
-    /// Only these, at or below the path, which need not be repeated; all if empty.
+    /// Only restore these paths, which are absolute or relative to `path` and must be at or below
+    /// it. If empty, everything is restored.
     #[serde(default)]
     pub paths: Vec<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// How something is restored.
+/// Options for a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
-    /// Only tell what would happen.
+    /// Report what would happen without changing anything.
     pub dry_run: bool,
-    /// Only these paths at or below the one that is restored; all of it if empty.
+    /// Only restore these paths, which must be at or below the restored path. If empty, everything
+    /// is restored.
     pub paths: Vec<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }

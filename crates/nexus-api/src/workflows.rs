@@ -1,4 +1,5 @@
-//! Workflows, and their runs.
+//! Requests that enable and start workflows, and that manage their executions. Type and route names
+//! call an execution a run.
 
 use nexus_kernel::{Revision, Timestamp};
 use schemars::JsonSchema;
@@ -35,316 +36,328 @@ operations! { "workflows":
         "delete_workflow_run", Delete "/api/v2/workflows/runs/{id}", "Workflows/DeleteRun" [Zone];
 }
 
-/// Whether a workflow runs.
+/// Whether the workflow is enabled and able to run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum WorkflowState {
-    /// Nobody has enabled it.
+    /// The workflow is not enabled.
     #[default]
     Disabled,
-    /// It does.
+    /// The workflow is enabled.
     Enabled,
-    /// It does, as it was when it was enabled; the file has changed since.
+    /// The workflow is enabled, but its file has changed since. The version that was enabled is the
+    /// one that runs.
     Edited,
-    /// It is enabled and cannot run; `problem` says why.
+    /// The workflow is enabled but cannot run. `problem` gives the reason.
     Halted,
 }
 
-/// How far a run has come.
+/// The state of a workflow execution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum RunState {
-    /// Its time has not come.
+    /// The execution is scheduled for a later time.
     #[default]
     Waiting,
-    /// It waits for its turn.
+    /// The execution is due, and is waiting in the queue.
     Queued,
-    /// It is at a step, or waits to try one again.
+    /// The execution is running a step, or waiting to retry one.
     Running,
-    /// All steps are done.
+    /// All steps have finished.
     Succeeded,
     /// A step has failed.
     Failed,
-    /// Somebody has ended it, or a newer run of its group.
+    /// The execution was cancelled by a caller, or by a newer execution in the same concurrency
+    /// group.
     Cancelled,
-    /// It was not begun; `reason` says why.
+    /// The execution was not started. `reason` explains why.
     Refused,
 }
 
-/// What came of a step.
+/// The outcome of the step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum StepState {
-    /// It did its work.
+    /// The step completed.
     #[default]
     Done,
-    /// Its condition did not hold.
+    /// The step was skipped because its condition was false.
     Skipped,
-    /// It failed, and the run went on as the step allows.
+    /// The step failed, but it allows the execution to continue.
     Failed,
-    /// In a test: `output` says what it would do.
+    /// The step was only simulated in a test. `output` describes what it would do.
     Planned,
 }
 
-/// A file of `.nexus/workflows`.
+/// A workflow, which is defined by a file in `.nexus/workflows`.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Workflow {
-    /// Where it is.
+    /// The path of the workflow file.
     pub path: String,
-    /// Its name without the ending.
+    /// The name of the file without its extension.
     pub name: String,
-    /// Whether it runs.
+    /// Whether the workflow is enabled and able to run.
     pub state: WorkflowState,
-    /// What keeps it from running.
+    /// Why the workflow cannot run, if it cannot.
     pub problem: Option<String>,
-    /// What it says of itself.
+    /// The description from the workflow file.
     pub description: Option<String>,
-    /// What starts it: `files`, `cron`, `every`, `webhook`, `manual`, `after`, `tool`.
+    /// The triggers of the workflow: any of `files`, `cron`, `every`, `webhook`, `manual`, `after`
+    /// and `tool`.
     pub triggers: Vec<String>,
-    /// Whose rights it has, as `kind:id`.
+    /// The principal that enabled the workflow, and whose rights it runs with, as `kind:id`.
     pub enabled_by: Option<String>,
-    /// When its schedule starts it next.
+    /// The next scheduled start.
     #[serde_as(as = "Option<Rfc3339>")]
     pub next: Option<Timestamp>,
-    /// Where a POST starts it. A secret, told only when it is made.
+    /// The secret URL at which a POST request starts the workflow. It is returned only when it is
+    /// generated.
     pub address: Option<String>,
-    /// Names in its expressions that a run may lack. Returned only by enabling it.
+    /// Warnings about names in the workflow's expressions that may be undefined in an execution.
+    /// They are returned only when the workflow is enabled.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// One run of a workflow. Who only started it is told its state and outputs.
+/// One execution of a workflow. A caller whose only access is having started it sees just its state
+/// and outputs.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct WorkflowRun {
-    /// Its number in the zone. Its changes have the session `workflow:ID`.
+    /// The id of the execution within the zone. Its changes are logged in the session
+    /// `workflow:ID`.
     pub id: u64,
     /// The path of the workflow.
     pub workflow: String,
-    /// How far it has come.
+    /// The state of the execution.
     pub state: RunState,
-    /// Why it failed, was cancelled or refused.
+    /// Why the execution failed, was cancelled or was refused.
     pub reason: Option<String>,
-    /// What started it, as its expressions see it.
+    /// The event that triggered the execution, as the workflow's expressions see it.
     pub event: Value,
-    /// What it was given.
+    /// The inputs of the execution.
     pub inputs: Value,
-    /// The workflows that led to it, from the first on.
+    /// The chain of workflows that led to this execution, earliest first.
     pub causes: Vec<String>,
-    /// When it was asked for.
+    /// When the execution was requested.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// What it waits for.
+    /// The time until which the execution is waiting.
     #[serde_as(as = "Option<Rfc3339>")]
     pub due: Option<Timestamp>,
-    /// When it ended.
+    /// When the execution ended.
     #[serde_as(as = "Option<Rfc3339>")]
     pub ended: Option<Timestamp>,
-    /// What it answers.
+    /// The outputs of the execution.
     pub outputs: Value,
-    /// Those that are finished. Left out of lists.
+    /// The finished steps. Listings omit them.
     pub steps: Vec<RunStep>,
-    /// The last attempts that failed.
+    /// The most recent failed attempts.
     pub failures: Vec<RunFailure>,
 }
 
-/// A finished step.
+/// A finished step of a workflow execution.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct RunStep {
-    /// As the workflow calls it.
+    /// The name of the step.
     pub name: String,
-    /// What came of it.
+    /// The outcome of the step.
     pub state: StepState,
-    /// When.
+    /// When the step ended.
     #[serde_as(as = "Rfc3339")]
     pub ended: Timestamp,
-    /// What later steps see of it.
+    /// The output of the step, which later steps can use.
     pub output: Value,
 }
 
-/// An attempt at a step that failed.
+/// A failed attempt to run a step.
 #[serde_as]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct RunFailure {
-    /// Which.
+    /// The name of the step.
     pub step: String,
-    /// When.
+    /// When the attempt failed.
     #[serde_as(as = "Rfc3339")]
     pub time: Timestamp,
-    /// Why.
+    /// The error message.
     pub error: String,
 }
 
-/// Runs, from the newest on.
+/// A page of workflow executions.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct RunPage {
-    /// These.
+    /// The executions, newest first.
     pub runs: Vec<WorkflowRun>,
-    /// The cursor of the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// Where workflows may have `run` steps.
+/// The directories in which workflows may have `run` steps.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct CommandDirectories {
-    /// Each with all below it.
+    /// The directories. The permission also covers everything below them.
     pub directories: Vec<String>,
 }
 
-/// The workflows below a directory, enabled or not.
+/// List the workflows below a directory, whether or not they are enabled.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListWorkflows {
-    /// The directory; the root if none.
+    /// The directory to search. Defaults to the root.
     pub path: Option<String>,
 }
 
-/// The workflows that MCP offers you as tools.
+/// List the workflows that you can call as MCP tools.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct ListWorkflowTools {}
 
-/// A workflow that an agent may start as a tool of MCP.
+/// A workflow that an agent can start as an MCP tool.
 #[derive(Clone, Debug)]
 pub struct WorkflowTool {
-    /// What the tool is called, like `workflow_publish`.
+    /// The name of the tool, such as `workflow_publish`.
     pub name: String,
     /// The path of the workflow.
     pub workflow: String,
-    /// What it is for.
+    /// The description of the tool.
     pub description: String,
-    /// The JSON Schema of its inputs.
+    /// The JSON Schema of the workflow's inputs.
     pub inputs: serde_json::Map<String, Value>,
 }
 
-/// Let a workflow run, as its file is now, with the rights of your key.
+/// Enable the current version of a workflow file. The workflow runs with the rights of your key.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct EnableWorkflow {
-    /// A file like `/project/.nexus/workflows/inbox.yaml`.
+    /// The path of the workflow file, such as `/project/.nexus/workflows/inbox.yaml`.
     pub path: String,
-    /// The etag of the text that you have read.
+    /// Fail unless the file still has this etag, so that you enable the version that you reviewed.
     pub if_match: Option<String>,
 }
 
-/// Start a workflow no more, and cancel its runs.
+/// Disable a workflow, and cancel its executions.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DisableWorkflow {
-    /// Its path, or its name where no other has that.
+    /// The path of the workflow, or its name if that is unique.
     pub workflow: String,
 }
 
-/// Allow `run` steps in a directory, or forbid them again.
+/// Allow or forbid `run` steps in the workflows of a directory.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AllowCommands {
-    /// Which; with none, nothing changes.
+    /// The directory. If it is omitted, nothing changes and the current list is returned.
     pub directory: Option<String>,
-    /// Whether to take the permission back.
+    /// Revoke the permission instead of granting it.
     #[serde(default)]
     pub forbid: bool,
 }
 
-/// Start a workflow by hand, now or later.
+/// Start a workflow manually, now or at a later time.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RunWorkflow {
-    /// Its path, or its name where no other has that.
+    /// The path of the workflow, or its name if that is unique.
     pub workflow: String,
-    /// An object with its inputs.
+    /// The inputs of the workflow, as a JSON object.
     pub inputs: Option<Value>,
-    /// Not before this time.
+    /// Do not start before this time.
     #[serde_as(as = "Option<Rfc3339>")]
     pub at: Option<Timestamp>,
-    /// From -100 to 100, in place of the workflow's. Each point counts as a minute of waiting.
+    /// A priority from -100 to 100 that overrides the workflow's own. In the queue, each point
+    /// counts as one minute of waiting.
     pub priority: Option<i32>,
-    /// If a run that is kept was started with the same, that is the answer.
+    /// An idempotency key. If a retained execution was started with the same key, that execution is
+    /// returned instead.
     pub key: Option<String>,
-    /// How long to wait for its end; up to five minutes.
+    /// How long to wait for the execution to end, in milliseconds. At most five minutes.
     #[serde(default)]
     pub wait_ms: u64,
 }
 
-/// Tell what a workflow, as its file is now, would do. Nothing is changed or sent.
+/// Simulate the current version of a workflow file, and report what it would do. Nothing is changed
+/// or sent.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TestWorkflow {
-    /// Its path, or its name where no other has that.
+    /// The path of the workflow, or its name if that is unique.
     pub workflow: String,
-    /// The commit whose change is the event; else the newest that would start it.
+    /// The commit whose change is used as the event. Defaults to the newest commit that would
+    /// trigger the workflow.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
-    /// An object with its inputs.
+    /// The inputs of the workflow, as a JSON object.
     pub inputs: Option<Value>,
 }
 
-/// The runs of workflows, from the newest on.
+/// List workflow executions, newest first.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListRuns {
-    /// Only of this one, by path or name.
+    /// Only list executions of this workflow, given by path or name.
     pub workflow: Option<String>,
-    /// Only such.
+    /// Only list executions in this state.
     pub state: Option<RunState>,
-    /// Most in the page; 50 if none, up to 1000.
+    /// The maximum number of executions to return. Defaults to 50; at most 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
-/// A run of a workflow, with its steps.
+/// Show a workflow execution with its steps.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetRun {
-    /// Which.
+    /// The id of the execution.
     pub id: u64,
-    /// How long to wait for its end; up to five minutes.
+    /// How long to wait for the execution to end, in milliseconds. At most five minutes.
     #[serde(default)]
     pub wait_ms: u64,
 }
 
-/// End a run of a workflow. What its steps have done stays.
+/// Cancel a workflow execution. The effects of its finished steps are not reverted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CancelRun {
-    /// Which.
+    /// The id of the execution.
     pub id: u64,
 }
 
-/// Delete the record of a run that has ended, with the outputs of its steps. What the steps did stays.
+/// Delete the record of a finished workflow execution, including the outputs of its steps. The
+/// effects of the steps are not reverted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeleteRun {
-    /// The number of the run.
+    /// The id of the execution.
     pub id: u64,
 }
 
-/// Go on with a run that failed or was cancelled, after its last finished step.
+/// Resume a failed or cancelled workflow execution after its last finished step.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RetryRun {
-    /// Which.
+    /// The id of the execution.
     pub id: u64,
 }

@@ -1,4 +1,4 @@
-//! Workspaces, forks and merges.
+//! Requests that register workspaces, fork directories and merge forks.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -25,31 +25,31 @@ operations! { "workspaces":
     Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge" [Paths(fork, into)];
 }
 
-/// A registered directory.
+/// A directory that is registered as a workspace.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Workspace {
-    /// Where it is.
+    /// The current path of the directory.
     pub path: String,
-    /// The directory.
+    /// The inode number of the directory.
     pub ino: u64,
-    /// What it is called, if anything.
+    /// An optional name for the workspace.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the workspace.
     pub description: Option<String>,
-    /// To find it by.
+    /// Tags by which the workspace can be found.
     pub tags: Vec<String>,
-    /// Whatever else there is to say.
+    /// Arbitrary key-value metadata.
     pub metadata: BTreeMap<String, String>,
-    /// The run of an agent that it is for.
+    /// The session that the workspace is for.
     pub session: Option<String>,
-    /// Who registered it, as `kind:id`.
+    /// The principal that registered the workspace, as `kind:id`.
     pub created_by: String,
-    /// When.
+    /// When the workspace was registered.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// When the registration ends by itself, if ever.
+    /// When the registration expires, if it does.
     #[serde_as(as = "Option<Rfc3339>")]
     pub expires: Option<Timestamp>,
 }
@@ -58,60 +58,61 @@ pub struct Workspace {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct WorkspacePage {
-    /// By the number of the directory.
+    /// The workspaces, ordered by inode number.
     pub workspaces: Vec<Workspace>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// What is said of a directory that is registered.
+/// The properties of a workspace to register.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewWorkspace {
-    /// What it is called.
+    /// An optional name for the workspace.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the workspace.
     pub description: Option<String>,
-    /// To find it by.
+    /// Tags by which the workspace can be found.
     pub tags: Vec<String>,
-    /// Whatever else there is to say.
+    /// Arbitrary key-value metadata.
     pub metadata: BTreeMap<String, String>,
-    /// The run of an agent that it is for.
+    /// The session that the workspace is for.
     pub session: Option<String>,
-    /// When the registration ends by itself, if it shall; at most 366 days.
+    /// How long the registration lasts, at most 366 days. By default it never expires.
     pub ttl: Option<Duration>,
 }
 
-/// How a fork is made.
+/// Options for creating a fork.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ForkOptions {
-    /// Make missing parents of the fork.
+    /// Create missing parent directories of the fork.
     pub parents: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 
-/// A fork that is in the tree.
+/// An existing fork of a directory.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Fork {
-    /// Where it is.
+    /// The current path of the fork.
     pub path: String,
-    /// The directory at its top.
+    /// The inode number of the fork's root directory.
     pub ino: u64,
-    /// The directory that it is of.
+    /// The inode number of the origin, which is the directory that was forked.
     pub origin: u64,
-    /// Where that is; none if it has gone, or is out of the caller's sight.
+    /// The current path of the origin. Absent if it was deleted or is not visible to the caller.
     pub origin_path: Option<String>,
-    /// The state of the origin that it is of.
+    /// The revision of the origin that the fork is based on.
     #[serde_as(as = "Number")]
     pub base: Revision,
-    /// The commit that made it.
+    /// The revision of the commit that created the fork.
     #[serde_as(as = "Number")]
     pub revision: Revision,
-    /// Who made it, as `kind:id`.
+    /// The principal that created the fork, as `kind:id`.
     pub created_by: String,
-    /// When.
+    /// When the fork was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
 }
@@ -120,26 +121,26 @@ pub struct Fork {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ForkPage {
-    /// By number.
+    /// The forks, ordered by number.
     pub forks: Vec<Fork>,
-    /// Give this as `cursor` for the next page; none after the last.
+    /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
 }
 
-/// What to do where both sides changed the same.
+/// How a merge handles conflicting changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum MergeStrategy {
-    /// Nothing is merged; the answer tells where.
+    /// Merge nothing, and report the conflicts.
     #[default]
     Report,
-    /// A text gets both versions between conflict markers; with any other conflict nothing is
-    /// merged.
+    /// Write both versions of conflicting text between conflict markers. If there is any other kind
+    /// of conflict, merge nothing.
     Markers,
-    /// The target stays as it is there.
+    /// Resolve conflicts by keeping the target's version.
     Ours,
-    /// The fork counts there.
+    /// Resolve conflicts by taking the fork's version.
     Theirs,
 }
 
@@ -147,7 +148,7 @@ impl MergeStrategy {
     /// All strategies.
     pub const ALL: [Self; 4] = [Self::Report, Self::Markers, Self::Ours, Self::Theirs];
 
-    /// The name as doors print it.
+    /// Returns the name used in the API and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -168,24 +169,26 @@ impl FromStr for MergeStrategy {
             "markers" => Ok(Self::Markers),
             "ours" => Ok(Self::Ours),
             "theirs" => Ok(Self::Theirs),
-            _ => Err(
-                Error::invalid("conflicts are merged by report, markers, ours or theirs")
-                    .with("strategy", text.escape_debug()),
-            ),
+            _ => Err(Error::invalid(
+                "invalid merge strategy; expected report, markers, ours or theirs",
+            )
+            .with("strategy", text.escape_debug())),
         }
     }
 }
 
-/// How to merge.
+/// Options for a merge.
 #[derive(Clone, Debug, Default)]
 pub struct MergeOptions {
-    /// Another fork of the same directory; the directory itself unless given.
+    /// The target of the merge, if it is another fork of the same directory. Defaults to the
+    /// directory that was forked.
     pub into: Option<String>,
-    /// What to do where both sides changed the same.
+    /// How a merge handles conflicting changes.
     pub strategy: MergeStrategy,
-    /// Tells what would be done, and does nothing.
+    /// Report what would happen without changing anything.
     pub dry_run: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     pub durability: Durability,
 }
 
@@ -194,24 +197,24 @@ pub struct MergeOptions {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MergeReport {
-    /// The fork.
+    /// The path of the fork.
     pub fork: String,
-    /// The directory that it was merged into.
+    /// The path of the target directory.
     pub into: String,
-    /// The state of the fork that changes are counted from.
+    /// The revision of the fork from which changes were computed.
     #[serde_as(as = "Number")]
     pub base: Revision,
-    /// The state of the fork that was merged.
+    /// The revision of the fork that was merged.
     #[serde_as(as = "Number")]
     pub merged: Revision,
-    /// The commit; none if nothing was changed.
+    /// The revision of the merge commit. Absent if nothing was changed.
     #[serde_as(as = "Option<Number>")]
     pub revision: Option<Revision>,
-    /// Whether all is merged.
+    /// Whether all changes were merged.
     pub applied: bool,
-    /// What changes in the target, by path.
+    /// The changes to the target, ordered by path.
     pub changes: Vec<MergeChange>,
-    /// Where both sides changed the same.
+    /// The conflicts between the fork and the target.
     pub conflicts: Vec<MergeConflict>,
 }
 
@@ -219,22 +222,24 @@ pub struct MergeReport {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MergeChange {
-    /// `added`, `taken`, `merged`, `marked`, `renamed`, `removed`, `attributes` or `metadata`.
+    /// The kind of change: `added`, `taken`, `merged`, `marked`, `renamed`, `removed`, `attributes`
+    /// or `metadata`.
     pub kind: String,
-    /// Where, in the target.
+    /// The path in the target.
     pub path: String,
-    /// Of a move, where from.
+    /// For a move, the previous path.
     pub old_path: Option<String>,
 }
 
-/// Where both sides changed the same.
+/// A conflict between changes in the fork and changes in the target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct MergeConflict {
-    /// `content`, `removed`, `changed`, `added`, `renamed`, `kind`, `attributes` or `metadata`.
+    /// The kind of conflict: `content`, `removed`, `changed`, `added`, `renamed`, `kind`,
+    /// `attributes` or `metadata`.
     pub kind: String,
-    /// Where, in the target.
+    /// The path in the target.
     pub path: String,
-    /// Whether the strategy decided it.
+    /// Whether the merge strategy resolved the conflict.
     pub resolved: bool,
 }
 
@@ -243,111 +248,116 @@ pub struct MergeConflict {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RegisterWorkspace {
-    /// A directory. The registration follows it where it moves.
+    /// The path of the directory. The registration follows the directory if it is moved.
     pub path: String,
-    /// What it is called.
+    /// An optional name for the workspace.
     pub name: Option<String>,
-    /// What it is for.
+    /// A description of the workspace.
     pub description: Option<String>,
-    /// To find it by.
+    /// Tags by which the workspace can be found.
     #[serde(default)]
     pub tags: Vec<String>,
-    /// Whatever else there is to say.
+    /// Arbitrary key-value metadata.
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
-    /// The run of an agent that it is for.
+    /// The session that the workspace is for.
     pub session: Option<String>,
-    /// The registration ends by itself after so long, at most 366 days; never unless given.
+    /// How long the registration lasts, in milliseconds, at most 366 days. By default it never
+    /// expires.
     pub ttl_ms: Option<u64>,
 }
 
-/// End the registration of a workspace.
+/// Unregister a workspace.
 ///
-/// The directory stays.
+/// The directory itself is not changed.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UnregisterWorkspace {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
 }
 
-/// What is registered of a directory.
+/// Show the registration of a workspace.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct GetWorkspace {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
 }
 
-/// The workspaces that the caller may see.
+/// List the workspaces that you may see.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListWorkspaces {
-    /// Most workspaces; 1,000 unless given.
+    /// The maximum number of workspaces to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
 /// Fork a directory.
 ///
-/// All that is below it now is at the other path, too, to be changed without either hearing of
-/// the other. Content is not copied, and the size of the directory does not matter.
+/// The fork starts with the directory's current contents, and later changes to either one do not
+/// affect the other. No content is copied, so the cost does not depend on the size of the
+/// directory.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MakeFork {
-    /// A directory.
+    /// The path of the directory to fork.
     pub from: String,
-    /// Where the fork is made.
+    /// The path of the new fork.
     pub to: String,
-    /// Make missing parents of the fork.
+    /// Create missing parent directories of the fork.
     #[serde(default)]
     pub parents: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
 }
 
-/// The forks that the caller may see.
+/// List the forks that you may see.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListForks {
-    /// Those of this directory.
+    /// Only list forks of this directory.
     pub of: Option<String>,
-    /// Most forks; 1,000 unless given.
+    /// The maximum number of forks to return. Defaults to 1,000.
     pub limit: Option<usize>,
-    /// `next` of the page before.
+    /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
 }
 
 /// Merge a fork.
 ///
-/// What changed in it since it was made, or last merged, comes into the directory that it is of,
-/// in one commit or not at all.
+/// The changes made in the fork since it was created or last merged are applied to the directory
+/// that was forked. The merge is one atomic commit.
 #[serde_as]
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Merge {
-    /// The fork.
+    /// The path of the fork.
     pub fork: String,
-    /// Another fork of the same directory; the directory itself unless given.
+    /// The target of the merge, if it is another fork of the same directory. Defaults to the
+    /// directory that was forked.
     pub into: Option<String>,
-    /// Where both sides changed the same: `report` (default; then nothing is merged), `markers`,
-    /// `ours` or `theirs`.
+    /// How to handle conflicts: `report` (the default, which merges nothing if there are any),
+    /// `markers`, `ours` or `theirs`.
     #[serde(default)]
     pub strategy: MergeStrategy,
-    /// Tell what would be done, and do nothing.
+    /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it
+    /// is visible (`relaxed`).
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,

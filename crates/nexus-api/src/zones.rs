@@ -1,4 +1,5 @@
-//! The zones of a node, which the administrators of its root zone manage.
+//! Requests with which administrators of the root zone manage a node's other zones. A zone is an
+//! independent tree with its own history, keys and quota.
 
 use nexus_kernel::Timestamp;
 use schemars::JsonSchema;
@@ -22,81 +23,83 @@ operations! { "zones":
         "destroy_zone", Delete "/api/v2/zones/{name}", "Zones/Destroy", for_admins [Zone];
 }
 
-/// How much a zone may hold and be asked. Where nothing is given there is no limit.
+/// The limits on a zone's size and request rate. An omitted field means no limit.
 #[skip_serializing_none]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(inline)]
 pub struct Quota {
-    /// Files, directories and links.
+    /// The maximum number of files, directories and links.
     pub files: Option<u64>,
-    /// The sizes of its files together, without their earlier versions.
+    /// The maximum total size of the files in bytes, excluding earlier versions.
     pub bytes: Option<u64>,
-    /// Of all its keys together.
+    /// The maximum number of requests per second, across all keys of the zone.
     pub requests_per_second: Option<u32>,
 }
 
-/// A zone beside the root zone: files, keys, users and history of its own.
+/// A zone other than the root zone. It has its own files, keys, users and history.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct ZoneInfo {
-    /// Its name.
+    /// The name of the zone.
     pub name: String,
-    /// What it is for.
+    /// A description of the zone.
     pub description: String,
-    /// Since when it is there.
+    /// When the zone was created.
     #[serde_as(as = "Rfc3339")]
     pub created: Timestamp,
-    /// Its limits.
+    /// The limits of the zone.
     pub quota: Quota,
-    /// How many files count against them; a list tells it of open zones only.
+    /// The number of files that count against the quota. Listings include it only for zones that
+    /// are open.
     pub files: Option<u64>,
-    /// And how many bytes.
+    /// The number of bytes that count against the quota. Listings include it only for zones that
+    /// are open.
     pub bytes: Option<u64>,
 }
 
-/// Make a zone; answers its first administrator's key.
+/// Create a zone, and return the API key of its first administrator.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct CreateZone {
-    /// Up to 63 small letters, digits and hyphens.
+    /// The name of the zone: up to 63 lower-case letters, digits and hyphens.
     pub name: String,
-    /// What it is for.
+    /// A description of the zone.
     pub description: Option<String>,
-    /// Its limits.
+    /// The limits of the zone.
     #[serde(default)]
     pub quota: Quota,
 }
 
-/// The zones beside the root zone.
+/// List all zones except the root zone.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListZones {}
 
-/// A zone with its quota and how much of that is used; also for its own administrators.
+/// Show a zone with its quota and usage. The zone's own administrators may also do this.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DescribeZone {
-    /// Which.
+    /// The name of the zone.
     pub name: String,
 }
 
 /// Change the description or the quota of a zone.
 ///
-/// What is over a new limit stays, and nothing is added to it.
+/// If the zone already exceeds a new limit, its data is kept but cannot grow.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct UpdateZone {
-    /// Which.
+    /// The name of the zone.
     pub name: String,
-    /// What it is for.
+    /// The new description.
     pub description: Option<String>,
-    /// The limits that change; 0 lifts one.
+    /// The limits to change. A value of 0 removes that limit.
     #[serde(default)]
     pub quota: Quota,
 }
@@ -106,16 +109,17 @@ pub struct UpdateZone {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DestroyZone {
-    /// Which.
+    /// The name of the zone.
     pub name: String,
-    /// The name once more.
+    /// The name of the zone again, as confirmation.
     pub confirm: String,
 }
 
-/// The zone that every node has.
+/// The name of the zone that every node has.
 pub const ROOT_ZONE: &str = "root";
 
-/// The zone that a path or an address begins with, as in `/zone:NAME/rest`, and the rest from its slash on.
+/// Splits a path of the form `/zone:NAME/rest` into the zone name and `/rest`. Returns `None` if
+/// the path names no zone.
 #[must_use]
 pub fn split_zone(path: &str) -> Option<(&str, &str)> {
     let named = path.strip_prefix("/zone:")?;
@@ -126,10 +130,10 @@ pub fn split_zone(path: &str) -> Option<(&str, &str)> {
     )
 }
 
-/// What an archive has.
+/// Options for exporting a zone archive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExportOptions {
-    /// With the settings of the zone, among them the hashes of its keys: a zone that is restored
-    /// from it takes the same keys.
+    /// Include the zone's settings, among them the hashes of its API keys. A zone restored from the
+    /// archive then accepts the same keys.
     pub secrets: bool,
 }

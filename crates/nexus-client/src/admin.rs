@@ -1,4 +1,4 @@
-//! Keys and care.
+//! Client methods that manage API keys, collect garbage and verify a zone.
 
 use futures::stream::BoxStream;
 use nexus_api::{
@@ -14,20 +14,20 @@ use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
-    /// Who the key says the caller is.
+    /// Returns the identity and rights of the client's API key.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated` for a key that is unknown, revoked or expired.
+    /// Returns `Unauthenticated` if the key is unknown, revoked or expired.
     pub async fn whoami(&self) -> Result<Identity> {
         self.call(Whoami::default()).await
     }
 
-    /// Makes a key. Needs a key with admin rights.
+    /// Creates an API key. Requires admin rights.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`, `InvalidArgument`.
+    /// Returns `PermissionDenied` without admin rights, and `InvalidArgument` for invalid options.
     pub async fn create_key(&self, options: NewKeyOptions) -> Result<NewKey> {
         let ask = ask!(CreateKey {
             ..options.{name, kind, id, zone, rights, prefix, expires}
@@ -35,29 +35,31 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Every key, revoked ones included. Needs a key with admin rights.
+    /// Lists all API keys, including revoked ones. Requires admin rights.
     #[must_use]
     pub fn keys(&self) -> BoxStream<'static, Result<Key>> {
         all_pages!(self, ListKeys::default(), keys)
     }
 
-    /// What is known of one key. Needs a key with admin rights.
+    /// Returns the properties of an API key. Requires admin rights.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`.
+    /// Returns `NotFound` if the key does not exist, and `PermissionDenied` if the caller lacks the
+    /// rights.
     pub async fn key(&self, key_id: &str) -> Result<Key> {
         let key_id = key_id.to_owned();
         self.call(ask!(GetKey { key_id })).await
     }
 
-    /// Changes a key, with effect on the next call that comes with it. Needs a key with admin
+    /// Changes an API key. The change applies from the next call that uses the key. Requires admin
     /// rights.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`, `InvalidArgument` for a key that was revoked, `Conflict`
-    /// for the last admin key that does not expire.
+    /// Returns `NotFound` if the key does not exist, `PermissionDenied` without admin rights,
+    /// `InvalidArgument` if the key is revoked, and `Conflict` if the zone would lose its last
+    /// admin key that does not expire.
     pub async fn update_key(&self, key_id: &str, update: KeyUpdate) -> Result<Key> {
         let ask = ask!(UpdateKey {
             key_id: key_id.to_owned(),
@@ -66,44 +68,45 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Sets how often a key may ask; `None` for as often as the node lets every key. Needs a key
-    /// with admin rights.
+    /// Sets the rate limit of an API key. `None` selects the node's default. Requires admin rights.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`, `InvalidArgument` for a key that was revoked.
+    /// Returns `NotFound` if the key does not exist, `PermissionDenied` without admin rights, and
+    /// `InvalidArgument` if the key is revoked.
     pub async fn limit_key(&self, key_id: &str, rate: Option<Rate>) -> Result<Key> {
         let key_id = key_id.to_owned();
         self.call(ask!(LimitKey { key_id, rate })).await
     }
 
-    /// Ends a key at once. Needs a key with admin rights.
+    /// Revokes an API key with immediate effect. Requires admin rights, unless the caller delegated
+    /// the key.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`.
+    /// Returns `NotFound` if the key does not exist, and `PermissionDenied` if the caller lacks the
+    /// rights.
     pub async fn revoke_key(&self, key_id: &str) -> Result<Key> {
         let key_id = key_id.to_owned();
         self.call(ask!(RevokeKey { key_id })).await
     }
 
-    /// Removes what retention lets go of history, and content that nothing refers to any more, or
-    /// just counts it. Needs a key with
-    /// admin rights.
+    /// Removes history that retention policies no longer keep, and unreferenced content. A dry run
+    /// only counts them. Requires admin rights.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`.
+    /// Returns `PermissionDenied` without admin rights.
     pub async fn gc(&self, dry_run: bool) -> Result<GcReport> {
         self.call(ask!(CollectGarbage { dry_run })).await
     }
 
-    /// Reads everything back and compares it with its hashes, reporting as it goes. Needs a key
-    /// with admin rights.
+    /// Reads all stored data, checks it against its hashes, and streams progress reports. Requires
+    /// admin rights.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`.
+    /// Returns `PermissionDenied` without admin rights.
     pub async fn verify(&self) -> Result<BoxStream<'static, Result<VerifyProgress>>> {
         self.stream(Verify::default()).await
     }

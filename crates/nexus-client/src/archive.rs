@@ -1,4 +1,4 @@
-//! The archive of a whole zone.
+//! Client methods that export a whole zone as an archive, and resume an interrupted export.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -16,18 +16,19 @@ use nexus_proto::v1::{BlobNames, ExportBegin, ExportRequest, ExportResume};
 use crate::connection::Client;
 use crate::error::from_status;
 
-/// Blobs that one message names.
+/// The number of blob names sent in one message.
 const NAMES_PER_MESSAGE: usize = 1000;
 
 #[compile_once]
 impl Client {
-    /// The bytes of an archive of the whole zone as it is now, while others go on. They end with an
-    /// error if the connection is lost; what came until then is the beginning of an archive.
+    /// Streams an archive of the current state of the whole zone, without blocking other clients.
+    /// If the connection is lost, the stream ends with an error, and the bytes received so far are
+    /// a valid prefix of the archive.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` without admin rights or with a prefix, `LimitExceeded` while other
-    /// exports are under way.
+    /// Returns `PermissionDenied` if the key lacks admin rights or is confined to a prefix, and
+    /// `LimitExceeded` if too many exports are in progress.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
         let begin = Part::Begin(ExportBegin {
             secrets: options.secrets,
@@ -35,12 +36,14 @@ impl Client {
         self.export(stream::iter([request(begin)]).boxed()).await
     }
 
-    /// The rest of an archive that was cut short at `progress`, after all its rows. `blobs` are the
-    /// names that are still wanted, in the order of the rows.
+    /// Resumes an export that was interrupted at `progress`, after all metadata rows had been
+    /// received. `blobs` names the blobs that are still needed, in the order in which the rows
+    /// refer to them.
     ///
     /// # Errors
     ///
-    /// As [`export_zone`](Self::export_zone); `Conflict` when the node has a blob no more.
+    /// Fails in the same cases as [`export_zone`](Self::export_zone), and with `Conflict` if the
+    /// node no longer has one of the blobs.
     pub async fn export_rest(
         &self,
         progress: &Progress,
@@ -72,7 +75,8 @@ impl Client {
     }
 }
 
-/// Hides the lifetime of the trait object, with which the compiler cannot prove that the call is `Send`.
+/// Wraps the request stream to hide the lifetime of the trait object. Otherwise the compiler cannot
+/// prove that the call is `Send`.
 struct Requests(BoxStream<'static, ExportRequest>);
 
 impl Stream for Requests {

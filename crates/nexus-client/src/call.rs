@@ -1,4 +1,4 @@
-//! Any operation by its request.
+//! The generic methods that send any `nexus-api` request over gRPC.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -15,12 +15,12 @@ use crate::connection::Client;
 use crate::error::{from_status, from_status_of_change, understood};
 
 impl Client {
-    /// Does what a request says. Most methods of the client are a call of it with a request that
-    /// they make; a request can also be made by hand.
+    /// Sends a request and returns its response. Most other methods of the client build a request
+    /// and call this one. Call it directly for operations that have no dedicated method.
     ///
     /// # Errors
     ///
-    /// Those of the operation.
+    /// Returns the errors of the operation.
     pub async fn call<O>(&self, ask: O) -> Result<O::Answer>
     where
         O: Operation + Wire,
@@ -32,11 +32,12 @@ impl Client {
         )
     }
 
-    /// Does what a request says that is answered bit by bit.
+    /// Sends a request whose response is a stream of items.
     ///
     /// # Errors
     ///
-    /// Those of the operation, which may also end the stream.
+    /// Returns the errors of the operation. An error can also arrive as the last item of the
+    /// stream.
     pub async fn stream<O>(&self, ask: O) -> Result<BoxStream<'static, Result<O::Item>>>
     where
         O: Streamed + Wire,
@@ -84,7 +85,7 @@ impl Client {
     }
 }
 
-/// Converts a message of the node, for calls that are not in the table of operations.
+/// Converts a response message, for calls that are not in the operation table.
 pub(crate) fn received<T: Wire>(message: T::Message) -> Result<T> {
     understood(T::from_message(message))
 }
@@ -99,5 +100,5 @@ fn lost(error: tonic::transport::Error) -> Status {
 
 fn path(row: &Row) -> Result<PathAndQuery, Status> {
     let path = format!("/nexus.v1.{}", row.method).parse();
-    path.map_err(|_| Status::unimplemented("this operation has no method of gRPC"))
+    path.map_err(|_| Status::unimplemented("this operation has no gRPC method"))
 }

@@ -1,4 +1,4 @@
-//! Changing: content, names, attributes, metadata.
+//! Client methods that change file contents, names, attributes and metadata.
 
 use bytes::Bytes;
 use futures::channel::oneshot;
@@ -19,7 +19,7 @@ use crate::error::from_status_of_change;
 use crate::options::{EditOptions, RemoveOptions, SetAttributes};
 use crate::replay::Replay;
 
-/// Most bytes in one message of a streamed write.
+/// The maximum number of bytes in one message of a streamed write.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
 #[compile_once]
@@ -28,8 +28,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `Conflict` or `AlreadyExists` if the precondition does not hold, `NotFound` if the parent
-    /// is missing, `WrongType` if a directory is there.
+    /// Returns `Conflict` or `AlreadyExists` if the precondition fails, `NotFound` if the parent
+    /// directory is missing, and `WrongType` if the path is a directory.
     pub async fn write(
         &self,
         path: &str,
@@ -40,12 +40,12 @@ impl Client {
         self.write_stream(path, body, options).await
     }
 
-    /// Creates a file or replaces its content from a body of any length. A body that fails
-    /// changes nothing, and its error is returned.
+    /// Creates a file or replaces its content from a stream of any length. If the stream fails,
+    /// nothing is changed and its error is returned.
     ///
     /// # Errors
     ///
-    /// As [`write`](Self::write).
+    /// Fails in the same cases as [`write`](Self::write).
     pub async fn write_stream(
         &self,
         path: &str,
@@ -75,13 +75,13 @@ impl Client {
         }
     }
 
-    /// Replaces a file's content by one that was made from the content with the etag `base`. If others
-    /// have changed the file since, their lines and these are merged; a precondition is not asked.
+    /// Writes content that is based on the version with the etag `base`. Changes that others made
+    /// since then are merged line by line. `options.precondition` is ignored.
     ///
     /// # Errors
     ///
-    /// `Conflict` if both changed the same lines, if a content is no text, or if `base` is not in the
-    /// file's recent history; `NotFound` if the file is gone.
+    /// Returns `Conflict` if both sides changed the same lines, if a version is not text, or if
+    /// `base` is not in the file's recent history. Returns `NotFound` if the file was deleted.
     pub async fn write_based_on(
         &self,
         path: &str,
@@ -98,11 +98,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Adds bytes at the end of a file, creating it where it is missing.
+    /// Appends bytes to a file, and creates the file if it does not exist.
     ///
     /// # Errors
     ///
-    /// As [`write`](Self::write).
+    /// Fails in the same cases as [`write`](Self::write).
     pub async fn append(
         &self,
         path: &str,
@@ -118,11 +118,11 @@ impl Client {
         .await
     }
 
-    /// Changes permission bits, owner, modification time or the size.
+    /// Changes the permission bits, owner, modification time or size of a file.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn set_attributes(&self, path: &str, set: SetAttributes) -> Result<Changed> {
         let ask = ask!(ChangeAttributes {
             path: path.to_owned(),
@@ -131,11 +131,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes a directory.
+    /// Creates a directory.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`, `NotFound` if the parent is missing.
+    /// Returns `AlreadyExists` if the path exists, and `NotFound` if the parent directory is
+    /// missing.
     pub async fn mkdir(&self, path: &str, options: MkdirOptions) -> Result<Changed> {
         let ask = ask!(MakeDirectory {
             path: path.to_owned(),
@@ -144,11 +145,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Removes a file, a link, an empty directory or, if asked to, a tree.
+    /// Removes a file, a link or an empty directory, or a whole tree if `options.recursive` is set.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `NotEmpty`, `Conflict` where the file has another etag.
+    /// Returns `NotFound` if the path does not exist, `NotEmpty` if the directory has entries, and
+    /// `Conflict` if the etag does not match.
     pub async fn remove(&self, path: &str, options: RemoveOptions) -> Result<Changed> {
         let ask = ask!(Remove {
             path: path.to_owned(),
@@ -161,8 +163,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `NotFound`, `AlreadyExists`, `NotEmpty`, `WrongType` by POSIX rules, `InvalidArgument` into
-    /// itself.
+    /// Returns `NotFound`, `AlreadyExists`, `NotEmpty` or `WrongType` according to the POSIX rules,
+    /// and `InvalidArgument` if the destination is inside the source.
     pub async fn rename(&self, from: &str, to: &str, options: MoveOptions) -> Result<Changed> {
         let ask = ask!(Rename {
             from: from.to_owned(),
@@ -172,11 +174,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Copies a file or a whole tree inside the zone; content is shared, not copied.
+    /// Copies a file or a whole tree within the zone. The copy shares its stored content with the
+    /// original.
     ///
     /// # Errors
     ///
-    /// As [`rename`](Self::rename).
+    /// Fails in the same cases as [`rename`](Self::rename).
     pub async fn copy(&self, from: &str, to: &str, options: MoveOptions) -> Result<Changed> {
         let ask = ask!(Copy {
             from: from.to_owned(),
@@ -186,11 +189,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes a symbolic link at `path` that says `target`.
+    /// Creates a symbolic link at `path` that points to `target`.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`, `NotFound` if the parent is missing.
+    /// Returns `AlreadyExists` if the path exists, and `NotFound` if the parent directory is
+    /// missing.
     pub async fn symlink(
         &self,
         target: &str,
@@ -205,11 +209,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Gives an existing file one more name.
+    /// Creates a hard link to an existing file.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `AlreadyExists`, `WrongType` for a directory.
+    /// Returns `NotFound` if the file is missing, `AlreadyExists` if the new path exists, and
+    /// `WrongType` for a directory.
     pub async fn hard_link(
         &self,
         existing: &str,
@@ -224,11 +229,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes several changes in one commit, or none of them.
+    /// Applies several changes in one commit. If one fails, none is applied.
     ///
     /// # Errors
     ///
-    /// That of the first step that fails.
+    /// Returns the error of the first step that fails.
     pub async fn batch(
         &self,
         steps: Vec<BatchStep>,
@@ -237,11 +242,11 @@ impl Client {
         Ok(self.call(ask!(Batch { steps, durability })).await?.changes)
     }
 
-    /// Replaces passages of a text file, each edit on what the one before left.
+    /// Replaces passages of a text file. Each edit applies to the result of the previous one.
     ///
     /// # Errors
     ///
-    /// `Conflict` for a stale `if_match`. A passage that is not found is no error: see
+    /// Returns `Conflict` if `if_match` is stale. Text that is not found is not an error; check
     /// [`Edited::applied`].
     pub async fn edit(&self, path: &str, edits: Vec<Edit>, options: EditOptions) -> Result<Edited> {
         let ask = ask!(EditFile {
@@ -256,7 +261,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn set_metadata(
         &self,
         path: &str,
@@ -277,7 +282,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn set_tags(
         &self,
         path: &str,
@@ -294,18 +299,19 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes everything acknowledged so far durable.
+    /// Makes all changes acknowledged so far durable.
     ///
     /// # Errors
     ///
-    /// Only those of any call.
+    /// Returns only the errors common to all calls, such as a lost connection.
     pub async fn sync(&self) -> Result<Revision> {
         Ok(self.call(Sync::default()).await?.revision)
     }
 }
 
-/// The messages of a streamed write. A body that fails must not end the stream, which would
-/// mean that the file is complete: it reports the failure, and the call is dropped.
+/// Returns the messages of a streamed write. If the body fails, the stream must not end, because
+/// the node would treat the file as complete. It reports the error through `failed` instead, and
+/// the caller drops the call.
 fn write_parts(
     header: v1::WriteHeader,
     body: ByteStream,
@@ -328,7 +334,7 @@ fn write_parts(
     )
 }
 
-/// A piece cut so that each fits a message.
+/// Splits a buffer into chunks that each fit in one message.
 fn pieces(mut piece: Bytes) -> impl Stream<Item = Bytes> + Send {
     stream::iter(std::iter::from_fn(move || {
         let length = piece.len().min(PIECE_BYTES_MAX);

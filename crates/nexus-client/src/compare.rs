@@ -1,4 +1,4 @@
-//! How files and trees differ, and where contents come from.
+//! Client methods that compare files and trees, and trace the lineage of a file.
 
 use futures::stream::BoxStream;
 use nexus_api::{
@@ -14,24 +14,24 @@ use crate::paging::{all_pages, page_size};
 
 #[compile_once]
 impl Client {
-    /// What changed between two contents of a file, as a unified diff; empty if nothing did. Of
-    /// what is not text, a line that says so.
+    /// Returns a unified diff between two versions of a file, which is empty if they are equal. For
+    /// binary files, returns one line that states that they differ.
     ///
     /// # Errors
     ///
-    /// As [`diff_files`](Self::diff_files).
+    /// Fails in the same cases as [`diff_files`](Self::diff_files).
     pub async fn diff(&self, path: &str, from: VersionAt, to: VersionAt) -> Result<String> {
         let diff = self.diff_files((path, from), (path, to), DiffMode::Unified);
         Ok(diff.await?.text)
     }
 
-    /// How two files differ, or two states of one. A path that names nothing at its point counts
-    /// as an empty file, unless neither names anything.
+    /// Compares two files, or two versions of one file. If only one side does not exist, it is
+    /// treated as an empty file.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there, `WrongType` for a directory, `LimitExceeded` for what is
-    /// too large to be compared.
+    /// Returns `NotFound` if neither side exists, `WrongType` for a directory, and `LimitExceeded`
+    /// if the files are too large to compare.
     pub async fn diff_files(
         &self,
         old: (&str, VersionAt),
@@ -48,26 +48,29 @@ impl Client {
         self.call(ask).await
     }
 
-    /// One page of how a directory differs between two points, or from another.
+    /// Returns one page of the differences between two states of a directory, or between two
+    /// directories.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there at either point, `LimitExceeded` if too much differs.
+    /// Returns `NotFound` if neither side exists, and `LimitExceeded` if there are too many
+    /// differences.
     pub async fn diff_tree(&self, query: TreeDiffQuery) -> Result<TreeDiffPage> {
         self.call(diff_tree_request(query)).await
     }
 
-    /// How a directory differs, asked for page by page as it is consumed.
+    /// Streams all differences between two trees, fetching pages as they are consumed.
     #[must_use]
     pub fn diff_tree_all(&self, query: TreeDiffQuery) -> BoxStream<'static, Result<TreeChange>> {
         all_pages!(self, diff_tree_request(query), changes)
     }
 
-    /// One page of where a file comes from and what was made of it, across its names.
+    /// Returns one page of a file's lineage: its sources and the files derived from it, followed
+    /// across renames.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn lineage(&self, path: &str, query: LineageQuery) -> Result<LineagePage> {
         let ask = ask!(TraceLineage {
             path: path.to_owned(),

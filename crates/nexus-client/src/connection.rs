@@ -1,4 +1,4 @@
-//! Reaching a node.
+//! The `Client` type, its connection options, and the headers that it adds to every call.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,22 +23,22 @@ use crate::dialing;
 use crate::retrying::Calls;
 use crate::trust::Trust;
 
-/// Most bytes in one message from the node: a page of 10,000 detailed entries fits.
+/// The maximum size of a message from the node. A page of 10,000 entries with attributes fits.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// Names the zone that a call is for.
+/// The header that selects the zone of a call.
 const ZONE: &str = "x-nexus-zone-id";
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Bytes of one answer that may arrive before they are taken.
+/// The HTTP/2 flow-control window of one response, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
-/// The same of all answers together: more than all streams can hold, so that an answer that
-/// nobody takes never stops another.
+/// The flow-control window of the whole connection. It exceeds the sum of all stream windows, so an
+/// unread response never blocks another.
 const CONNECTION_WINDOW: u32 = i32::MAX as u32;
-/// Most bytes in the headers of an answer: an error travels in them.
+/// The maximum size of the response headers, which carry error details.
 const HEADERS_BYTES_MAX: u32 = 64 << 10;
-/// How often an idle call asks whether the other side is still there.
+/// The interval between HTTP/2 keep-alive pings.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 
-/// A connection to a node, with the key to use it. Cheap to clone.
+/// A connection to a node, together with an API key. Cloning it is cheap.
 #[derive(Clone, Debug, nexus_macros::SendSync)]
 pub struct Client {
     channel: Channel,
@@ -46,27 +46,27 @@ pub struct Client {
     pub(crate) calls: Arc<Calls>,
 }
 
-/// How to connect.
+/// Options for connecting to a node.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// The API key, `sk-...`. Without one a node answers nothing.
+    /// The API key, `sk-...`. A node rejects calls that have no key.
     pub api_key: Option<String>,
-    /// Names the run whose operations belong together, in the operation log.
+    /// The name of the session under which the operation log groups this client's operations.
     pub session: Option<String>,
-    /// Names the request in logs and in the operation log; the node makes one up for each
-    /// call if this is not given.
+    /// The id that identifies requests in the node's logs and in the operation log. By default, the
+    /// node generates one for each call.
     pub request_id: Option<String>,
-    /// The agent to act as; only the key's own.
+    /// The agent to act as. It must be the agent that the key belongs to.
     pub agent: Option<String>,
-    /// Whom to act for, `user:ID` or `agent:ID`, in the operation log; only with an
-    /// administrator's key, which it gives no other rights.
+    /// The principal on whose behalf the client acts, as `user:ID` or `agent:ID`. It is recorded in
+    /// the operation log, requires an administrator's key, and does not change the key's rights.
     pub on_behalf_of: Option<String>,
-    /// Leases without which no change is committed; up to 8.
+    /// Up to 8 leases that must be held for any change to be committed.
     pub fences: Vec<Fence>,
 }
 
 impl fmt::Debug for Options {
-    /// Without the key, which is a secret.
+    /// Formats the options without the API key, which is a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options")
             .field("session", &self.session)
@@ -80,17 +80,18 @@ impl fmt::Debug for Options {
 
 #[compile_once]
 impl Client {
-    /// Connects to the node at `url`, such as `http://127.0.0.1:2026`. A key leads to its own zone; that of
-    /// an administrator of the root zone enters another by `http://127.0.0.1:2026/zone:NAME`.
+    /// Connects to the node at `url`, such as `http://127.0.0.1:2026`. The client works in the zone
+    /// that the key belongs to. An administrator of the root zone can select another zone with
+    /// `http://127.0.0.1:2026/zone:NAME`.
     ///
-    /// Of a cluster it may name several members, with commas between them. When a cluster changes its leader, a call waits for
-    /// the next one for ten seconds or so, and is made again if that is safe.
+    /// For a cluster, `url` may list several members, separated by commas. During a change of
+    /// leader, a call waits about ten seconds for the new leader, and is retried if that is safe.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if nothing answers there, `InvalidArgument` for a URL or a key that
-    /// cannot be one, `Unauthenticated` for an `https://` node that no authority of this system
-    /// vouches for.
+    /// Returns `Unavailable` if the node cannot be reached, `InvalidArgument` if the URL or the key
+    /// is malformed, and `Unauthenticated` if an `https://` node's certificate is not signed by a
+    /// certificate authority that this system trusts.
     pub async fn connect(url: &str, api_key: &str) -> Result<Self> {
         let options = Options {
             api_key: Some(api_key.to_owned()),
@@ -99,26 +100,29 @@ impl Client {
         Self::connect_with(url, options).await
     }
 
-    /// Connects with more than a key.
+    /// Connects to a node with the given options.
     ///
     /// # Errors
     ///
-    /// As [`connect`](Self::connect).
+    /// Fails in the same cases as [`connect`](Self::connect).
     pub async fn connect_with(url: &str, options: Options) -> Result<Self> {
         Self::connect_trusting(url, options, Trust::System).await
     }
 
-    /// Connects to a node that has to show a certificate as `trust` says, if its URL is `https://`.
+    /// Connects to a node, and verifies its certificate according to `trust` if the URL is
+    /// `https://`.
     ///
     /// # Errors
     ///
-    /// As [`connect`](Self::connect); `Unauthenticated`, with the fact `fingerprint`, for another
-    /// certificate; `InvalidArgument` for a fingerprint and an `http://` URL.
+    /// Fails in the same cases as [`connect`](Self::connect). Also returns `Unauthenticated`, with
+    /// the fact `fingerprint`, if the certificate does not match, and `InvalidArgument` if a
+    /// fingerprint is given for an `http://` URL.
     pub async fn connect_trusting(url: &str, options: Options, trust: Trust) -> Result<Self> {
         let mut credentials = Credentials::new(&options)?;
         let zone_at = |url: &str| url.rfind("/zone:").filter(|at| !url[..*at].ends_with(":/"));
         if url.rsplit(',').skip(1).any(|node| zone_at(node).is_some()) {
-            let message = "the zone is named once, after the last node; like http://a:2026,http://b:2026/zone:NAME";
+            let message = "the zone must be given once, after the last node, as in \
+                 http://a:2026,http://b:2026/zone:NAME";
             return Err(Error::invalid(message).with("url", url.escape_debug()));
         }
         let (url, zone) = url.split_at(zone_at(url).unwrap_or(url.len()));
@@ -134,7 +138,8 @@ impl Client {
                 channel.map_err(|error| unreachable(url, error))?
             }
             Trust::Pinned(_) => {
-                let message = "a fingerprint is given, and the URL is one without TLS; write https://, or give none";
+                let message = "a certificate fingerprint was given, but the URL does not use TLS; use \
+                     https://, or omit the fingerprint";
                 return Err(Error::invalid(message).with("url", url.escape_debug()));
             }
         };
@@ -150,16 +155,16 @@ impl Client {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The same connection, with calls on record as those of another run, where one is named,
-    /// and of a program. A name that no header can carry is left out.
+    /// Returns a client on the same connection whose calls are logged under the given session and
+    /// program. A name that is `None` or not a valid header value is ignored.
     #[must_use]
     pub fn acting_for(&self, session: Option<&str>, program: Option<&str>) -> Self {
         let client = self.clone().naming("x-nexus-session", session);
         client.naming("x-nexus-program", program)
     }
 
-    /// The same connection, with changes that are committed only while these leases are held,
-    /// too.
+    /// Returns a client on the same connection whose changes are committed only while these leases,
+    /// and any earlier fences, are held.
     #[must_use]
     pub fn standing_on(&self, fences: &[Fence]) -> Self {
         let mut client = self.clone();
@@ -167,20 +172,21 @@ impl Client {
         client
     }
 
-    /// The same connection, in another zone. Only the key of an administrator of the root zone enters one.
+    /// Returns a client on the same connection that works in another zone. This requires the key of
+    /// an administrator of the root zone.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a name that no zone can have.
+    /// Returns `InvalidArgument` if the name is not a valid header value.
     pub fn in_zone(&self, zone: &str) -> Result<Self> {
         self.clone().with_header(ZONE, zone)
     }
 
-    /// The same, with a header of a request that a node forwards.
+    /// Adds a header to every call. A node uses this when it forwards a request.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a value that no header can carry.
+    /// Returns `InvalidArgument` if the value is not valid in a header.
     #[doc(hidden)]
     pub fn with_header(self, header: &'static str, value: &str) -> Result<Self> {
         let checked = value.parse::<MetadataValue<Ascii>>();
@@ -188,7 +194,7 @@ impl Client {
         Ok(self.naming(header, Some(value)))
     }
 
-    /// The same, with calls that end when this much time has passed from now, retries included.
+    /// Sets a deadline of `time` from now for all calls, including their retries.
     #[doc(hidden)]
     #[must_use]
     pub fn ending_in(mut self, time: Duration) -> Self {
@@ -196,21 +202,24 @@ impl Client {
         self
     }
 
-    /// The same connection, with calls that wait their turn where a rate limit would refuse them.
+    /// Returns a client on the same connection whose calls wait, instead of failing, when they
+    /// exceed a rate limit.
     #[must_use]
     pub fn patient(&self) -> Self {
         self.clone().naming("x-nexus-patient", Some("true"))
     }
 
-    /// The same connection, with reads that may miss the changes of the last `age`, its own too. A member of a cluster answers
-    /// them without asking the others, also for so long after it was cut off. See [`STALE_MAX`](nexus_api::STALE_MAX).
+    /// Returns a client on the same connection whose reads may miss changes from the last `age`,
+    /// including its own. A cluster member serves such reads without contacting the other members,
+    /// and continues to do so for that long after it is partitioned from them. See
+    /// [`STALE_MAX`](nexus_api::STALE_MAX).
     #[must_use]
     pub fn stale_by(&self, age: Duration) -> Self {
         let age = age.as_millis().to_string();
         self.clone().naming(nexus_api::STALE_HEADER, Some(&age))
     }
 
-    /// Replaces a header, unless there is no value that it can carry.
+    /// Sets or replaces a header. Does nothing if the value is `None` or not valid in a header.
     pub(crate) fn naming(mut self, header: &'static str, value: Option<&str>) -> Self {
         if let Some(value) = value.and_then(|value| value.parse().ok()) {
             self.credentials.headers.retain(|(name, _)| *name != header);
@@ -219,7 +228,7 @@ impl Client {
         self
     }
 
-    /// For calls whose messages are encoded already.
+    /// Returns a gRPC client for messages that are already encoded.
     pub(crate) fn encoded(&self) -> Grpc<Authenticated> {
         let service = InterceptedService::new(self.channel.clone(), self.credentials.clone());
         Grpc::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -236,13 +245,13 @@ impl Client {
     }
 }
 
-/// A channel that adds who asks to every call.
+/// A channel that adds the caller's credentials to every call.
 pub(crate) type Authenticated = InterceptedService<Channel, Credentials>;
 
-/// What a header's value cannot hold, and the sign for it.
+/// The characters that are percent-encoded in a header value, including the percent sign itself.
 const NOT_IN_A_HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 
-/// The metadata of every call.
+/// The headers and deadline that are added to every call.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
     headers: Vec<(&'static str, MetadataValue<Ascii>)>,
@@ -279,7 +288,7 @@ impl Credentials {
             let value = format!("{} {resource}", fence.token).parse();
             (
                 "x-nexus-fence",
-                value.expect("what is left is printable ASCII"),
+                value.expect("a percent-encoded value is printable ASCII"),
             )
         });
         self.headers.extend(values);
@@ -311,11 +320,11 @@ pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
         .http2_max_header_list_size(HEADERS_BYTES_MAX)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .user_agent(concat!("nexus-client/", env!("CARGO_PKG_VERSION")))
-        .expect("the name and a version make a header"))
+        .expect("the crate name and version are a valid header value"))
 }
 
 pub(crate) fn no_url(url: &str) -> Error {
-    Error::invalid("a node's address is a URL like http://127.0.0.1:2026")
+    Error::invalid("invalid node URL; expected, for example, http://127.0.0.1:2026")
         .with("url", url.escape_debug())
 }
 
@@ -324,15 +333,16 @@ pub(crate) fn unreachable(
     error: impl std::error::Error + Send + Sync + 'static,
 ) -> Error {
     let message = format!(
-        "no node answers at {url}; start one with `nexus-node`, or name the one you mean with its URL"
+        "cannot connect to a node at {url}; start one with `nexus-node`, or give the URL \
+         of a running node"
     );
     Error::unavailable(message).because(error)
 }
 
 fn not_ascii(header: &'static str) -> Error {
     Error::invalid(
-        "a key, a session, an agent, whom to act for and a request id are printable ASCII without line \
-         breaks",
+        "invalid header value; API keys, sessions, agent names, principals and request \
+         ids must be printable ASCII without line breaks",
     )
     .with("header", header)
 }

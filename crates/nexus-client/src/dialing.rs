@@ -1,4 +1,4 @@
-//! Connections over TLS, and to whichever of several nodes answers.
+//! Opens TLS connections, and fails over between the nodes that a URL lists.
 
 use std::io;
 use std::sync::Arc;
@@ -20,19 +20,21 @@ use crate::connection::{CONNECT_TIMEOUT, endpoint, no_url, unreachable};
 use crate::trust::{Refused, Trust};
 
 pub(crate) const TLS: &str = "https://";
-/// One of several nodes is left when it has been silent for so long. While it waits for a leader, it is for five seconds.
+/// How long one of several nodes may be unresponsive before the client switches to another. It must
+/// exceed the five seconds for which a member is silent while it waits for a leader.
 const MISSED_AFTER: Duration = Duration::from_secs(6);
 
 #[compile_once]
 impl Trust {
-    /// What the node at an `https://` URL could be known by from now on: the authorities of this
-    /// system if one has signed its certificate, else its fingerprint. That proves nothing about
-    /// who has answered; nothing is sent.
+    /// Determines how to verify the node at an `https://` URL in future (trust on first use).
+    /// Returns `System` if a trusted certificate authority signed its certificate, and otherwise
+    /// pins the certificate's fingerprint. This does not authenticate the node, and no request is
+    /// sent.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if nothing answers there, `Unauthenticated` for a certificate that has expired
-    /// or is an authority's for another name.
+    /// Returns `Unavailable` if the node cannot be reached, and `Unauthenticated` if its
+    /// certificate has expired or a trusted authority issued it for another name.
     pub async fn at_first_use(url: &str) -> Result<Self> {
         if !url.starts_with(TLS) {
             return Err(no_url(url));
@@ -46,10 +48,12 @@ impl Trust {
     }
 }
 
-/// Of several nodes that take turns, none listens for a moment.
+/// How long to keep trying when none of several nodes is listening, as happens briefly while one
+/// takes over from another.
 const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);
 
-/// A channel that checks the node again whenever it connects anew, and then begins with the next of several.
+/// Opens a channel that verifies the node's certificate on every reconnection. If the URL lists
+/// several nodes, each reconnection starts with the next one.
 pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
     let dialer = Arc::new(Dialer::new(url, trust)?);
     let first = dialer.nodes[0].0.clone();
@@ -88,13 +92,13 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Connection for S {}
 
 struct Dialer {
     nodes: Vec<(Uri, ServerName<'static>)>,
-    /// Which of them is tried first.
+    /// The index of the node to try first.
     next: AtomicUsize,
     tls: Option<TlsConnector>,
 }
 
 impl Dialer {
-    /// All nodes have the scheme of the first.
+    /// Parses comma-separated URLs, which must all have the same scheme.
     fn new(urls: &str, trust: Trust) -> Result<Self> {
         let has_tls = urls.starts_with(TLS);
         let node = |url: &str| {
@@ -126,7 +130,8 @@ impl Dialer {
         })
     }
 
-    /// If none can be used, a refused certificate is told before a node that does not answer.
+    /// Connects to the first node that works. If all fail, a rejected certificate is reported in
+    /// preference to an unreachable node.
     async fn dial(&self) -> io::Result<Box<dyn Connection>> {
         let mut failure: Option<io::Error> = None;
         for _ in &self.nodes {
@@ -143,7 +148,7 @@ impl Dialer {
                 }
             }
         }
-        Err(failure.expect("a URL names a node"))
+        Err(failure.expect("a URL lists at least one node"))
     }
 
     async fn dial_one(
@@ -163,7 +168,7 @@ impl Dialer {
     }
 }
 
-/// What TLS had to say, among the causes of an error.
+/// Finds the TLS error in an error's chain of causes.
 fn of_tls<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
     let mut causes = std::iter::successors(Some(error), |error| error.source());
     causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
@@ -175,8 +180,11 @@ fn failed(url: &str, error: impl std::error::Error + Send + Sync + 'static) -> E
     };
     let told = Refused::behind(cause).map_or_else(
         || {
-            Error::invalid("no TLS could be agreed on at this address; start the node with --tls, or write http:// in its URL")
-                .with("cause", cause)
+            Error::invalid(
+                "the TLS handshake with the node failed; start the node with --tls, or use \
+                 http:// in the URL",
+            )
+            .with("cause", cause)
         },
         Refused::error,
     );

@@ -1,4 +1,4 @@
-//! A gRPC status as the error the node had.
+//! Converts a gRPC status back into the error that the node reported.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -8,14 +8,14 @@ use nexus_proto::v1::ErrorDetail;
 use prost::Message;
 use tonic::{Code, Status};
 
-/// The metadata of a status that carries an [`ErrorDetail`].
+/// The metadata key under which a status carries an [`ErrorDetail`].
 const DETAIL: &str = "nexus-error-bin";
 
-/// These bound the names of facts, which are kept for ever. Nexus has about 200.
+/// Limits on interned fact names, which are never freed. Nexus uses about 200 names.
 const NAMES_MAX: usize = 1_000;
 const NAME_BYTES_MAX: usize = 64;
 
-/// The error of a read.
+/// Converts the status of a failed read.
 pub(crate) fn from_status(status: Status) -> Error {
     match detail(&status) {
         Some(detail) => from_detail(&detail),
@@ -23,8 +23,8 @@ pub(crate) fn from_status(status: Status) -> Error {
     }
 }
 
-/// The error of a change. If it is not the node's own answer, then nobody knows whether the
-/// change was applied; unless it never left, for there was no connection.
+/// Converts the status of a failed change. If the status did not come from the node, the outcome is
+/// unknown, unless the request was never sent because there was no connection.
 pub(crate) fn from_status_of_change(status: Status) -> Error {
     if let Some(detail) = detail(&status) {
         return from_detail(&detail);
@@ -43,10 +43,11 @@ pub(crate) fn from_status_of_change(status: Status) -> Error {
     if lost { error.outcome_unknown() } else { error }
 }
 
-/// A node without the whole service answers 404 with JSON, which tonic reports as a broken message.
+/// A node that lacks an entire service responds with a JSON 404, which tonic reports as a malformed
+/// message. This converts that status to `Unimplemented`.
 fn with_unknown_service_named(status: Status) -> Status {
     match status.code() == Code::Internal && status.message().contains("status: 404") {
-        true => Status::unimplemented("there is no such service"),
+        true => Status::unimplemented("the node does not provide this gRPC service"),
         false => status,
     }
 }
@@ -58,7 +59,8 @@ fn detail(status: &Status) -> Option<ErrorDetail> {
 
 fn from_detail(detail: &ErrorDetail) -> Error {
     let kind = KINDS.into_iter().find(|kind| kind.as_str() == detail.kind);
-    // What the node calls internal, or what only a newer one knows: it failed, not the caller.
+    // An internal error, or a kind that only a newer node knows, is the node's failure and not the
+    // caller's.
     let mut error = Error::new(kind.unwrap_or(Kind::Unavailable), detail.message.clone());
     for fact in &detail.context {
         error = match intern(&fact.name) {
@@ -79,19 +81,22 @@ fn from_code(status: Status) -> Error {
             "the connection to the node was lost; check that nexus-node is running and try again"
                 .to_owned()
         }
-        // What the transport says of a message, before the node or this client has seen it.
+        // The transport rejected the message before the node or this client saw it.
         Code::OutOfRange => {
-            "a message is larger than the other side takes; ask for less at a time, or stream it"
+            "the message exceeds the gRPC size limit; request less data at a time, or \
+             stream it"
                 .to_owned()
         }
-        Code::Unimplemented => "the node does not know this call; upgrade it".to_owned(),
-        _ if status.message().is_empty() => format!("the node answered: {}", status.code()),
+        Code::Unimplemented => "the node does not support this call; upgrade the node".to_owned(),
+        _ if status.message().is_empty() => {
+            format!("the node returned an error: {}", status.code())
+        }
         _ => status.message().to_owned(),
     };
     Error::new(kind_of(status.code()), message).because(status)
 }
 
-/// Whether there was no connection.
+/// Returns whether the request was never sent because connecting failed.
 pub(crate) fn is_unsent(failure: &dyn std::error::Error) -> bool {
     let mut source = failure.source();
     while let Some(error) = source {
@@ -137,7 +142,8 @@ const KINDS: [Kind; 12] = [
     Kind::Corrupt,
 ];
 
-/// The name of a fact as the static string that an [`Error`] needs. None beyond the bounds.
+/// Interns the name of a fact, because an [`Error`] needs a static string. Returns `None` if a
+/// limit would be exceeded.
 fn intern(name: &str) -> Option<&'static str> {
     static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock().ok()?;
@@ -147,17 +153,18 @@ fn intern(name: &str) -> Option<&'static str> {
     names.get(name).copied()
 }
 
-/// The error for an answer that does not hold together.
+/// Returns the error for a malformed response.
 pub(crate) fn misunderstood(what: &'static str) -> Error {
     Error::unsupported(
-        "the node's answer makes no sense to this client; use a client of the node's version",
+        "this client cannot interpret the node's response; use a client of the same \
+         version as the node",
     )
     .with("reason", what)
 }
 
-/// A noun of an answer, if it has only values that this client knows.
+/// Maps a failure to convert a response to the error for a malformed response.
 pub(crate) fn understood<T>(noun: nexus_kernel::Result<T>) -> nexus_kernel::Result<T> {
-    noun.map_err(|why| misunderstood("an answer with a value of its own").because(why))
+    noun.map_err(|why| misunderstood("the response contains an unknown value").because(why))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What happens, as it happens.
+//! Client methods that watch the change feed and manage its cursors.
 
 use futures::stream::{BoxStream, StreamExt};
 use nexus_api::{
@@ -15,19 +15,19 @@ use crate::error::from_status;
 use crate::options::{WatchQuery, WatchStart};
 use crate::paging::all_pages;
 
-/// Cursors asked for at once.
+/// The number of cursors requested per page.
 const CURSORS_PAGE: usize = 500;
 
 #[compile_once]
 impl Client {
-    /// The zone's commits as they happen, without a gap. Ends only with an error; go on after the
-    /// last that came.
+    /// Streams the zone's commits as they happen, without gaps. The stream ends only with an error.
+    /// To resume, watch again after the last record received.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a pattern that is none and for a position that is still to come,
-    /// `NotFound` for a cursor that there is not and for a position whose changes are kept no
-    /// longer, `LimitExceeded` when as many feeds are open as may be.
+    /// Returns `InvalidArgument` for an invalid pattern or a future position, `NotFound` for an
+    /// unknown cursor or a position whose changes are no longer retained, and `LimitExceeded` if
+    /// too many feeds are open.
     pub async fn watch(&self, query: WatchQuery) -> Result<BoxStream<'static, Result<Record>>> {
         let (after, cursor) = match query.start {
             WatchStart::Now => (None, None),
@@ -62,12 +62,13 @@ impl Client {
         ))
     }
 
-    /// Makes a cursor at a position, or where the feed is now. It is named `NAME`, or
-    /// `OWNER/NAME` for another principal's, which takes admin rights.
+    /// Creates a cursor at the given position, or at the current end of the feed. Administrators
+    /// can write the name as `OWNER/NAME` to create a cursor for another principal.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` when there is one, `LimitExceeded` when the owner has as many as it may.
+    /// Returns `AlreadyExists` if the cursor exists, and `LimitExceeded` if the owner has too many
+    /// cursors.
     pub async fn create_cursor(&self, name: &str, at: Option<FeedPosition>) -> Result<Cursor> {
         let ask = ask!(CreateCursor {
             name: name.to_owned(),
@@ -76,17 +77,17 @@ impl Client {
         self.call(ask).await
     }
 
-    /// How far a consumer has come.
+    /// Returns a cursor with its position.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such cursor.
+    /// Returns `NotFound` if the cursor does not exist.
     pub async fn cursor(&self, name: &str) -> Result<Cursor> {
         let name = name.to_owned();
         self.call(ask!(GetCursor { name })).await
     }
 
-    /// Cursors, by owner and name.
+    /// Lists cursors, ordered by owner and name.
     #[must_use]
     pub fn cursors(&self, of: CursorOwner) -> BoxStream<'static, Result<Cursor>> {
         let (owner, all) = match of {
@@ -98,11 +99,12 @@ impl Client {
         all_pages!(self, ask!(ListCursors { owner, all, limit }), cursors)
     }
 
-    /// Notes that everything up to a position has been handled.
+    /// Advances a cursor to record that all changes up to a position have been handled.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the cursor is further than that, `NotFound` if there is none.
+    /// Returns `Conflict` if the cursor is already past the position, and `NotFound` if it does not
+    /// exist.
     pub async fn acknowledge(
         &self,
         name: &str,
@@ -117,11 +119,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Takes a cursor back, or forward, to any position whose changes are kept.
+    /// Moves a cursor backwards or forwards to any position whose changes are still retained.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such cursor, or the changes are kept no longer.
+    /// Returns `NotFound` if the cursor does not exist or the changes are no longer retained.
     pub async fn rewind_cursor(&self, name: &str, to: FeedPosition) -> Result<Cursor> {
         let ask = ask!(RewindCursor {
             name: name.to_owned(),
@@ -131,11 +133,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Forgets how far a consumer has come.
+    /// Deletes a cursor.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no such cursor.
+    /// Returns `NotFound` if the cursor does not exist.
     pub async fn delete_cursor(&self, name: &str) -> Result<()> {
         let name = name.to_owned();
         self.call(ask!(DeleteCursor { name })).await

@@ -1,4 +1,4 @@
-//! What was before, and what happens.
+//! Client methods that list and roll back file versions, and read the operation log.
 
 use futures::stream::BoxStream;
 use nexus_api::{Changed, ListVersions, LogPage, ReadLog, Record, Rollback, Version, ask};
@@ -11,12 +11,12 @@ use crate::paging::{all_pages, page_size};
 
 #[compile_once]
 impl Client {
-    /// The contents a file has had, newest first: at most `limit`, or the node's default if 0,
-    /// of the versions before `before`.
+    /// Lists the versions of a file, newest first. Returns at most `limit` versions (0 selects the
+    /// node's default), and only those older than `before` if it is given.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn versions(
         &self,
         path: &str,
@@ -31,11 +31,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes an earlier content the newest version.
+    /// Restores an earlier version of a file as its newest version.
     ///
     /// # Errors
     ///
-    /// `NotFound` if the file or the version is missing.
+    /// Returns `NotFound` if the file or the version does not exist.
     pub async fn rollback(
         &self,
         path: &str,
@@ -50,16 +50,16 @@ impl Client {
         self.call(ask).await
     }
 
-    /// One page of the zone's commits.
+    /// Returns one page of the operation log.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for an unknown cursor.
+    /// Returns `InvalidArgument` for an unknown cursor.
     pub async fn log(&self, query: LogQuery) -> Result<LogPage> {
         self.call(log_request(query)).await
     }
 
-    /// The zone's commits, asked for page by page as they are consumed.
+    /// Streams the operation log, fetching pages as they are consumed.
     #[must_use]
     pub fn log_all(&self, query: LogQuery) -> BoxStream<'static, Result<Record>> {
         all_pages!(self, log_request(query), records)

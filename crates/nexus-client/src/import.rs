@@ -1,4 +1,4 @@
-//! Sending the archive of a zone to a running node.
+//! The client method that imports a zone archive into a running node.
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use crate::connection::Client;
 use crate::error::{from_status_of_change, understood};
 
-/// Well below the largest message that the node takes.
+/// The chunk size, which is well below the largest message that the node accepts.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
 impl Client {
@@ -20,8 +20,9 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` for all but administrators of the root zone, `AlreadyExists` for a zone that is not to be
-    /// replaced, `Corrupt` for a damaged archive, and the error that ends `archive`.
+    /// Returns `PermissionDenied` unless the caller administers the root zone, `AlreadyExists` if
+    /// the zone exists and `replace` is not set, and `Corrupt` if the archive is damaged. If the
+    /// `archive` stream fails, its error is returned.
     pub async fn import_zone(&self, ask: ImportZone, archive: ByteStream) -> Result<RestoreReport> {
         let (failed, mut failure) = mpsc::channel(1);
         let data = archive.flat_map(move |piece| {

@@ -1,4 +1,4 @@
-//! Files by inode numbers, as a mount needs them.
+//! The inode-level client, which addresses files by inode number as a FUSE mount does.
 
 use std::time::Duration;
 
@@ -19,25 +19,27 @@ mod types;
 pub use nexus_api::{FileLock, FileLockKind, InodeAttributes, KeyPresence};
 pub use types::{DirectoryEntry, Finish, NewInode, Opened, Piece, Written};
 
-/// Most bytes that one [`Inodes::read`] answers.
+/// The maximum number of bytes that one [`Inodes::read`] returns.
 pub const READ_AT_BYTES_MAX: usize = 2 << 20;
-/// How long one [`Inodes::lock_in_the_way`] waits at most.
+/// The maximum time that one [`Inodes::lock_in_the_way`] waits.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(60);
-/// Most entries that one [`Inodes::read_directory`] answers.
+/// The maximum number of entries that one [`Inodes::read_directory`] returns.
 pub const DIRECTORY_PAGE_MAX: usize = 512;
 
-/// The files of a zone by inode numbers. Names are single components of a path.
+/// A client that addresses the files of a zone by inode number. Each name is a single path
+/// component.
 ///
-/// Open files are numbers that only the same key may use. They end with the node, or when
-/// nothing was heard of them for a minute; then calls fail with `NotFound` and the fact `handle`.
+/// An open file is identified by a numeric handle that only the same API key may use. A handle
+/// expires when the node stops, or after a minute without use. Calls with an expired handle fail
+/// with `NotFound` and the fact `handle`.
 #[derive(Clone, Debug)]
 pub struct Inodes {
     client: Client,
-    /// Of changes.
+    /// The durability of changes, in its protobuf encoding.
     durability: i32,
 }
 
-/// Asks, and converts the answer.
+/// Calls a read-only gRPC method and converts its error.
 macro_rules! ask {
     ($self:ident.$method:ident, $request:expr) => {
         $self
@@ -49,7 +51,7 @@ macro_rules! ask {
     };
 }
 
-/// As `ask`, for what changes something.
+/// Calls a gRPC method that changes something, and converts its error.
 macro_rules! change {
     ($self:ident.$method:ident, $request:expr) => {
         $self
@@ -62,7 +64,7 @@ macro_rules! change {
 }
 
 impl Client {
-    /// The files by inode numbers, with changes that are acknowledged as `durability` says.
+    /// Returns an inode-level client whose changes have the given durability.
     #[must_use]
     pub fn inodes(&self, durability: Durability) -> Inodes {
         Inodes {
@@ -78,11 +80,12 @@ impl Inodes {
         self.client.wire_inodes()
     }
 
-    /// The entry of a name in a directory.
+    /// Looks up a name in a directory, and returns its attributes.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`.
+    /// Returns `NotFound` if the entry does not exist, and `PermissionDenied` if the caller may not
+    /// access it.
     pub async fn lookup(&self, parent: u64, name: &str, at: &At) -> Result<Stat> {
         let request = v1::LookupRequest {
             parent,
@@ -92,22 +95,22 @@ impl Inodes {
         received(ask!(self.lookup, request)?)
     }
 
-    /// The attributes of an inode, with what is written to it and not flushed.
+    /// Returns the attributes of an inode, including the effect of unflushed writes.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn attributes(&self, ino: u64, at: &At) -> Result<Stat> {
         let at = at.as_str().to_owned();
         let request = v1::GetAttributesRequest { ino, at };
         received(ask!(self.get_attributes, request)?)
     }
 
-    /// Changes attributes.
+    /// Changes the attributes of an inode.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn set_attributes(&self, ino: u64, set: InodeAttributes) -> Result<Stat> {
         let request = v1::SetInodeAttributesRequest {
             ino,
@@ -122,12 +125,12 @@ impl Inodes {
         received(change!(self.set_attributes, request)?)
     }
 
-    /// Makes a file, a directory or a link under a name that is free; opens a file to read and
-    /// write too if `open`.
+    /// Creates a file, directory or symbolic link under an unused name. If `open` is set, a new
+    /// file is also opened for reading and writing.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`; as [`lookup`](Self::lookup).
+    /// Returns `AlreadyExists` if the name is taken, and the errors of [`lookup`](Self::lookup).
     pub async fn make(&self, parent: u64, name: &str, new: NewInode, open: bool) -> Result<Opened> {
         let request = v1::MakeRequest {
             parent,
@@ -143,11 +146,12 @@ impl Inodes {
         opened(change!(self.make, request)?)
     }
 
-    /// Removes the name of a file or link; of an empty directory if `directory`.
+    /// Unlinks a file or symbolic link, or removes an empty directory if `directory` is set.
     ///
     /// # Errors
     ///
-    /// `NotEmpty`, `WrongType`; as [`lookup`](Self::lookup).
+    /// Returns `NotEmpty` if the directory has entries, `WrongType` if the entry does not match
+    /// `directory`, and the errors of [`lookup`](Self::lookup).
     pub async fn remove(&self, parent: u64, name: &str, directory: bool) -> Result<()> {
         let request = v1::RemoveNameRequest {
             parent,
@@ -158,11 +162,11 @@ impl Inodes {
         change!(self.remove, request).map(drop)
     }
 
-    /// Moves a name.
+    /// Renames a directory entry.
     ///
     /// # Errors
     ///
-    /// As for paths; as [`lookup`](Self::lookup).
+    /// Returns the errors of [`Client::rename`] and of [`lookup`](Self::lookup).
     pub async fn rename(&self, from: (u64, &str), to: (u64, &str), replace: Replace) -> Result<()> {
         let request = v1::RenameNameRequest {
             from_parent: from.0,
@@ -175,11 +179,11 @@ impl Inodes {
         change!(self.rename, request).map(drop)
     }
 
-    /// Gives a file or link another name.
+    /// Creates a hard link to a file or symbolic link.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`; as [`lookup`](Self::lookup).
+    /// Returns `AlreadyExists` if the name is taken, and the errors of [`lookup`](Self::lookup).
     pub async fn link(&self, ino: u64, parent: u64, name: &str) -> Result<Stat> {
         let request = v1::LinkNameRequest {
             ino,
@@ -190,12 +194,12 @@ impl Inodes {
         received(change!(self.link, request)?)
     }
 
-    /// Up to `limit` entries of a directory after a name, and no more than
-    /// [`DIRECTORY_PAGE_MAX`], in byte order; none only at the end.
+    /// Returns the entries of a directory that follow the name `after`, in byte order. Returns at
+    /// most `limit` entries and at most [`DIRECTORY_PAGE_MAX`]. An empty result marks the end.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn read_directory(
         &self,
         ino: u64,
@@ -215,22 +219,24 @@ impl Inodes {
         page.entries.into_iter().map(entry).collect()
     }
 
-    /// The directory that holds an inode's first name; the root's is itself.
+    /// Returns the directory that holds an inode's first name. The parent of the root is the root
+    /// itself.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn parent_of(&self, ino: u64, at: &At) -> Result<u64> {
         let at = at.as_str().to_owned();
         let answer = ask!(self.parent_of, v1::ParentOfRequest { ino, at })?;
         Ok(answer.ino)
     }
 
-    /// A custom metadata value.
+    /// Returns one custom metadata value.
     ///
     /// # Errors
     ///
-    /// `NotFound`, with the fact `key` if it is the value that is missing.
+    /// Returns `NotFound` if the inode or the value is missing. If it is the value, the error has
+    /// the fact `key`.
     pub async fn metadata_value(&self, ino: u64, key: &str, at: &At) -> Result<Bytes> {
         let request = v1::GetMetadataValueRequest {
             ino,
@@ -240,11 +246,11 @@ impl Inodes {
         Ok(ask!(self.get_metadata_value, request)?.value)
     }
 
-    /// The custom metadata keys, tags included.
+    /// Returns the custom metadata keys, including tags.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn metadata_keys(&self, ino: u64, at: &At) -> Result<Vec<String>> {
         let at = at.as_str().to_owned();
         let request = v1::ListMetadataKeysRequest { ino, at };
@@ -255,7 +261,8 @@ impl Inodes {
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` or `NotFound` where `must` does not hold; as [`lookup`](Self::lookup).
+    /// Returns `AlreadyExists` or `NotFound` if the precondition `must` fails, and the errors of
+    /// [`lookup`](Self::lookup).
     pub async fn set_metadata_value(
         &self,
         ino: u64,
@@ -278,11 +285,11 @@ impl Inodes {
         change!(self.set_metadata_value, request).map(drop)
     }
 
-    /// The versions of a file, of a past state those up to then, newest first.
+    /// Lists the versions of a file up to the state `at`, newest first.
     ///
     /// # Errors
     ///
-    /// `WrongType` for a directory; as [`lookup`](Self::lookup).
+    /// Returns `WrongType` for a directory, and the errors of [`lookup`](Self::lookup).
     pub async fn versions(&self, ino: u64, limit: u32, at: &At) -> Result<Vec<Version>> {
         let at = at.as_str().to_owned();
         let request = v1::InodeVersionsRequest { ino, limit, at };
@@ -290,22 +297,23 @@ impl Inodes {
         versions.into_iter().map(received).collect()
     }
 
-    /// The revision that a point names.
+    /// Resolves a point in time to a revision.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a point before there was anything, `InvalidArgument` for one to come.
+    /// Returns `NotFound` for a point before the first revision, and `InvalidArgument` for one in
+    /// the future.
     pub async fn as_of(&self, at: &At) -> Result<Revision> {
         let at = at.as_str().to_owned();
         let request = v1::AsOfRequest { at };
         Ok(Revision(ask!(self.as_of, request)?.revision))
     }
 
-    /// As [`read`](Self::read), of a file as it was.
+    /// Reads like [`read`](Self::read), but from a past state of a file.
     ///
     /// # Errors
     ///
-    /// As [`lookup`](Self::lookup).
+    /// Fails in the same cases as [`lookup`](Self::lookup).
     pub async fn read_past(&self, ino: u64, offset: u64, length: usize, at: &At) -> Result<Bytes> {
         let request = v1::ReadPastRequest {
             ino,
@@ -316,22 +324,22 @@ impl Inodes {
         Ok(ask!(self.read_past, request)?.data)
     }
 
-    /// Opens a file, to read or to read and write; answers its first bytes too, as many as `head`
-    /// asks for, and no more than 64 KiB.
+    /// Opens a file for reading, or for reading and writing. Also returns its first `head` bytes,
+    /// up to 64 KiB.
     ///
     /// # Errors
     ///
-    /// `WrongType` for a directory; as [`lookup`](Self::lookup).
+    /// Returns `WrongType` for a directory, and the errors of [`lookup`](Self::lookup).
     pub async fn open(&self, ino: u64, write: bool, head: u32) -> Result<Opened> {
         opened(ask!(self.open, v1::OpenRequest { ino, write, head })?)
     }
 
-    /// Up to `length` bytes of an open file, and no more than [`READ_AT_BYTES_MAX`]; fewer at its
-    /// end, none beyond it.
+    /// Reads up to `length` bytes from an open file, and at most [`READ_AT_BYTES_MAX`]. The result
+    /// is shorter at the end of the file, and empty beyond it.
     ///
     /// # Errors
     ///
-    /// `NotFound` with the fact `handle`.
+    /// Returns `NotFound` with the fact `handle` if the handle is unknown or has expired.
     pub async fn read(&self, handle: u64, offset: u64, length: usize) -> Result<Bytes> {
         let request = v1::ReadHandleRequest {
             handle,
@@ -341,13 +349,14 @@ impl Inodes {
         Ok(ask!(self.read, request)?.data)
     }
 
-    /// Writes to an open file, in order, up to 1,024 pieces and 2 MiB in all. The
-    /// calls of a handle are numbered from 1, and one with the same number again does what the
-    /// first one left undone.
+    /// Applies up to 1,024 pieces, with at most 2 MiB in total, to an open file in order.
+    /// `sequence` numbers the writes of a handle from 1. Repeating a number applies only what the
+    /// earlier call left undone.
     ///
     /// # Errors
     ///
-    /// `NotFound` with the fact `handle`; whatever keeps the pieces from being written.
+    /// Returns `NotFound` with the fact `handle` if the handle is unknown, or the error that
+    /// prevented the write.
     pub async fn write(
         &self,
         handle: u64,
@@ -359,11 +368,12 @@ impl Inodes {
             .await
     }
 
-    /// As [`write`](Self::write), if the locks of a locker hold that it stands on.
+    /// Writes like [`write`](Self::write), but only if the locks of `locker` are still held.
     ///
     /// # Errors
     ///
-    /// `NotFound` with the fact `locker` when it has ended: then nothing was written.
+    /// Returns `NotFound` with the fact `locker` if the locker has expired. In that case nothing
+    /// was written.
     pub async fn write_under(
         &self,
         locker: Option<u64>,
@@ -394,62 +404,66 @@ impl Inodes {
         Ok(Written { ends, version })
     }
 
-    /// Closes open files, which were flushed before.
+    /// Closes open files. The caller must flush them first.
     ///
     /// # Errors
     ///
-    /// Whatever keeps what others wrote from being flushed with the last handle.
+    /// Closing the last handle of a file flushes what others wrote to it. Returns the error if that
+    /// fails.
     pub async fn close(&self, handles: Vec<u64>) -> Result<()> {
         change!(self.close, v1::CloseRequest { handles }).map(drop)
     }
 
-    /// Says that open files are in use; answers those that there are not.
+    /// Keeps handles from expiring, and returns those that the node does not know.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for more than 16,384.
+    /// Returns `LimitExceeded` for more than 16,384 handles.
     pub async fn keep_alive(&self, handles: Vec<u64>) -> Result<Vec<u64>> {
         Ok(ask!(self.keep_alive, v1::KeepAliveRequest { handles })?.unknown)
     }
 
-    /// Begins to take locks for programs. All locks of a locker end with the node, or when nothing
-    /// was heard of it for half a minute; then calls fail with `NotFound` and the fact `locker`.
+    /// Opens a locker, which holds file locks on behalf of a mount's programs. The locker and all
+    /// its locks expire when the node stops, or after 30 seconds without use. Calls then fail with
+    /// `NotFound` and the fact `locker`.
     ///
     /// # Errors
     ///
-    /// `LimitExceeded` for too many.
+    /// Returns `LimitExceeded` if there are too many lockers.
     pub async fn open_locker(&self) -> Result<u64> {
         Ok(ask!(self.open_locker, v1::OpenLockerRequest {})?.locker)
     }
 
-    /// Says that a locker is in use; answers whether there is such a one.
+    /// Keeps a locker from expiring, and returns whether it still exists.
     ///
     /// # Errors
     ///
-    /// Whatever keeps the node from answering.
+    /// Returns an error if the node cannot serve the call.
     pub async fn keep_locker_alive(&self, locker: u64) -> Result<bool> {
         let request = v1::KeepLockerAliveRequest { locker };
         Ok(!ask!(self.keep_locker_alive, request)?.ended)
     }
 
-    /// Takes a lock on an open file at once, in place of what its owner has there. Answers up to
-    /// which revision others may have changed something before they gave back theirs; 0 if there is
-    /// nothing new.
+    /// Takes a lock on an open file without waiting, and replaces the same owner's locks in that
+    /// range. Returns the revision up to which previous holders may have changed files, or 0 if
+    /// there are no new changes.
     ///
     /// # Errors
     ///
-    /// `Conflict` with the fact `locked` when others are in the way; `PermissionDenied`,
-    /// `LimitExceeded`; `NotFound` with the fact `handle` or `locker`.
+    /// Returns `Conflict` with the fact `locked` if another lock conflicts, and `NotFound` with the
+    /// fact `handle` or `locker` if either has expired. Can also return `PermissionDenied` or
+    /// `LimitExceeded`.
     pub async fn lock_file(&self, handle: u64, locker: u64, lock: &FileLock) -> Result<Revision> {
         let set = self.set_lock(handle, locker, lock, false).await?;
         Ok(Revision(set.changed_until))
     }
 
-    /// Gives back what a lock's owner has in its range; says whether it has others on the file.
+    /// Releases the owner's locks in the range of `lock`. Returns whether the owner still holds
+    /// other locks on the file.
     ///
     /// # Errors
     ///
-    /// `NotFound` with the fact `handle` or `locker`.
+    /// Returns `NotFound` with the fact `handle` or `locker` if either has expired.
     pub async fn unlock_file(&self, handle: u64, locker: u64, lock: &FileLock) -> Result<bool> {
         Ok(self.set_lock(handle, locker, lock, true).await?.holds)
     }
@@ -470,12 +484,12 @@ impl Inodes {
         change!(self.set_file_lock, request)
     }
 
-    /// A lock that is in the way of one, if there is any; waits so long for it to go, and no more
-    /// than a minute.
+    /// Returns a lock that conflicts with `lock`, if there is one. First waits up to `wait`, and at
+    /// most a minute, for the conflict to end.
     ///
     /// # Errors
     ///
-    /// `Conflict` with the fact `deadlock` if that would be for ever; as
+    /// Returns `Conflict` with the fact `deadlock` if waiting would deadlock, and the errors of
     /// [`unlock_file`](Self::unlock_file).
     pub async fn lock_in_the_way(
         &self,
@@ -498,7 +512,7 @@ impl Inodes {
 fn opened(wire: v1::Opened) -> Result<Opened> {
     let stat = wire
         .stat
-        .ok_or_else(|| misunderstood("an open file without attributes"))?;
+        .ok_or_else(|| misunderstood("the opened file has no attributes"))?;
     Ok(Opened {
         stat: received(stat)?,
         handle: wire.handle,

@@ -16,19 +16,20 @@
 //! # }
 //! ```
 //!
-//! A [`Client`] is cheap to clone, and its calls share one connection. Every call is a method
-//! of it; what a call takes besides its subject is an options struct with sensible defaults.
+//! A [`Client`] is cheap to clone, and its calls share one connection. Each operation is a method
+//! of the client. Optional arguments are passed in an options struct that has sensible defaults.
 //!
 //! # Errors
 //!
-//! Every failure is a [`nexus_kernel::Error`](Error), the same that the node had: its kind
-//! says what went wrong, its message what to do, its outcome whether a change may have
-//! happened. A change whose answer was lost on the way has the outcome `Unknown`.
+//! Every failure is the same [`nexus_kernel::Error`](Error) that the node reported. Its kind
+//! classifies the failure, its message explains what to do, and its outcome states whether a change
+//! may have been applied. If the response to a change was lost, the outcome is `Unknown`.
 //!
 //! # Cancel safety
 //!
-//! Dropping the future of a read ends the call. Dropping that of a change may leave it
-//! applied or not; a dropped [`Client::write_stream`] whose body had not ended changes nothing.
+//! Dropping the future of a read cancels the call. If the future of a change is dropped, the change
+//! may or may not be applied. Dropping a [`Client::write_stream`] before its body has ended changes
+//! nothing.
 #![deny(missing_docs)]
 
 mod admin;

@@ -1,4 +1,4 @@
-//! Locks: leases on a file, a directory or a free name.
+//! Client methods that acquire, extend, release and inspect advisory locks.
 
 use std::time::Duration;
 
@@ -16,24 +16,24 @@ use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
-    /// Asks for a lease on a file or directory, `/a/path` or `ino:42`, or on a free name,
-    /// `name:deploy`. Who waits is served in the order of asking; dropping the future leaves
-    /// the queue.
+    /// Acquires a lease on a file or directory (`/a/path` or `ino:42`), or on an arbitrary name
+    /// (`name:deploy`). Waiters are served in order of arrival, and dropping the future leaves the
+    /// queue.
     ///
     /// # Errors
     ///
-    /// `Conflict`, with who holds it, when the lock is taken until the wait ends; `NotFound`,
-    /// `PermissionDenied`, `InvalidArgument`, `LimitExceeded`.
+    /// Returns `Conflict`, naming the holder, if the lock is still held when the wait ends. Can
+    /// also return `NotFound`, `PermissionDenied`, `InvalidArgument` or `LimitExceeded`.
     pub async fn acquire_lock(&self, resource: &str, options: AcquireOptions) -> Result<Lease> {
         self.call(AcquireLock::new(resource, options)).await
     }
 
-    /// Lets a lease hold for `ttl` from now on; never for less long than it did.
+    /// Extends a lease to last for `ttl` from now. A lease is never shortened.
     ///
     /// # Errors
     ///
-    /// `Conflict` when the lease has ended, `NotFound` when then nobody holds the lock;
-    /// `PermissionDenied` for a lease of another principal.
+    /// Returns `Conflict` if the lease has ended, or `NotFound` if in addition nobody holds the
+    /// lock. Returns `PermissionDenied` for another principal's lease.
     pub async fn extend_lock(
         &self,
         resource: &str,
@@ -50,12 +50,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Gives a lease up.
+    /// Releases a lease.
     ///
     /// # Errors
     ///
-    /// As [`extend_lock`](Self::extend_lock); who may not read what the lock is on is told no more
-    /// than `NotFound` of what others hold.
+    /// Fails in the same cases as [`extend_lock`](Self::extend_lock). A caller who may not read the
+    /// locked resource gets only `NotFound` for the leases of others.
     pub async fn release_lock(
         &self,
         resource: &str,
@@ -70,29 +70,31 @@ impl Client {
         Ok(self.call(ask).await?.revision)
     }
 
-    /// Who holds a lock and who waits for it.
+    /// Returns the holders and waiters of a lock.
     ///
     /// # Errors
     ///
-    /// `NotFound` when nobody does; `PermissionDenied`.
+    /// Returns `NotFound` if the lock has neither, and `PermissionDenied` if the caller lacks
+    /// access.
     pub async fn inspect_lock(&self, resource: &str) -> Result<LockState> {
         let resource = resource.to_owned();
         self.call(ask!(InspectLock { resource })).await
     }
 
-    /// The locks that somebody holds or waits for.
+    /// Lists the locks that have holders or waiters.
     #[must_use]
     pub fn list_locks(&self, query: LockQuery) -> BoxStream<'static, Result<LockState>> {
         let ask = ask!(ListLocks { ..query.{path_prefix, holder} });
         all_pages!(self, ask, locks)
     }
 
-    /// Ends leases whoever holds them: one, or all. Those of others take admin rights, unless they
-    /// have expired.
+    /// Ends one lease or all leases on a lock, regardless of who holds them. Ending another
+    /// principal's lease requires admin rights, unless it has expired.
     ///
     /// # Errors
     ///
-    /// `NotFound` when there is no such lease; `PermissionDenied`.
+    /// Returns `NotFound` if the lease does not exist, and `PermissionDenied` if the caller lacks
+    /// the rights.
     pub async fn force_unlock(&self, resource: &str, token: Option<u64>) -> Result<Forced> {
         let resource = resource.to_owned();
         self.call(ask!(ForceUnlock { resource, token })).await

@@ -1,4 +1,4 @@
-//! What calls take besides their subject.
+//! The option and query structs that client methods take.
 
 use std::time::Duration;
 
@@ -7,325 +7,329 @@ use nexus_api::{
 };
 use nexus_kernel::{Durability, Revision, Timestamp};
 
-/// What to list.
+/// Options for listing a directory.
 #[derive(Clone, Debug, Default)]
 pub struct ListOptions {
-    /// Which state.
+    /// The state of the zone to read.
     pub at: At,
-    /// All below, parents before children, else just the directory's own entries.
+    /// List the whole subtree, with parents before their children.
     pub recursive: bool,
-    /// With attributes.
+    /// Include the attributes of each entry.
     pub details: bool,
-    /// Most entries in a page, 10,000 at most; 0 for the node's default.
+    /// The maximum number of entries per page, at most 10,000. Use 0 for the node's default.
     pub limit: u32,
-    /// Continue after the page that gave this cursor.
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
 }
 
-/// What to read of a file.
+/// Options for reading a file.
 #[derive(Clone, Debug, Default)]
 pub struct ReadOptions {
-    /// Which state.
+    /// The state of the zone to read.
     pub at: At,
-    /// The first byte.
+    /// The offset of the first byte to read.
     pub offset: u64,
-    /// How many bytes; up to the end if not given.
+    /// The number of bytes to read. By default, the file is read to its end.
     pub length: Option<u64>,
-    /// This version instead of what is there at `at`.
+    /// Read this version instead of the one at `at`.
     pub version: Option<u64>,
 }
 
-/// Which paths to find.
+/// A query for the paths that match a glob.
 #[derive(Clone, Debug, Default)]
 pub struct GlobQuery {
-    /// Absolute, or relative to `path`. `*` stays within a name, `**` crosses directories.
+    /// The glob, either absolute or relative to `path`. `*` matches within a name, and `**` matches
+    /// across directories.
     pub pattern: String,
-    /// Where to look.
+    /// The path to search.
     pub path: String,
-    /// Which state.
+    /// The state of the zone to read.
     pub at: At,
-    /// Leave out hidden names and what `.gitignore` and `.ignore` files say.
+    /// Skip hidden files, and files excluded by `.gitignore` and `.ignore` files.
     pub ignore: bool,
 }
 
-/// Which lines to find.
+/// A query for the lines that match a regular expression.
 #[derive(Clone, Debug, Default)]
 pub struct GrepQuery {
     /// A regular expression, in the syntax of the `regex` crate.
     pub pattern: String,
-    /// Where to look.
+    /// The path to search.
     pub path: String,
-    /// Which state.
+    /// The state of the zone to read.
     pub at: At,
-    /// Only files that match this glob, or are below the directory that it names.
+    /// Only search files that match this glob, or that are below the directory that it names.
     pub file_pattern: Option<String>,
-    /// Upper and lower case are the same.
+    /// Match without regard to case.
     pub ignore_case: bool,
-    /// The pattern is plain text.
+    /// Treat the pattern as literal text.
     pub literal: bool,
-    /// The pattern may span lines.
+    /// Allow matches to span lines.
     pub multi_line: bool,
-    /// Lines of context before each match.
+    /// The number of context lines before each match.
     pub before: u32,
-    /// Lines of context after each match.
+    /// The number of context lines after each match.
     pub after: u32,
-    /// Most matches of one file.
+    /// The maximum number of matches in each file.
     pub max_per_file: Option<u64>,
-    /// Leave out hidden names and what `.gitignore` and `.ignore` files say.
+    /// Skip hidden files, and files excluded by `.gitignore` and `.ignore` files.
     pub ignore: bool,
-    /// Skip larger files.
+    /// Skip files larger than this many bytes.
     pub file_bytes_max: Option<u64>,
     /// Stop after this many matches.
     pub max_results: Option<u64>,
 }
 
-/// How something is removed.
+/// Options for removing a file or directory.
 #[derive(Clone, Debug, Default)]
 pub struct RemoveOptions {
-    /// A directory with all below it; without, a directory must be empty.
+    /// Remove a directory together with everything in it. Otherwise, the directory must be empty.
     pub recursive: bool,
-    /// The etag the file must have; a directory has none.
+    /// The etag that the file must have. Directories have no etag.
     pub if_match: Option<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable, or as soon as it is visible.
     pub durability: Durability,
 }
 
-/// Which attributes to change; what is `None` stays.
+/// The attributes to change. Fields that are `None` are left unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetAttributes {
-    /// Permission bits.
+    /// The new permission bits.
     pub mode: Option<u32>,
-    /// POSIX owner.
+    /// The new POSIX user id.
     pub uid: Option<u32>,
-    /// POSIX group.
+    /// The new POSIX group id.
     pub gid: Option<u32>,
-    /// Modification time.
+    /// The new modification time.
     pub modified: Option<Timestamp>,
-    /// Truncates, or extends with zeros.
+    /// The new size. The file is truncated, or extended with zeros.
     pub size: Option<u64>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable, or as soon as it is visible.
     pub durability: Durability,
 }
 
-/// How edits are done.
+/// Options for editing a file.
 #[derive(Clone, Debug, Default)]
 pub struct EditOptions {
-    /// Refuse if the file has another etag by now.
+    /// Fail unless the file still has this etag.
     pub if_match: Option<String>,
-    /// How similar a passage must be at least, 0 to 1; 0.85 if not given, 1 to forgive nothing but
-    /// white space. However similar, a passage with another number, name or sign is never taken.
+    /// The minimum similarity for a fuzzy match, from 0 to 1. Defaults to 0.85; 1 tolerates only
+    /// differences in white space. Text that differs in a number, name or symbol never matches.
     pub fuzzy_threshold: Option<f64>,
-    /// Change nothing, just answer what would happen.
+    /// Report what would happen without changing anything.
     pub preview: bool,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable, or as soon as it is visible.
     pub durability: Durability,
 }
 
-/// Which commits to tell.
+/// A query that selects commits from the operation log.
 #[derive(Clone, Debug, Default)]
 pub struct LogQuery {
-    /// Only changes at or below this path.
+    /// Only list changes at or below this path.
     pub path_prefix: Option<String>,
-    /// Only by this principal, as `kind:id`.
+    /// Only list commits by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Only changes of these kinds; of any if there are none.
+    /// Only list changes of these kinds. If empty, all kinds are listed.
     pub kinds: Vec<ChangeKind>,
-    /// Only for this principal, as `kind:id`.
+    /// Only list commits made on behalf of this principal, given as `kind:id`.
     pub on_behalf_of: Option<String>,
-    /// Only with the key of this public id.
+    /// Only list commits made with the API key that has this public id.
     pub key_id: Option<String>,
-    /// Only by this program.
+    /// Only list commits made by this program.
     pub program: Option<String>,
-    /// Only of this session.
+    /// Only list commits of this session.
     pub session: Option<String>,
-    /// Only of this request.
+    /// Only list commits caused by the request with this id.
     pub request_id: Option<String>,
-    /// Only what was this as a whole: `undo`, `restore`, `merge`.
+    /// Only list commits of this higher-level operation, such as `undo`, `restore` or `merge`.
     pub operation: Option<String>,
-    /// After this point.
+    /// Only list commits after this point in time.
     pub since: Option<At>,
-    /// Up to and with this point.
+    /// Only list commits up to and including this point in time.
     pub until: Option<At>,
-    /// Newest first.
+    /// List the newest commits first.
     pub newest_first: bool,
-    /// Most records in a page; 0 for the node's default.
+    /// The maximum number of records per page. Use 0 for the node's default.
     pub limit: u32,
-    /// Continue after the page that gave this cursor.
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
 }
 
-/// Which trees to compare.
+/// A query that selects two trees to compare.
 #[derive(Clone, Debug, Default)]
 pub struct TreeDiffQuery {
-    /// The directory, or file.
+    /// The path of the directory or file.
     pub path: String,
-    /// The old tree's point.
+    /// The state of the old tree.
     pub from: At,
-    /// The new tree's point.
+    /// The state of the new tree.
     pub to: At,
-    /// The new tree's path, if it is another.
+    /// The path of the new tree, if it differs from `path`.
     pub to_path: Option<String>,
-    /// Everything below a directory that came or went, not just the directory.
+    /// Also list everything below an added or removed directory.
     pub expand: bool,
-    /// Most changes in a page; 0 for the node's default.
+    /// The maximum number of changes per page. Use 0 for the node's default.
     pub limit: u32,
-    /// Continue after the page that gave this cursor.
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
 }
 
-/// Whose lineage to tell, and how much of it.
+/// Options for tracing the lineage of a file.
 #[derive(Clone, Debug, Default)]
 pub struct LineageQuery {
-    /// As of when; later derivations are left out.
+    /// Omit derivations after this point in time.
     pub at: At,
-    /// Which way; both if not given.
+    /// The direction to trace. Defaults to both.
     pub direction: Option<LineageDirection>,
-    /// Most steps away from the file; 0 for the node's default.
+    /// The maximum number of steps from the file. Use 0 for the node's default.
     pub depth: u32,
-    /// Most entries in a page; 0 for the node's default.
+    /// The maximum number of entries per page. Use 0 for the node's default.
     pub limit: u32,
-    /// Continue after the page that gave this cursor.
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
 }
 
-/// Which operations to undo.
+/// The operations to undo.
 #[derive(Clone, Debug)]
 pub enum UndoWhat {
-    /// One, by its revision.
+    /// The operation with this revision.
     Operation(Revision),
-    /// All from one revision up to and with another.
+    /// All operations in an inclusive range of revisions.
     Range {
-        /// The first.
+        /// The first revision.
         from: Revision,
-        /// The last.
+        /// The last revision.
         to: Revision,
     },
-    /// All of one run of an agent.
+    /// All operations of a session.
     OfSession(String),
-    /// All of an actor.
+    /// All operations by a principal.
     OfActor {
-        /// Who, as `kind:id`.
+        /// The principal, as `kind:id`.
         actor: String,
-        /// After this point; from the beginning if not given.
+        /// Only operations after this point in time. Defaults to the start of history.
         since: Option<At>,
-        /// Up to this point; until now if not given.
+        /// Only operations up to this point in time. Defaults to now.
         until: Option<At>,
     },
 }
 
-/// How operations are undone.
+/// Options for an undo.
 #[derive(Clone, Debug)]
 pub struct UndoOptions {
-    /// Which.
+    /// The operations to undo.
     pub what: UndoWhat,
-    /// Only tell what would happen.
+    /// Report what would happen without changing anything.
     pub dry_run: bool,
-    /// What becomes of files that others have changed since.
+    /// What to do with files that others have changed since.
     pub on_conflict: OnConflict,
-    /// Only what the operations did at this path or below it.
+    /// Only undo changes at or below this path.
     pub path_prefix: Option<String>,
-    /// When it is acknowledged.
+    /// When the change is acknowledged: once it is durable, or as soon as it is visible.
     pub durability: Durability,
 }
 
-/// Which changes to tell, and from where on. What is not given narrows nothing.
+/// The filters and starting position of a watch. Filters that are not set match every change.
 #[derive(Clone, Debug, Default)]
 pub struct WatchQuery {
-    /// Absolute globs; a change has to match one of them, or be below a directory that one names.
+    /// Absolute globs that select changes. A path must match one of them, or be below a directory
+    /// that one names.
     pub patterns: Vec<String>,
-    /// Only changes of these kinds.
+    /// Only report changes of these kinds.
     pub kinds: Vec<ChangeKind>,
-    /// Only by this principal, as `kind:id`.
+    /// Only report changes by this principal, given as `kind:id`.
     pub actor: Option<String>,
-    /// Only of this session.
+    /// Only report changes of this session.
     pub session: Option<String>,
-    /// Where to begin.
+    /// The position at which the watch starts.
     pub start: WatchStart,
-    /// Tells only what is durable, so that no loss of power takes back what was told.
+    /// Only report durable changes, so that a power failure cannot revert a change that was
+    /// reported.
     pub durable: bool,
 }
 
-/// Where a watch begins.
+/// The position at which a watch starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum WatchStart {
-    /// With what happens from now on.
+    /// At the current end of the feed.
     #[default]
     Now,
-    /// After a position.
+    /// After the given position.
     After(FeedPosition),
-    /// Where a cursor is.
+    /// At the position of the named cursor.
     Cursor(String),
 }
 
 impl From<Revision> for WatchStart {
-    /// After all of a commit.
+    /// Starts after the whole commit.
     fn from(revision: Revision) -> Self {
         Self::After(revision.into())
     }
 }
 
-/// Which locks to list.
+/// A query that selects locks to list.
 #[derive(Clone, Debug, Default)]
 pub struct LockQuery {
-    /// Those on this path and below it.
+    /// Only list locks at or below this path.
     pub path_prefix: Option<String>,
-    /// Those that somebody, as `kind:id`, holds or waits for.
+    /// Only list locks that this principal, given as `kind:id`, holds or waits for.
     pub holder: Option<String>,
 }
 
-/// Which snapshots to list.
+/// A query that selects snapshots to list.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotQuery {
-    /// Of the directory at this path, now or when they were made.
+    /// Only list snapshots of the directory that has this path now, or had it when the snapshot was
+    /// created.
     pub path: Option<String>,
-    /// With this tag.
+    /// Only list snapshots with this tag.
     pub tag: Option<String>,
 }
 
-/// What to change of a snapshot; what is `None` stays.
+/// The changes to make to a snapshot. Fields that are `None` are left unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotUpdate {
-    /// What it is for.
+    /// The new description.
     pub description: Option<String>,
-    /// All its tags.
+    /// The new tags, which replace all existing ones.
     pub tags: Option<Vec<String>>,
-    /// Whether it is held against deletion and expiry.
+    /// Whether the snapshot is protected from deletion and expiry.
     pub pinned: Option<bool>,
-    /// When it may go by itself; `Some(None)` for never.
+    /// The new expiry time. `Some(None)` means never.
     pub expires: Option<Option<Timestamp>>,
 }
 
-/// The key to make.
+/// The properties of an API key to create.
 #[derive(Clone, Debug)]
 pub struct NewKeyOptions {
-    /// What people call it.
+    /// A human-readable name for the key.
     pub name: String,
-    /// Which sort of caller bears it.
+    /// The kind of principal that the key authenticates.
     pub kind: PrincipalKind,
-    /// Who bears it.
+    /// The id of the principal that the key authenticates.
     pub id: String,
-    /// The zone it is bound to; the caller's if not given.
+    /// The zone that the key belongs to. Defaults to the caller's zone.
     pub zone: Option<String>,
-    /// What it may do there.
+    /// The rights that the key grants in that zone.
     pub rights: Rights,
-    /// Nothing outside of this path may be touched.
+    /// The path that the key is confined to.
     pub prefix: Option<String>,
-    /// When it ends.
+    /// When the key expires.
     pub expires: Option<Timestamp>,
 }
 
-/// Changes to a key; what is `None` stays.
+/// The changes to make to an API key. Fields that are `None` are left unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct KeyUpdate {
-    /// What people call it.
+    /// The new name.
     pub name: Option<String>,
-    /// What it may do.
+    /// The new rights.
     pub rights: Option<Rights>,
-    /// When it ends; `Some(None)` for never.
+    /// The new expiry time. `Some(None)` means never.
     pub expires: Option<Option<Timestamp>>,
 }
 
-/// A time as messages have it.
+/// Converts a duration to the milliseconds that requests use.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! Paged operations as streams.
+//! Turns paginated operations into streams that fetch pages on demand.
 
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use nexus_api::Operation;
@@ -8,7 +8,7 @@ use nexus_proto::Wire;
 
 use crate::connection::Client;
 
-/// Streams the field `$items` of every page that a request answers, from its `cursor` on.
+/// Streams the field `$items` of every page of a request, starting at its `cursor`.
 macro_rules! all_pages {
     ($client:ident, $request:expr, $items:ident) => {
         $client.all_pages(
@@ -25,7 +25,8 @@ macro_rules! all_pages {
 pub(crate) use all_pages;
 
 impl Client {
-    /// Requests each page when the one before has been consumed.
+    /// Streams the items of all pages, and requests each page once the previous one has been
+    /// consumed.
     pub(crate) fn all_pages<O, T>(
         &self,
         first: O,
@@ -51,7 +52,7 @@ impl Client {
     }
 }
 
-/// A number that stands for the node's default if it is 0.
+/// Converts a limit in which 0 selects the node's default.
 pub(crate) fn page_size(limit: u32) -> Option<usize> {
     Some(limit as usize).filter(|limit| *limit > 0)
 }

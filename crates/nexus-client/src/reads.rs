@@ -1,4 +1,4 @@
-//! Reading: attributes, listings, content, metadata.
+//! Client methods that read attributes, listings, file contents and metadata.
 
 use std::ops::Range;
 
@@ -20,23 +20,23 @@ use crate::error::{from_status, misunderstood};
 use crate::options::{ListOptions, ReadOptions};
 use crate::paging::{all_pages, page_size};
 
-/// Most bytes that [`Client::read`] holds in memory.
+/// The maximum number of bytes that [`Client::read`] holds in memory.
 const READ_BYTES_MAX: u64 = 64 << 20;
 
-/// An open file: its attributes, and the bytes asked for.
+/// A file that is open for reading: its attributes, and a stream of the requested bytes.
 pub struct Content {
-    /// The attributes the bytes belong to.
+    /// The attributes of the version that was read.
     pub stat: Stat,
-    /// Which bytes `body` carries.
+    /// The byte range that `body` contains.
     pub range: Range<u64>,
     /// The bytes.
     pub body: ByteStream,
 }
 
-/// A file read whole, or a range of it.
+/// The content of a file, or a range of it, in memory.
 #[derive(Clone, Debug)]
 pub struct FileBytes {
-    /// The attributes the bytes belong to.
+    /// The attributes of the version that was read.
     pub stat: Stat,
     /// The bytes.
     pub bytes: Bytes,
@@ -44,20 +44,20 @@ pub struct FileBytes {
 
 #[compile_once]
 impl Client {
-    /// The attributes of what `path` names; symbolic links are followed.
+    /// Returns the attributes of a path, following symbolic links.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn stat(&self, path: &str, at: At) -> Result<Stat> {
         self.attributes(path, at, false).await
     }
 
-    /// The attributes of what `path` names, of a symbolic link its own.
+    /// Returns the attributes of a path, without following a final symbolic link.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn lstat(&self, path: &str, at: At) -> Result<Stat> {
         self.attributes(path, at, true).await
     }
@@ -71,11 +71,11 @@ impl Client {
         self.call(ask).await
     }
 
-    /// One page of a directory, or of all below it: by name in byte order, depth first.
+    /// Returns one page of a directory or subtree, depth first and sorted by name in byte order.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `WrongType` if it is not a directory.
+    /// Returns `NotFound` if the path does not exist, and `WrongType` if it is not a directory.
     pub async fn list(&self, path: &str, options: ListOptions) -> Result<Page<DirEntry>> {
         let page = self.call(list_request(path, options)).await?;
         Ok(Page {
@@ -84,8 +84,8 @@ impl Client {
         })
     }
 
-    /// Every entry of a directory, or of all below it, asked for page by page as it is
-    /// consumed. Name a revision in `options.at` to see one state across pages.
+    /// Streams every entry of a directory or subtree, fetching pages as they are consumed. Set
+    /// `options.at` to a revision to get a consistent view across pages.
     #[must_use]
     pub fn list_all(
         &self,
@@ -99,8 +99,9 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `NotFound`, `WrongType` if it is not a file, `InvalidArgument` for a range that begins
-    /// beyond the end. The body ends with an error if the connection is lost.
+    /// Returns `NotFound` if the path does not exist, `WrongType` if it is not a file, and
+    /// `InvalidArgument` if the range starts beyond the end. If the connection is lost, the body
+    /// ends with an error.
     pub async fn open(&self, path: &str, options: ReadOptions) -> Result<Content> {
         let request = v1::ReadRequest {
             path: path.to_owned(),
@@ -121,7 +122,7 @@ impl Client {
         let mut parts = answer.into_inner();
         let first = parts.message().await.map_err(from_status)?;
         let Some(Part::Header(header)) = first.and_then(|response| response.part) else {
-            return Err(misunderstood("a read without a header"));
+            return Err(misunderstood("the read response has no header"));
         };
         let range = header.offset..header.offset + header.length;
         let stat = received(header.stat.unwrap_or_default())?;
@@ -136,17 +137,18 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open), and `LimitExceeded` for more than 64 MiB.
+    /// Fails in the same cases as [`open`](Self::open), and with `LimitExceeded` for more than 64
+    /// MiB.
     pub async fn read(&self, path: &str, options: ReadOptions) -> Result<FileBytes> {
         let mut content = self.open(path, options).await?;
         let length = content.range.end - content.range.start;
         if length > READ_BYTES_MAX {
-            return Err(
-                Error::limit("too much to read into memory; open the file and stream it")
-                    .with("path", path)
-                    .with("bytes", length)
-                    .with("bytes_max", READ_BYTES_MAX),
-            );
+            return Err(Error::limit(
+                "the content is too large to read into memory; open the file and stream it",
+            )
+            .with("path", path)
+            .with("bytes", length)
+            .with("bytes_max", READ_BYTES_MAX));
         }
         let mut bytes = BytesMut::new();
         while let Some(piece) = content.body.try_next().await? {
@@ -158,43 +160,43 @@ impl Client {
         })
     }
 
-    /// What a subtree holds.
+    /// Returns the number and size of the files in a subtree.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn usage(&self, path: &str, at: At) -> Result<Usage> {
         let path = path.to_owned();
         self.call(ask!(MeasureUsage { path, at })).await
     }
 
-    /// Custom metadata, by key.
+    /// Returns the custom metadata of a file or directory, ordered by key.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn metadata(&self, path: &str, at: At) -> Result<Vec<(String, Bytes)>> {
         let path = path.to_owned();
         let found = self.call(ask!(GetMetadata { path, at })).await?;
         Ok(found.metadata.into_iter().collect())
     }
 
-    /// The tags of a file or directory.
+    /// Returns the tags of a file or directory.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn tags(&self, path: &str, at: At) -> Result<Vec<String>> {
         let path = path.to_owned();
         Ok(self.call(ask!(GetTags { path, at })).await?.tags)
     }
 
-    /// Files with equal content, at least `min_bytes` large; at most `limit` sets of them, or
-    /// the node's default if 0.
+    /// Finds sets of files that have identical content of at least `min_bytes`. Returns at most
+    /// `limit` sets; 0 selects the node's default.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing is there.
+    /// Returns `NotFound` if the path does not exist.
     pub async fn duplicates(
         &self,
         path: &str,
@@ -209,17 +211,18 @@ impl Client {
         self.call(ask).await
     }
 
-    /// The newest revision.
+    /// Returns the latest revision of the zone.
     ///
     /// # Errors
     ///
-    /// Only those of any call.
+    /// Returns only the errors common to all calls, such as a lost connection.
     pub async fn revision(&self) -> Result<Revision> {
         Ok(self.call(GetRevision::default()).await?.revision)
     }
 }
 
-/// The pieces of a read, and an error if there are fewer bytes than announced.
+/// Streams the chunks of a read response, and fails if their total length differs from the
+/// announced length.
 fn body(parts: Streaming<v1::ReadResponse>, length: u64) -> ByteStream {
     Box::pin(stream::try_unfold(
         (parts, length),
@@ -232,12 +235,15 @@ fn body(parts: Streaming<v1::ReadResponse>, length: u64) -> ByteStream {
             {
                 Some(Some(Part::Data(data))) => {
                     let left = left.checked_sub(data.len() as u64);
-                    let left = left.ok_or_else(|| misunderstood("more bytes than announced"))?;
+                    let left = left.ok_or_else(|| {
+                        misunderstood("the read response has more bytes than announced")
+                    })?;
                     Ok(Some((data, (parts, left))))
                 }
-                Some(_) => Err(misunderstood("a second header in a read")),
+                Some(_) => Err(misunderstood("the read response has a second header")),
                 None if left > 0 => Err(Error::unavailable(
-                    "the node stopped in the middle of a file; read it again",
+                    "the node ended the response before the end of the file; read the \
+                     file again",
                 )),
                 None => Ok(None),
             }

@@ -1,4 +1,4 @@
-//! The body of a write, kept while it is small so that it can be sent again.
+//! Buffers the body of a small write so that the write can be retried.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, ready};
@@ -7,17 +7,19 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use nexus_kernel::{ByteStream, Error};
 
-/// Of a body that comes in several pieces.
+/// The maximum number of bytes to buffer. A body that consists of one chunk is buffered whatever
+/// its size.
 const KEPT_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) struct Replay(Arc<Mutex<Body>>);
 
 struct Body {
-    /// All that was read; none once that is too much, or the body has failed.
+    /// The chunks read so far, or `None` once they exceed the limit or the body has failed.
     kept: Option<Vec<Bytes>>,
     bytes: usize,
     rest: stream::Fuse<ByteStream>,
-    /// The transport may hold on to the streams of earlier tries.
+    /// Counts the attempts, to invalidate the streams of earlier ones, which the transport may
+    /// still hold.
     tries: usize,
 }
 
@@ -35,21 +37,24 @@ impl Replay {
         })))
     }
 
-    /// Says whether it can be sent again. Nothing more of it is read until then.
+    /// Stops the current attempt from reading the body, and returns whether the body can be sent
+    /// again.
     pub(crate) fn pause(&self) -> bool {
         let mut body = lock(&self.0);
         body.tries += 1;
         body.kept.is_some()
     }
 
-    /// From its beginning.
+    /// Returns a stream of the body from its beginning.
     pub(crate) fn stream(&self) -> ByteStream {
         let (body, mut position) = (Arc::clone(&self.0), 0);
         let this_try = lock(&body).tries;
         Box::pin(stream::poll_fn(move |context| {
             let mut body = lock(&body);
             if body.tries != this_try {
-                return Poll::Ready(Some(Err(Error::unavailable("the write was given up"))));
+                return Poll::Ready(Some(Err(Error::unavailable(
+                    "this attempt to write was abandoned",
+                ))));
             }
             let kept = body
                 .kept

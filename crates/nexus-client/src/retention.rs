@@ -1,4 +1,4 @@
-//! Retention: how much of history is kept, and where. Needs a key with admin rights.
+//! Client methods that manage retention policies. They require admin rights.
 
 use nexus_api::{
     CompactReport, ListRetention, RemoveRetention, RetentionLimits, RetentionPolicy, RunRetention,
@@ -12,11 +12,12 @@ use crate::options::millis;
 
 #[compile_once]
 impl Client {
-    /// Sets how much history the paths that match a glob keep.
+    /// Sets how much history is kept for the paths that match a glob.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, `LimitExceeded`, `PermissionDenied`.
+    /// Returns `InvalidArgument` for an invalid pattern or limit, `LimitExceeded` if there are too
+    /// many policies, and `PermissionDenied` without admin rights.
     pub async fn set_retention(
         &self,
         pattern: &str,
@@ -30,30 +31,32 @@ impl Client {
         self.call(ask).await
     }
 
-    /// How much history is kept where, by pattern.
+    /// Lists the retention policies, ordered by pattern.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`.
+    /// Returns `PermissionDenied` without admin rights.
     pub async fn retention(&self) -> Result<Vec<RetentionPolicy>> {
         self.call(ListRetention::default()).await
     }
 
-    /// Removes a policy. What was collected stays collected.
+    /// Removes a retention policy. History that was already deleted is not restored.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `PermissionDenied`.
+    /// Returns `NotFound` if no policy has this pattern, and `PermissionDenied` without admin
+    /// rights.
     pub async fn remove_retention(&self, pattern: &str) -> Result<()> {
         let pattern = pattern.to_owned();
         self.call(ask!(RemoveRetention { pattern })).await.map(drop)
     }
 
-    /// Collects history to the end, or tells what would go.
+    /// Deletes all history that the policies no longer keep. A dry run only counts it.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied`, `LimitExceeded` for a dry run over too much.
+    /// Returns `PermissionDenied` without admin rights, and `LimitExceeded` if a dry run would
+    /// cover too much history.
     pub async fn run_retention(&self, dry_run: bool) -> Result<CompactReport> {
         self.call(ask!(RunRetention { dry_run })).await
     }

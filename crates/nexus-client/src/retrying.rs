@@ -1,4 +1,5 @@
-//! Calls that outlast a cluster's change of leader. A node by itself is asked once.
+//! Retries calls across a change of leader in a cluster. Calls to a standalone node are never
+//! retried.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,20 +12,21 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connection::Client;
 use crate::error::is_unsent;
 
-/// For so long after its first failure a call waits for a leader, and so often it is made.
+/// How long a call waits for a leader after its first failure, and the maximum number of attempts.
 const PATIENCE: Duration = Duration::from_secs(10);
 const TRIES_MAX: usize = 8;
-/// A member waits five seconds for a leader before it says that there is none.
+/// The timeout of a probe. It must exceed the five seconds that a member waits for a leader before
+/// it reports that there is none.
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// What the clones of a client have in common.
+/// The retry state that all clones of a client share.
 #[derive(Debug)]
 pub(crate) struct Calls {
     client: u128,
     made: AtomicU64,
-    /// Its URL names several nodes.
+    /// Whether the client's URL lists several nodes.
     has_others: bool,
 }
 
@@ -49,13 +51,14 @@ impl Calls {
 fn random() -> Result<u128> {
     let mut bytes = [0; 16];
     let filled = crate::trust::provider().secure_random.fill(&mut bytes);
-    filled.map_err(|_| Error::unavailable("this system gives no random numbers"))?;
+    filled
+        .map_err(|_| Error::unavailable("the operating system's random number generator failed"))?;
     Ok(u128::from_ne_bytes(bytes))
 }
 
 impl Client {
-    /// Makes a call, and again if that is safe and `can_repeat`. If a try may have been applied and no later one succeeds, the
-    /// outcome is unknown.
+    /// Makes a call, and retries it if that is safe and `can_repeat` allows it. If an attempt may
+    /// have been applied and no later one succeeds, the outcome of the error is unknown.
     pub(crate) async fn retrying<T, F>(
         &self,
         retry: Retry,
@@ -71,7 +74,8 @@ impl Client {
         loop {
             let error = match call(client.clone()).await {
                 Err(error) if error.kind() == Kind::Unavailable => error,
-                // Not every refusal comes after the receipt was looked for.
+                // The node can reject a retry before it checks the idempotency key, so the earlier
+                // attempt may still have been applied.
                 Err(error) if is_in_doubt => return Err(error.outcome_unknown()),
                 answer => return answer,
             };
@@ -90,12 +94,13 @@ impl Client {
         }
     }
 
-    /// Waits until a cluster does. False at once where there is none, since a node by itself would make a change twice.
+    /// Waits until the cluster serves requests again. Returns false immediately for a standalone
+    /// node, which would apply a retried change twice.
     async fn cluster_serves(&self, until: Instant) -> bool {
         let until = until.min(self.credentials.deadline.unwrap_or(until));
         let (mut pause, mut losses) = (FIRST_PAUSE, 0);
         while Instant::now() < until {
-            // So that the clients of a lost leader do not all come at once.
+            // The jitter keeps the clients of a failed leader from all reconnecting at once.
             sleep(
                 pause.mul_f64(random().map_or(1.0, |number| 0.5 + f64::from(number as u8) / 256.0)),
             )
@@ -114,7 +119,8 @@ impl Client {
                     _ => return true,
                 }
             }
-            // A member cuts the connections that led to a leader which has gone.
+            // A member closes the connections that it was forwarding to a failed leader, so a few
+            // lost connections are expected.
             losses += 1;
             if !self.calls.has_others && (is_unsent(&failure) || losses == 3) {
                 return false;

@@ -1,4 +1,4 @@
-//! Finding files and lines.
+//! Client methods that find paths by glob, tag or metadata, and lines by regular expression.
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -12,11 +12,11 @@ use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
-    /// Paths that match a pattern, as they are found.
+    /// Streams the paths that match a glob, as they are found.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a pattern that is none, `NotFound` if the path is missing.
+    /// Returns `InvalidArgument` for an invalid pattern, and `NotFound` if the path does not exist.
     pub async fn glob(&self, query: GlobQuery) -> Result<BoxStream<'static, Result<DirEntry>>> {
         let ask = ask!(Glob {
             ..query.{pattern, path, at, ignore}
@@ -24,25 +24,25 @@ impl Client {
         self.stream(ask).await
     }
 
-    /// Lines that match a pattern, as they are found. Of a file with a zero byte those before it,
-    /// and then whether there are more.
+    /// Streams the lines that match a pattern, as they are found. For a file that contains a zero
+    /// byte, it returns the matches before that byte, and then one entry if there are more.
     ///
-    /// A file that cannot be searched does not keep the others from it: an error at the end of the
-    /// stream tells it, with the fact `not_searched`, how many there were.
+    /// If some files cannot be searched, the search continues. The stream then ends with an error
+    /// whose fact `not_searched` gives their number.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a pattern that is none, `NotFound` if the path is missing.
+    /// Returns `InvalidArgument` for an invalid pattern, and `NotFound` if the path does not exist.
     pub async fn grep(&self, query: GrepQuery) -> Result<BoxStream<'static, Result<GrepMatch>>> {
         self.grep_as(query, false).await
     }
 
-    /// As [`grep`](Self::grep), but a zero byte is a character as any other: all matches of a binary
-    /// file come.
+    /// Searches like [`grep`](Self::grep), but treats every file as text, so all matches in binary
+    /// files are returned.
     ///
     /// # Errors
     ///
-    /// As [`grep`](Self::grep).
+    /// Fails in the same cases as [`grep`](Self::grep).
     pub async fn grep_text(
         &self,
         query: GrepQuery,
@@ -67,14 +67,15 @@ impl Client {
         self.stream(ask).await
     }
 
-    /// Everything with this tag.
+    /// Streams the files and directories that have this tag.
     #[must_use]
     pub fn find_by_tag(&self, tag: &str) -> BoxStream<'static, Result<DirEntry>> {
         let tag = tag.to_owned();
         all_pages!(self, ask!(FindByTag { tag }), entries)
     }
 
-    /// Everything with this metadata key, and this value if one is given.
+    /// Streams the files and directories that have this metadata key, and this value if one is
+    /// given.
     #[must_use]
     pub fn find_by_metadata(
         &self,

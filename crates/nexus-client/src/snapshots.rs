@@ -1,4 +1,4 @@
-//! Snapshots: named revisions of a directory.
+//! Client methods that manage snapshots. A snapshot is a named revision of a directory.
 
 use futures::stream::BoxStream;
 use nexus_api::{
@@ -14,13 +14,13 @@ use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
-    /// Makes a snapshot of a directory, durably. Its cost does not depend on what the directory
-    /// holds.
+    /// Creates a durable snapshot of a directory. The cost does not depend on the size of the
+    /// directory.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` for a name that is taken, `InvalidArgument` for one that is none;
-    /// `NotFound`, `WrongType`, `PermissionDenied`, `LimitExceeded`.
+    /// Returns `AlreadyExists` if the name is taken, and `InvalidArgument` if it is invalid. Can
+    /// also return `NotFound`, `WrongType`, `PermissionDenied` or `LimitExceeded`.
     pub async fn create_snapshot(&self, path: &str, new: NewSnapshot) -> Result<Snapshot> {
         let ask = ask!(CreateSnapshot {
             path: path.to_owned(),
@@ -29,28 +29,29 @@ impl Client {
         self.call(ask).await
     }
 
-    /// A snapshot.
+    /// Returns the snapshot with this name.
     ///
     /// # Errors
     ///
-    /// `NotFound`, also for one of a directory that may not be read.
+    /// Returns `NotFound` if the snapshot does not exist or the caller may not read its directory.
     pub async fn snapshot(&self, name: &str) -> Result<Snapshot> {
         let name = name.to_owned();
         self.call(ask!(GetSnapshot { name })).await
     }
 
-    /// The snapshots whose directories may be read, by name.
+    /// Lists the snapshots of directories that the caller may read, ordered by name.
     #[must_use]
     pub fn snapshots(&self, query: SnapshotQuery) -> BoxStream<'static, Result<Snapshot>> {
         let SnapshotQuery { path, tag } = query;
         all_pages!(self, ask!(ListSnapshots { path, tag }), snapshots)
     }
 
-    /// Changes what is said of a snapshot; the state that it names stays.
+    /// Changes the description, tags, pin or expiry of a snapshot. Its revision does not change.
     ///
     /// # Errors
     ///
-    /// As [`snapshot`](Self::snapshot) and [`create_snapshot`](Self::create_snapshot).
+    /// Fails in the same cases as [`snapshot`](Self::snapshot) and
+    /// [`create_snapshot`](Self::create_snapshot).
     pub async fn update_snapshot(&self, name: &str, update: SnapshotUpdate) -> Result<Snapshot> {
         let ask = ask!(UpdateSnapshot {
             name: name.to_owned(),
@@ -59,11 +60,12 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Deletes a snapshot; answers what it was.
+    /// Deletes a snapshot and returns its properties.
     ///
     /// # Errors
     ///
-    /// `Conflict` while it is pinned; as [`snapshot`](Self::snapshot).
+    /// Returns `Conflict` if the snapshot is pinned, and the errors of
+    /// [`snapshot`](Self::snapshot).
     pub async fn delete_snapshot(&self, name: &str) -> Result<Snapshot> {
         let name = name.to_owned();
         self.call(ask!(DeleteSnapshot { name })).await

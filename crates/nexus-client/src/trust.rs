@@ -1,4 +1,5 @@
-//! Which certificate a node must show.
+//! Verifies a node's TLS certificate, against either the system's certificate authorities or a
+//! pinned fingerprint.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +14,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
 use sha2::{Digest, Sha256};
 
-/// The SHA-256 of a certificate, written `sha256:` and 64 hexadecimal digits.
+/// The SHA-256 hash of a certificate, written as `sha256:` followed by 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint([u8; 32]);
 
@@ -26,39 +27,42 @@ impl fmt::Display for Fingerprint {
 impl FromStr for Fingerprint {
     type Err = Error;
 
-    /// Also as OpenSSL prints it: without `sha256:`, in capitals, with colons.
+    /// Parses a fingerprint. Also accepts OpenSSL's format, which has upper-case digits, colons and
+    /// no `sha256:` prefix.
     fn from_str(text: &str) -> Result<Self> {
         let digits = text.trim().trim_start_matches("sha256:").replace(':', "");
         let mut hash = [0; 32];
         hex::decode_to_slice(digits, &mut hash).map_err(|_| {
             Error::invalid(
-                "a fingerprint is sha256: and 64 hexadecimal digits, as the node prints it when it starts",
+                "invalid fingerprint; expected sha256: followed by 64 hexadecimal digits, \
+                 as the node prints when it starts",
             )
         })?;
         Ok(Self(hash))
     }
 }
 
-/// What makes a node at an `https://` URL the right one.
+/// How the client verifies the certificate of a node at an `https://` URL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trust {
-    /// An authority of this system has signed its certificate, for the name in the URL.
-    /// `SSL_CERT_FILE` and `SSL_CERT_DIR` name other authorities.
+    /// A certificate authority that this system trusts must have signed the certificate for the
+    /// host name in the URL. `SSL_CERT_FILE` and `SSL_CERT_DIR` select other authorities.
     #[default]
     System,
-    /// It has this very certificate, whatever that says of names and dates.
+    /// The certificate must have this fingerprint. Its names and validity dates are ignored.
     Pinned(Fingerprint),
 }
 
 impl Trust {
-    /// For other clients of the same node, as of HTTP.
+    /// Returns a TLS configuration that applies this policy, for use with other clients of the
+    /// node, such as an HTTP client.
     #[must_use]
     pub fn tls_config(self) -> ClientConfig {
         let provider = provider();
         let mut roots = RootCertStore::empty();
         if self == Self::System {
-            // Who cannot be read vouches for nobody.
+            // Root certificates that cannot be read are skipped, and so are not trusted.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
         let verifier = Verifier {
@@ -68,14 +72,14 @@ impl Trust {
         };
         ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .expect("ring has ciphers for the usual versions")
+            .expect("ring supports the default TLS versions")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth()
     }
 }
 
-/// A certificate that was not taken.
+/// A certificate that the client rejected, with the reason.
 #[derive(Clone, Debug)]
 pub(crate) struct Refused {
     shown: Fingerprint,
@@ -90,7 +94,7 @@ enum Why {
 }
 
 impl Refused {
-    /// The one that ended a handshake.
+    /// Extracts the rejected certificate from the error of a failed handshake.
     pub(crate) fn behind(error: &rustls::Error) -> Option<&Self> {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
@@ -100,7 +104,8 @@ impl Refused {
         }
     }
 
-    /// Its fingerprint, if no authority knows of it.
+    /// Returns the certificate's fingerprint, if it was rejected only because no trusted authority
+    /// signed it.
     pub(crate) fn stranger(&self) -> Option<Fingerprint> {
         matches!(self.why, Why::NoAuthority).then_some(self.shown)
     }
@@ -118,9 +123,19 @@ impl Refused {
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.why {
-            Why::NotPinned(_) => "the node shows another certificate than expected, so nothing was sent; either it has a new one or somebody is in between: ask who runs it for its fingerprint",
-            Why::NoAuthority => "no authority of this system has signed the node's certificate, so nothing was sent; ask who runs it for its fingerprint, and go by that",
-            Why::Invalid(_) => "the node's certificate is not valid, so nothing was sent; check the name in the URL and the clock, or have it renewed",
+            Why::NotPinned(_) => {
+                "the node's certificate does not match the pinned fingerprint, so nothing was \
+                 sent; the certificate was replaced or the connection is being intercepted; \
+                 ask the node's operator for the current fingerprint"
+            }
+            Why::NoAuthority => {
+                "the node's certificate is not signed by a trusted certificate authority, so \
+                 nothing was sent; ask the node's operator for its fingerprint, and pin it"
+            }
+            Why::Invalid(_) => {
+                "the node's certificate is not valid, so nothing was sent; check the host \
+                 name in the URL and the system clock, or have the certificate renewed"
+            }
         })
     }
 }
@@ -153,7 +168,8 @@ impl ServerCertVerifier for Verifier {
             Trust::Pinned(pinned) if pinned == shown => Ok(()),
             Trust::Pinned(pinned) => Err(Why::NotPinned(pinned)),
             Trust::System => by_authority().map_err(|error| match error {
-                // The second: it calls itself an authority, as those of `openssl req -x509` do.
+                // `Other` covers a certificate that is marked as an authority, such as those from
+                // `openssl req -x509`.
                 rustls::Error::InvalidCertificate(
                     CertificateError::UnknownIssuer | CertificateError::Other(_),
                 ) => Why::NoAuthority,

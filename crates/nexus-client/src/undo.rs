@@ -1,4 +1,4 @@
-//! Undo and restore.
+//! Client methods that undo operations and restore earlier states.
 
 use nexus_api::{At, Restore, RestoreOptions, Undo, UndoReport, ask};
 use nexus_kernel::Result;
@@ -9,23 +9,24 @@ use crate::options::{UndoOptions, UndoWhat};
 
 #[compile_once]
 impl Client {
-    /// Takes operations back by a new one, which can be undone itself.
+    /// Reverts operations with a new operation, which can itself be undone.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` with `undone_by` for an operation that is undone already; `NotFound` if
-    /// there is nothing to undo or history does not reach back to it; `Conflict` when others have
-    /// worked on since and that is to abort it: a dry run lists what; `PermissionDenied`.
+    /// Returns `AlreadyExists` with the fact `undone_by` if the operation is already undone, and
+    /// `NotFound` if there is nothing to undo or the history is no longer retained. Returns
+    /// `Conflict` if later work by others conflicts and `on_conflict` is `Abort`; a dry run lists
+    /// the conflicts. Returns `PermissionDenied` if the caller lacks the rights.
     pub async fn undo(&self, options: UndoOptions) -> Result<UndoReport> {
         self.undo_discarding(options, Vec::new()).await
     }
 
-    /// As [`undo`](Self::undo), also where that loses what others have made at these paths. A dry run
-    /// tells them, as [`UndoReport::kept`].
+    /// Undoes like [`undo`](Self::undo), but may discard the work of others at the paths in
+    /// `discard`. A dry run lists those paths in [`UndoReport::kept`].
     ///
     /// # Errors
     ///
-    /// As `undo`; `NotFound` where nothing is at one of the paths.
+    /// Fails in the same cases as `undo`, and with `NotFound` if one of the paths does not exist.
     pub async fn undo_discarding(
         &self,
         options: UndoOptions,
@@ -48,13 +49,13 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Makes a directory with all below it, or a file, what it was at a point; one operation,
-    /// which can be undone.
+    /// Restores a directory tree or a file to an earlier state. The restore is one operation, which
+    /// can be undone.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there was nothing then, or history does not reach back to the point;
-    /// `InvalidArgument`, `Conflict`, `PermissionDenied`, `LimitExceeded`.
+    /// Returns `NotFound` if the path did not exist then, or if that history is no longer retained.
+    /// Can also return `InvalidArgument`, `Conflict`, `PermissionDenied` or `LimitExceeded`.
     pub async fn restore(&self, path: &str, at: At, options: RestoreOptions) -> Result<UndoReport> {
         let ask = ask!(Restore {
             path: path.to_owned(),

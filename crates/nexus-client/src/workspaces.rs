@@ -1,4 +1,4 @@
-//! Workspaces, forks and merges.
+//! Client methods that register workspaces, fork directories and merge forks.
 
 use futures::stream::BoxStream;
 use nexus_api::{
@@ -15,11 +15,12 @@ use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
-    /// Registers a directory as a workspace. The registration follows it where it moves.
+    /// Registers a directory as a workspace. The registration follows the directory if it is moved.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists`, `NotFound`, `WrongType` for a file, `LimitExceeded`, `InvalidArgument`.
+    /// Returns `AlreadyExists` if the workspace is already registered, `NotFound` if the path does
+    /// not exist, and `WrongType` for a file. Can also return `LimitExceeded` or `InvalidArgument`.
     pub async fn register_workspace(&self, path: &str, new: NewWorkspace) -> Result<Workspace> {
         let ask = ask!(RegisterWorkspace {
             path: path.to_owned(),
@@ -29,38 +30,39 @@ impl Client {
         self.call(ask).await
     }
 
-    /// Ends the registration of a workspace; the directory stays. Answers what it was.
+    /// Unregisters a workspace and returns its registration. The directory itself is not changed.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a directory that is not registered.
+    /// Returns `NotFound` if the directory is not registered.
     pub async fn unregister_workspace(&self, path: &str) -> Result<Workspace> {
         let path = path.to_owned();
         self.call(ask!(UnregisterWorkspace { path })).await
     }
 
-    /// What is registered of a directory.
+    /// Returns the registration of a workspace.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a directory that is not registered.
+    /// Returns `NotFound` if the directory is not registered.
     pub async fn workspace(&self, path: &str) -> Result<Workspace> {
         let path = path.to_owned();
         self.call(ask!(GetWorkspace { path })).await
     }
 
-    /// The workspaces that the caller may see.
+    /// Lists the workspaces that the caller may see.
     #[must_use]
     pub fn workspaces(&self) -> BoxStream<'static, Result<Workspace>> {
         all_pages!(self, ListWorkspaces::default(), workspaces)
     }
 
-    /// Makes `to` a fork of the directory `from`. Content is not copied, and the size of the
-    /// directory does not matter.
+    /// Creates `to` as a fork of the directory `from`. No content is copied, so the cost does not
+    /// depend on the size of the directory.
     ///
     /// # Errors
     ///
-    /// `NotFound`, `AlreadyExists`, `WrongType` for a file.
+    /// Returns `NotFound` if a path is missing, `AlreadyExists` if `to` exists, and `WrongType` if
+    /// `from` is a file.
     pub async fn fork(&self, from: &str, to: &str, options: ForkOptions) -> Result<Changed> {
         let ask = ask!(MakeFork {
             from: from.to_owned(),
@@ -70,18 +72,19 @@ impl Client {
         self.call(ask).await
     }
 
-    /// The forks that the caller may see: of one directory, or all.
+    /// Lists the forks that the caller may see, optionally only those of one directory.
     #[must_use]
     pub fn forks(&self, of: Option<String>) -> BoxStream<'static, Result<Fork>> {
         all_pages!(self, ask!(ListForks { of }), forks)
     }
 
-    /// Merges what changed in a fork into the directory that it is of, in one commit or not at
-    /// all: with a conflict that the strategy does not decide, nothing is changed.
+    /// Merges the changes in a fork into the directory that was forked, in one atomic commit. If
+    /// the strategy leaves a conflict unresolved, nothing is changed.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no fork or is not related, `NotFound`, `LimitExceeded`.
+    /// Returns `InvalidArgument` if the path is not a fork or the target is unrelated to it. Can
+    /// also return `NotFound` or `LimitExceeded`.
     pub async fn merge(&self, fork: &str, options: MergeOptions) -> Result<MergeReport> {
         let ask = ask!(Merge {
             fork: fork.to_owned(),

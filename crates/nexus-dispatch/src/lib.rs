@@ -1,7 +1,9 @@
-//! The one way into a zone. This crate is internal to Nexus.
+//! Typed requests and the dispatchers that deliver them to a zone. Every protocol reaches a zone
+//! through this crate. This crate is internal to Nexus.
 //!
-//! A protocol parses a message into a typed [`Request`], hands it to a [`Dispatcher`] through a [`ZoneClient`], and encodes
-//! the answer. It never sees the filesystem. There are three dispatchers:
+//! A protocol parses a message into a typed [`Request`], passes it to a [`Dispatcher`] through a
+//! [`ZoneClient`], and encodes the response. The protocol never accesses the filesystem directly.
+//! There are three dispatchers:
 //!
 //! | dispatcher | what it does with a request |
 //! | --- | --- |
@@ -29,30 +31,31 @@ pub use remote::Remote;
 pub use request::{AnyAnswer, AnyRequest, Items, Request};
 pub use zone_client::ZoneClient;
 
-/// Answers requests for one zone.
+/// Serves the requests for one zone.
 pub trait Dispatcher: Send + Sync + 'static {
-    /// Returns the answer that the request's type declares. A dispatcher that only passes the request on returns the
-    /// other's future, which saves an allocation.
+    /// Serves a request, and returns the response type that the request declares. A dispatcher that
+    /// only delegates returns the inner dispatcher's future, which saves an allocation.
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a>;
 }
 
-/// An answer that is still to come.
+/// A future that resolves to a type-erased response.
 pub type Answering<'a> = BoxFuture<'a, Result<AnyAnswer>>;
 
-/// Who sends a request.
+/// The sender of a request.
 #[derive(Clone)]
 pub struct Caller {
-    /// The identity from the credential, and what the request's headers say.
+    /// The caller's authenticated identity, and the values of the request's headers.
     pub context: Context,
-    /// It applies only to operations that are declared with `retry_with_key`.
+    /// The idempotency key of the request. It applies only to operations that are declared with
+    /// `retry_with_key`.
     pub idempotency: Option<Idempotency>,
 }
 
-/// The name of a change, by which it is applied once however often it is sent.
+/// An idempotency key, which ensures that a change is applied once however often it is sent.
 #[derive(Clone)]
 pub struct Idempotency {
     /// The key that the client chose.
     pub key: String,
-    /// Identifies what was asked. The same key with another request is refused.
+    /// Bytes that identify the request. Reusing the key for a different request is an error.
     pub request: Vec<u8>,
 }

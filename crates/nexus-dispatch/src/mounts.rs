@@ -1,4 +1,4 @@
-//! How a FUSE mount reads `/__sys__`.
+//! Implements `SystemFiles` for `ZoneClient`, so that a FUSE mount can read `/__sys__`.
 
 use async_trait::async_trait;
 use nexus_api::{ListDirectory, StatPath, ask};
@@ -18,7 +18,7 @@ impl SystemFiles for ZoneClient {
             .try_into()
     }
 
-    /// One page is enough: a mount refuses a subtree that has so many paths.
+    /// Reads only one page, because a mount rejects a subtree with more paths than one page holds.
     async fn list(&self, path: &str) -> Result<Vec<DirEntry>> {
         let request = ask!(ListDirectory {
             path: path.to_owned(),

@@ -1,4 +1,5 @@
-//! Routing by path.
+//! The dispatcher that routes each request by its path, to either the zone or the `/__sys__`
+//! subtree.
 
 use std::sync::Arc;
 
@@ -8,20 +9,22 @@ use nexus_kernel::{Error, Kind, Result};
 use crate::requests::CheckAdministrator;
 use crate::{Answering, AnyRequest, Caller, Dispatcher};
 
-/// Where a node shows its settings and its state as files.
+/// The directory in which a node exposes its settings and state as files.
 pub const SYSTEM_DIRECTORY: &str = "/__sys__";
 
-/// A zone, and the read-only subtree [`SYSTEM_DIRECTORY`] that another dispatcher answers for.
+/// A dispatcher that combines a zone with the read-only subtree [`SYSTEM_DIRECTORY`], which a
+/// second dispatcher serves.
 ///
-/// Only administrators see the subtree, and only while the zone has nothing of that name. It has no history: a request for
-/// the past goes to the zone.
+/// Only administrators see the subtree, and only while the zone has no entry with that name. The
+/// subtree has no history, so requests for past states go to the zone.
 pub struct Namespace {
     zone: Arc<dyn Dispatcher>,
     system: Arc<dyn Dispatcher>,
 }
 
 impl Namespace {
-    /// `system` has its files at the paths under which they are shown.
+    /// Combines the two dispatchers. `system` receives full paths, including the
+    /// [`SYSTEM_DIRECTORY`] prefix.
     #[must_use]
     pub fn new(zone: Arc<dyn Dispatcher>, system: Arc<dyn Dispatcher>) -> Self {
         Self { zone, system }
@@ -55,15 +58,18 @@ impl Dispatcher for Namespace {
             if reads {
                 return self.system.dispatch(caller, request).await;
             }
-            // The change would store a real directory of that name, which would hide the subtree.
-            let message = "/__sys__ is read-only, and its files can only be read, not copied or linked; \
-                           change a setting in the node's configuration, and restart it";
+            // The change would create a real directory with that name, which would hide the
+            // subtree.
+            let message = "/__sys__ is read-only, and its files cannot be copied or linked; to change a \
+                 setting, edit the node's configuration and restart the node";
             Err(Error::denied(message).with("path", path.escape_debug()))
         })
     }
 }
 
-/// An operation that is routed by what lies below a path, such as an undo, only changes what the zone has there.
+/// Returns whether the request writes to the paths that it names. An operation that applies to
+/// everything below a path, such as an undo, does not count, because it changes only what the zone
+/// stores there.
 fn changes_its_paths(request: &AnyRequest) -> bool {
     let reads = request.row.verb == Verb::Get || request.row.right == Right::Read;
     !reads && request.policy.routing != Routing::Below

@@ -1,4 +1,4 @@
-//! A zone on another node.
+//! The dispatcher that forwards requests to a zone on another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use nexus_service_api::{Clock, Context};
 
 use crate::{Answering, AnyRequest, Caller, Dispatcher};
 
-/// Sends each request to the node that has the zone, over gRPC. What the caller says goes with it, or is refused.
+/// Forwards each request over gRPC to the node that hosts the zone. The caller's session, fences,
+/// deadline and other headers are forwarded too, and the request fails if they cannot be.
 ///
 /// An error keeps its kind, outcome, message and facts, up to gRPC's limit of six facts and 512 bytes for each text.
 pub struct Remote {
@@ -20,8 +21,8 @@ pub struct Remote {
 type Connect = dyn Fn(&Context) -> Result<Client> + Send + Sync;
 
 impl Remote {
-    /// `connect` returns the client whose credential stands for a caller on the other node, or refuses the caller.
-    /// Deadlines are times of `clock`.
+    /// Creates the dispatcher. `connect` returns the client whose credential represents a caller on
+    /// the other node, or rejects the caller. Deadlines are measured with `clock`.
     pub fn new(
         clock: Arc<dyn Clock>,
         connect: impl Fn(&Context) -> Result<Client> + Send + Sync + 'static,
@@ -30,7 +31,7 @@ impl Remote {
         Self { clock, connect }
     }
 
-    /// The client that says to the other node what the caller has said here.
+    /// Returns a client that sends the caller's headers and deadline to the other node.
     fn client_for(&self, caller: &Caller) -> Result<Client> {
         let (context, now) = (&caller.context, self.clock.now());
         context.check_deadline(now)?;
@@ -39,7 +40,8 @@ impl Remote {
             resource: fence.resource.to_string(),
         });
         let mut client = (self.connect)(context)?.standing_on(&fences.collect::<Vec<_>>());
-        // The other node tells requests with one key apart by the message that it gets.
+        // Only the key is forwarded. The other node identifies the request from the message that it
+        // receives.
         let idempotency_key = caller.idempotency.as_ref().map(|name| &*name.key);
         for (header, value) in [
             ("x-nexus-on-behalf-of", context.on_behalf_of.as_deref()),

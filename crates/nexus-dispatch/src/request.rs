@@ -1,4 +1,4 @@
-//! Requests with their types, and with their types erased.
+//! The `Request` trait, and the type-erased requests and responses that dispatchers exchange.
 
 use std::any::{Any, TypeId};
 
@@ -14,7 +14,8 @@ use crate::Answering;
 
 /// An operation that can be dispatched.
 pub trait Request: Operation {
-    /// Sends it to another node. An operation without a gRPC method cannot be sent.
+    /// Sends the request to another node. The default implementation fails, for operations that
+    /// have no gRPC method.
     fn send(self, _client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
         futures::future::err(local_only(&Self::ROW)).boxed()
     }
@@ -26,7 +27,7 @@ impl<O: Operation<Answer: Wire> + Wire> Request for O {
     }
 }
 
-/// A streamed operation as a request, whose answer is the stream.
+/// Wraps a streamed operation as a request whose response is the stream.
 pub struct Items<O>(pub O);
 
 impl<O: Streamed> Operation for Items<O> {
@@ -52,9 +53,9 @@ impl<O: Streamed<Item: Wire> + Wire> Request for Items<O> {
     }
 }
 
-/// A request of any operation.
+/// A request whose type has been erased.
 pub struct AnyRequest {
-    /// The operation's names and the right that it needs.
+    /// The descriptor of the operation, with its names and required right.
     pub row: &'static Row,
     /// The operation's policy.
     pub policy: Policy,
@@ -62,7 +63,7 @@ pub struct AnyRequest {
     send: Option<fn(Self, Client) -> Answering<'static>>,
 }
 
-/// The answer to an [`AnyRequest`].
+/// The type-erased response to an [`AnyRequest`].
 pub struct AnyAnswer(Box<dyn Any + Send>);
 
 trait Body: Any + Send {
@@ -98,17 +99,17 @@ impl AnyRequest {
         }
     }
 
-    /// The type that was erased.
+    /// Returns the id of the request's original type.
     #[must_use]
     pub fn operation(&self) -> TypeId {
         (&*self.body as &dyn Any).type_id()
     }
 
-    /// Restores the type.
+    /// Downcasts the request to its original type.
     ///
     /// # Panics
     ///
-    /// If `O` is not the request's [operation](Self::operation).
+    /// Panics if `O` is not the request's [operation](Self::operation).
     #[must_use]
     pub fn into_inner<O: Operation>(self) -> O {
         downcast(self.body)
@@ -131,17 +132,17 @@ impl AnyRequest {
 }
 
 impl AnyAnswer {
-    /// Erases the type of an answer that is still to come.
+    /// Erases the type of a future response.
     #[must_use]
     pub fn of<A: Send + 'static>(answer: BoxFuture<'static, Result<A>>) -> Answering<'static> {
         Box::pin(async { Ok(Self(Box::new(answer.await?))) })
     }
 
-    /// Restores the type.
+    /// Downcasts the response to its original type.
     ///
     /// # Panics
     ///
-    /// If `A` is not the answer that the request declares.
+    /// Panics if `A` is not the response type that the request declares.
     #[must_use]
     pub fn into_inner<A: 'static>(self) -> A {
         downcast(self.0)
@@ -150,10 +151,12 @@ impl AnyAnswer {
 
 fn downcast<T: 'static>(value: Box<dyn Any + Send>) -> T {
     let value = value.downcast();
-    *value.expect("a request and its answer have the types of their declaration")
+    *value.expect("a request and its response have their declared types")
 }
 
 fn local_only(row: &Row) -> Error {
-    Error::unsupported("this operation cannot be forwarded; ask the node that has the zone")
-        .with("operation", row.name)
+    Error::unsupported(
+        "this operation cannot be forwarded; send it to the node that hosts the zone",
+    )
+    .with("operation", row.name)
 }

@@ -1,4 +1,5 @@
-//! The operations that protocols need beside those of `nexus-api`: they have no route of their own in REST or gRPC.
+//! Internal operations that protocols need in addition to those of `nexus-api`. They have no REST
+//! route or gRPC method of their own.
 
 mod archives;
 mod content;
@@ -22,9 +23,10 @@ pub use relations::*;
 pub use sandboxes::*;
 pub use uploads::*;
 
-/// Declares operations. A row has the request, its answer, its name, the [`Right`](nexus_api::Right) that it needs, and its
-/// policy as in `nexus-api`. They are answered in this process only, unless the rows begin with `forwarded:`. Then each has
-/// an `impl Request` of its own.
+/// Declares internal operations. Each entry lists the request type, the response type, the name,
+/// the required [`Right`](nexus_api::Right), and a policy as in `nexus-api`. The operations are
+/// served only in this process, unless the list begins with `forwarded:`. In that case each needs
+/// its own `impl Request`.
 macro_rules! requests {
     (forwarded: $($request:ty => $answer:ty: $name:literal, $right:ident [$($policy:tt)*];)*) => {$(
         impl nexus_api::Operation for $request {
@@ -58,7 +60,7 @@ pub struct ChangeKey(pub String, pub nexus_service_api::KeyUpdate);
 
 /// Like [`nexus_api::Remove`], but fails with `WrongType` unless the path is a directory.
 pub struct RemoveDirectory {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
     /// Also remove everything in it.
     pub recursive: bool,

@@ -1,4 +1,5 @@
-//! Typed calls for one caller.
+//! `ZoneClient`, the typed interface through which a protocol sends one caller's requests to a
+//! dispatcher.
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use nexus_service_api::Context;
 
 use crate::{Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, Request};
 
-/// A zone as one caller reaches it. This is all that a protocol gets.
+/// A handle that sends requests to a zone as one caller. It is the only access that a protocol has
+/// to the zone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct ZoneClient {
     dispatcher: Arc<dyn Dispatcher>,
@@ -18,7 +20,7 @@ pub struct ZoneClient {
 }
 
 impl ZoneClient {
-    /// Sends the requests of `context` to `dispatcher`.
+    /// Creates a client that sends requests to `dispatcher` as the caller in `context`.
     #[must_use]
     pub fn new(dispatcher: Arc<dyn Dispatcher>, context: Context) -> Self {
         let idempotency = None;
@@ -29,14 +31,14 @@ impl ZoneClient {
         Self { dispatcher, caller }
     }
 
-    /// The same, for a message that makes one change and may have named it.
+    /// Sets the idempotency key, for a protocol message that makes a single change.
     #[must_use]
     pub fn with_idempotency(mut self, idempotency: Option<Idempotency>) -> Self {
         self.caller.idempotency = idempotency;
         self
     }
 
-    /// Who calls.
+    /// Returns the context of the caller.
     #[must_use]
     pub fn context(&self) -> &Context {
         &self.caller.context
@@ -46,16 +48,17 @@ impl ZoneClient {
     ///
     /// # Errors
     ///
-    /// Those of the operation.
+    /// Returns the errors of the operation.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Answer> {
         Ok(self.dispatch(AnyRequest::new(request)).await?.into_inner())
     }
 
-    /// Runs an operation that answers with a stream.
+    /// Runs an operation whose response is a stream.
     ///
     /// # Errors
     ///
-    /// Those of the operation, which may also end the stream.
+    /// Returns the errors of the operation. An error can also arrive as the last item of the
+    /// stream.
     pub async fn stream<O>(&self, request: O) -> Result<BoxStream<'static, Result<O::Item>>>
     where
         O: Streamed<Item: Wire> + Wire,
@@ -63,7 +66,7 @@ impl ZoneClient {
         self.call(Items(request)).await
     }
 
-    /// Runs an operation that is known only at run time.
+    /// Runs an operation whose type is known only at run time.
     #[must_use]
     pub fn dispatch(&self, request: AnyRequest) -> Answering<'_> {
         self.dispatcher.dispatch(&self.caller, request)

@@ -1,11 +1,11 @@
-//! Messages that are encoded already, or still.
+//! A gRPC codec that passes encoded messages through as bytes.
 
 use bytes::{Buf, BufMut, Bytes};
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-/// Sends and receives the bytes of messages. What knows their type encodes and decodes them, so that
-/// all calls share one path through the transport.
+/// A codec that sends and receives messages as raw bytes. The caller, which knows their types,
+/// encodes and decodes them, so that all calls share one code path through the transport.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Encoded;
 

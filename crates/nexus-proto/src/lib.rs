@@ -1,4 +1,6 @@
-//! The gRPC interface. Its documentation is in `proto/nexus/v1`. This crate is meant for users who call a node.
+//! The gRPC messages and services of Nexus, and their conversions to and from the types of
+//! `nexus-api`. The interface is documented in `proto/nexus/v1`. This crate is meant for users who
+//! call a node.
 
 mod codec;
 mod wire;
@@ -6,7 +8,7 @@ mod wire;
 pub use codec::Encoded;
 pub use wire::{Field, Wire};
 
-/// Version 1.
+/// The generated code for version 1 of the gRPC interface.
 pub mod v1 {
     #![expect(
         clippy::allow_attributes_without_reason,
@@ -16,6 +18,6 @@ pub mod v1 {
     tonic::include_proto!("nexus.v1");
 }
 
-/// The interface as an encoded `google.protobuf.FileDescriptorSet`, for whoever must list its
-/// services and methods.
+/// The interface as an encoded `google.protobuf.FileDescriptorSet`, for programs that need to list
+/// its services and methods.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

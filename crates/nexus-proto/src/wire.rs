@@ -1,4 +1,5 @@
-//! How the nouns of `nexus-api` travel as messages: the one conversion, both ways.
+//! The traits and macros that convert the types of `nexus-api` to and from protobuf messages.
+//! Clients and servers use the same conversions.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -31,52 +32,53 @@ mod undo;
 mod workflows;
 mod zones;
 
-/// A noun or a request that travels as a message.
+/// A type that is transmitted as a protobuf message.
 pub trait Wire: Sized {
-    /// The message.
+    /// The protobuf message type.
     type Message: Message + Default;
 
-    /// As a message.
+    /// Converts the value to its message.
     fn into_message(self) -> Self::Message;
 
-    /// Out of a message.
+    /// Converts a message to a value.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what no program of this version sends.
+    /// Returns `InvalidArgument` for a value that is invalid or unknown to this release.
     fn from_message(message: Self::Message) -> Result<Self>;
 
-    /// As the bytes of its message.
+    /// Encodes the value as the bytes of its message.
     fn encode(self) -> Bytes {
         self.into_message().encode_to_vec().into()
     }
 
-    /// Out of the bytes of its message.
+    /// Decodes a value from the bytes of its message.
     ///
     /// # Errors
     ///
-    /// As [`from_message`](Self::from_message).
+    /// Returns `InvalidArgument` if the bytes are not a valid message, and the errors of
+    /// [`from_message`](Self::from_message).
     fn decode(bytes: Bytes) -> Result<Self> {
         let message = Self::Message::decode(bytes);
-        let no_message = |why| Error::invalid("this is no message of the interface").because(why);
+        let no_message = |why| Error::invalid("cannot decode the protobuf message").because(why);
         Self::from_message(message.map_err(no_message)?)
     }
 }
 
-/// A value that stands in a message as `M`.
+/// A value that is represented by a protobuf field of type `M`.
 pub trait Field<M>: Sized {
-    /// As it stands there.
+    /// Converts the value to its protobuf field.
     fn give(self) -> M;
 
-    /// Out of a message.
+    /// Converts a protobuf field to a value.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what no program of this version sends.
+    /// Returns `InvalidArgument` for a value that is invalid or unknown to this release.
     fn take(field: M) -> Result<Self>;
 }
 
-/// Values that stand in messages as they are.
+/// Implements `Field` for types that need no conversion.
 macro_rules! as_they_are {
     ($($type:ty),*) => {$(
         impl Field<$type> for $type {
@@ -113,7 +115,7 @@ impl Field<i64> for Timestamp {
     }
 }
 
-/// Anything, as JSON.
+/// Implements `Field` for types that are transmitted as JSON text.
 macro_rules! as_json {
     ($($type:ty),*) => {$(
         impl Field<String> for $type {
@@ -122,7 +124,7 @@ macro_rules! as_json {
             }
 
             fn take(field: String) -> Result<Self> {
-                let refused = |why| Error::invalid("this field takes JSON").with("problem", why);
+                let refused = |why| Error::invalid("the field must contain valid JSON").with("problem", why);
                 field.parse().map_err(refused)
             }
         }
@@ -131,7 +133,7 @@ macro_rules! as_json {
 
 as_json!(serde_json::Value, serde_json::Map<String, serde_json::Value>);
 
-/// A count that may be larger than a message has room for.
+/// A count, which saturates if it does not fit in the field.
 impl Field<u32> for usize {
     fn give(self) -> u32 {
         u32::try_from(self).unwrap_or(u32::MAX)
@@ -142,7 +144,7 @@ impl Field<u32> for usize {
     }
 }
 
-/// The size of a page, where 0 asks for the usual one.
+/// A page size, where 0 selects the default.
 impl Field<u32> for Option<usize> {
     fn give(self) -> u32 {
         self.unwrap_or(0).give()
@@ -153,7 +155,7 @@ impl Field<u32> for Option<usize> {
     }
 }
 
-/// A cursor, which is empty before the first page and after the last.
+/// A cursor, which is an empty string before the first page and after the last.
 impl Field<String> for Option<String> {
     fn give(self) -> String {
         self.unwrap_or_default()
@@ -208,12 +210,14 @@ impl Field<HashMap<String, Bytes>> for Vec<(String, Bytes)> {
     }
 }
 
-/// Nouns whose messages have the same fields, some under another name: `created = created_ns`.
+/// Implements `Wire` for types whose messages have the same fields. A field with a different name
+/// in the message is written as `created = created_ns`.
 macro_rules! messages {
     ($($nouns:tt)*) => { $crate::wire::alike!(noun $($nouns)*); };
 }
 
-/// The same of requests, which other crates can only make empty and fill.
+/// Like `messages!`, but for requests. Requests are non-exhaustive, so they are built from their
+/// default value.
 macro_rules! requests {
     ($($requests:tt)*) => { $crate::wire::alike!(request $($requests)*); };
 }
@@ -259,7 +263,8 @@ macro_rules! alike {
     (@nested request $noun:ident) => {};
 }
 
-/// Nouns that stand in other messages, too. One that is left out is an empty one.
+/// Implements `Field` for types that are nested in other messages. An absent message is treated as
+/// an empty one.
 macro_rules! nested {
     ($($noun:ty),*) => {$(
         impl $crate::wire::Field<<$noun as $crate::wire::Wire>::Message> for $noun {
@@ -288,9 +293,9 @@ macro_rules! nested {
     )*};
 }
 
-/// Enumerations with the same values. What is left out in a message is the one after `or`. `else`
-/// names the one that has no value of its own there; `any` does too, and stands for all that only a
-/// newer program knows.
+/// Implements `Field` for enums whose protobuf enum has the same variants. `or` names the variant
+/// that an unspecified value decodes to. `else` names a variant that is also encoded as
+/// unspecified. `any` is like `else`, but unknown values from newer releases decode to it too.
 macro_rules! enumerations {
     ($(
         $noun:ty = $message:ident { $($value:ident),* }
@@ -318,7 +323,7 @@ macro_rules! enumerations {
     )*};
 }
 
-/// Lists that are an answer by themselves.
+/// Implements `Wire` for lists that are a whole response.
 macro_rules! lists {
     ($($noun:ident = $message:ident { $field:ident };)*) => {$(
         impl Wire for Vec<nexus_api::$noun> {
@@ -364,8 +369,10 @@ lists! {
     Verdict = CheckRelationsResponse { verdicts };
 }
 
-/// An enumeration's value that this version does not know.
+/// Returns the error for an enum value that this release does not know.
 fn unknown(value: i32) -> Error {
-    Error::invalid("the value is not one that this version knows; see proto/nexus/v1")
-        .with("value", value)
+    Error::invalid(
+        "unknown enum value; see proto/nexus/v1 for the values that this release supports",
+    )
+    .with("value", value)
 }

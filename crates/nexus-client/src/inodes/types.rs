@@ -1,77 +1,78 @@
-//! Files by inode numbers, and open ones.
+//! The argument and result types of the inode-level client.
 
 use bytes::Bytes;
 use nexus_api::{FileKind, Stat};
 
-/// What a new inode is to be.
+/// The properties of an inode to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewInode {
-    /// What it is.
+    /// Whether this is a file, a directory or a symbolic link.
     pub kind: FileKind,
-    /// Permission bits.
+    /// The permission bits.
     pub mode: u32,
-    /// POSIX owner.
+    /// The POSIX user id.
     pub uid: u32,
-    /// POSIX group.
+    /// The POSIX group id.
     pub gid: u32,
-    /// Where a symbolic link points.
+    /// The target of a symbolic link.
     pub target: String,
 }
 
-/// A name in a directory.
+/// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryEntry {
     /// The name.
     pub name: String,
-    /// The inode it names.
+    /// The inode number.
     pub ino: u64,
-    /// What that is.
+    /// Whether this is a file, a directory or a symbolic link.
     pub kind: FileKind,
-    /// Its attributes, if they were asked for and it is not gone meanwhile.
+    /// The attributes, if they were requested and the entry still exists.
     pub stat: Option<Stat>,
 }
 
-/// What became of a write.
+/// The result of a write to an open file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Where each piece ended; of a truncation, the size.
+    /// The end offset of each piece. For a truncation, the new size.
     pub ends: Vec<u64>,
-    /// The file's version before the pieces were done.
+    /// The version of the file before the pieces were applied.
     pub version: u64,
 }
 
-/// What was made or opened.
+/// An inode that was created or opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opened {
-    /// Its attributes.
+    /// The attributes of the inode.
     pub stat: Stat,
-    /// The number of the open file, if one was asked for.
+    /// The handle of the open file, if one was requested.
     pub handle: Option<u64>,
-    /// As many of its first bytes as were asked for, and there are.
+    /// The first bytes of the file, up to the requested length.
     pub head: Bytes,
-    /// How large the zone's quota lets it grow as things are; none without a quota of bytes.
+    /// The size to which the zone's quota currently lets the file grow, or `None` if there is no
+    /// byte quota.
     pub size_max: Option<u64>,
 }
 
-/// Something done to an open file.
+/// One modification of an open file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// Bytes at an offset.
+    /// Writes bytes at an offset.
     Put(u64, Bytes),
-    /// Bytes at the end, wherever it is.
+    /// Appends bytes at the current end of the file.
     Append(Bytes),
-    /// Cut, or extended with zeros.
+    /// Truncates the file to a size, or extends it with zeros.
     Truncate(u64),
 }
 
-/// What follows a write.
+/// What the node does after it has applied a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Finish {
-    /// The node keeps it in memory.
+    /// The node keeps the data in memory.
     #[default]
     Nothing,
-    /// It becomes a version, which everybody sees.
+    /// The node commits the data as a new version, which is visible to all clients.
     Flush,
-    /// The same, and it is durable with all before it.
+    /// The node commits the data, and makes it and all earlier changes durable.
     Fsync,
 }

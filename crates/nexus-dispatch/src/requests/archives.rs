@@ -1,4 +1,4 @@
-//! Archives of whole zones.
+//! Requests that export and import the archive of a whole zone.
 
 use futures::stream::BoxStream;
 use nexus_api::{ImportZone, RestoreReport};
@@ -14,14 +14,14 @@ requests! {
 
 /// Streams the archive of the caller's zone.
 pub enum ExportArchive {
-    /// All of it.
+    /// Exports the whole archive.
     Whole {
         /// Include the zone's settings, among them the hashes of its keys.
         secrets: bool,
     },
-    /// The rest of an interrupted export: these blobs.
+    /// Resumes an interrupted export, and sends only the named blobs.
     Rest(Progress, BoxStream<'static, Result<Vec<BlobName>>>),
 }
 
-/// Makes a zone from an archive, replaces one, or only checks the archive.
+/// Creates or replaces a zone from an archive, or only checks the archive.
 pub struct ImportArchive(pub ImportZone, pub ByteStream);

@@ -1,4 +1,4 @@
-//! Reading and writing the content of a file.
+//! Requests that read and write the content of a file.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -12,9 +12,9 @@ use crate::Request;
 
 /// Opens a file, or a range or a version of it.
 pub struct OpenFile {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// What to read of it.
+    /// The state, range or version to read.
     pub options: ReadOptions,
 }
 
@@ -23,7 +23,7 @@ pub struct ReadFile(pub OpenFile);
 
 /// Creates a file or replaces its content.
 pub struct WriteFile {
-    /// The file.
+    /// The path of the file.
     pub path: String,
     /// The new content.
     pub body: Body,

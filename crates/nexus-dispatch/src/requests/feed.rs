@@ -1,4 +1,4 @@
-//! The change feed.
+//! The request that opens the change feed, and the `Feed` trait that it returns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,19 +23,20 @@ requests! { forwarded:
 /// Opens the change feed.
 #[derive(Default)]
 pub struct Watch {
-    /// Which changes to report, and from where on.
+    /// The filters and the starting position.
     pub query: WatchQuery,
     /// If given, the request is refused unless this is the caller's zone.
     pub zone: Option<String>,
 }
 
-/// The changes of a zone as one caller sees them. Nothing is read until it is asked for, and both waits are cancel safe.
+/// The changes of a zone that are visible to one caller. Changes are read only on demand, and both
+/// `next` methods are cancel safe.
 #[async_trait]
 pub trait Feed: Send {
-    /// Everything up to here was returned or filtered out.
+    /// Returns the position up to which all changes have been returned or filtered out.
     fn position(&self) -> FeedPosition;
 
-    /// The next changes, if any come within `wait`.
+    /// Returns the next changes, or `None` if none arrive within `wait`.
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>>;
 
     /// Waits for the next changes.
@@ -53,7 +54,7 @@ impl Request for Watch {
         Box::pin(async move {
             let Self { mut query, zone } = self;
             if zone.is_some() {
-                let message = "a forwarded watch cannot check the zone; leave `zone` out";
+                let message = "a forwarded watch cannot check the zone; omit `zone`";
                 return Err(Error::unsupported(message));
             }
             let position = match &query.start {
@@ -83,7 +84,11 @@ impl Feed for RemoteFeed {
         let Ok(next) = tokio::time::timeout(wait, self.records.try_next()).await else {
             return Ok(None);
         };
-        let ended = || Error::unavailable("the node that has the zone ended the feed; watch again");
+        let ended = || {
+            Error::unavailable(
+                "the node that hosts the zone closed the change feed; start the watch again",
+            )
+        };
         let record = next?.ok_or_else(ended)?;
         let (after, until) = (self.position.whole_until(), record.revision);
         let segment = Segment::new(after, until, vec![record.try_into()?]);

@@ -1,4 +1,5 @@
-//! The gRPC service `Inodes`, which mounts use. Its requests are its messages, documented in `inodes.proto`.
+//! The operations of the gRPC service `Inodes`, which mounts use. The protobuf messages serve
+//! directly as requests, and are documented in `inodes.proto`.
 
 use nexus_api::path::is_within;
 use nexus_api::{Changed, Operation, Right, Row, Stat, Verb};
@@ -8,7 +9,7 @@ use nexus_proto::v1::*;
 
 use crate::SYSTEM_DIRECTORY;
 
-/// A gRPC message as a request or an answer.
+/// Wraps a gRPC message for use as a request or a response.
 pub struct Raw<M>(pub M);
 
 impl<M: prost::Message + Default> Wire for Raw<M> {
@@ -23,7 +24,9 @@ impl<M: prost::Message + Default> Wire for Raw<M> {
     }
 }
 
-/// A row has the message, its answer, the method, the right, and the fields of a directory entry that the method makes.
+/// Declares the operations. Each entry lists the request message, the response type, the method and
+/// the required right. `makes` names the fields that identify the directory entry that the method
+/// creates.
 macro_rules! methods {
     ($($request:ident => $answer:ty: $method:literal, $right:ident $(, makes($parent:ident, $name:ident))?;)*) => {$(
         impl Operation for Raw<$request> {
@@ -33,7 +36,8 @@ macro_rules! methods {
                 ..Row::new($method, Verb::Post, "", $method, "internal")
             };
 
-            // Only this path matters for routing, and it is known without a lookup: inode 1 is the root.
+            // Only `/__sys__` matters for routing, and it can be recognised without a lookup
+            // because inode 1 is the root.
             $(fn path_within(&self, directory: &str) -> Option<&str> {
                 let is_system = self.0.$parent == 1 && self.0.$name == SYSTEM_DIRECTORY[1..];
                 (is_system && is_within(SYSTEM_DIRECTORY, directory)).then_some(SYSTEM_DIRECTORY)

@@ -1,4 +1,4 @@
-//! Memories and skills.
+//! Internal requests for memories and skills.
 
 use futures::future::BoxFuture;
 use nexus_api::path::join;
@@ -23,11 +23,12 @@ requests! { forwarded:
 
 /// Reads a memory.
 pub struct GetMemory {
-    /// Its file.
+    /// The path of the memory.
     pub path: String,
 }
 
-/// Returns the paths that the caller's memory of this name has, or would have, in those of the scopes where it can exist.
+/// Returns the path that the caller's memory with this name has, or would have, in each of the
+/// given scopes where it can exist.
 pub struct LocateMemory(pub String, pub Vec<MemoryScope>);
 
 /// Fails with `Unsupported` unless the node has a language model.
@@ -39,15 +40,16 @@ pub struct CreateSkill {
     pub front_matter: Map<String, Value>,
     /// The instructions.
     pub body: String,
-    /// Where it is installed.
+    /// The tier to install the skill in.
     pub tier: SkillTier,
 }
 
-/// Returns the path of a file, if a valid skill has it. Unlike [`GetSkill`], it does not read and hash all files.
+/// Returns the path of a file in a skill, if the skill is valid and has that file. Unlike
+/// [`GetSkill`], it does not read and hash all files.
 pub struct LocateSkillFile {
-    /// Where the skill is.
+    /// The tier of the skill.
     pub tier: SkillTier,
-    /// The skill.
+    /// The name of the skill.
     pub name: String,
     /// The path within the skill.
     pub file: String,

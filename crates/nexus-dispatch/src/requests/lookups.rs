@@ -1,4 +1,4 @@
-//! Questions about files and their history.
+//! Internal read-only requests about globs, file versions and snapshots.
 
 use nexus_api::{At, LineageEntry, Snapshot, Version};
 
@@ -14,25 +14,25 @@ requests! {
 pub struct FindMissingGlobBase {
     /// The glob.
     pub pattern: String,
-    /// What it is relative to.
+    /// The directory that the glob is relative to.
     pub path: String,
-    /// Which state.
+    /// The state of the zone to read.
     pub at: At,
 }
 
 /// Lists versions of a file, newest first, each with its first recorded source.
 pub struct ListVersionSources {
-    /// The file.
+    /// The path of the file.
     pub path: String,
-    /// The size of the page.
+    /// The maximum number of versions to return.
     pub limit: usize,
-    /// Only versions with a lower number.
+    /// Only list versions with a lower number.
     pub before: Option<u64>,
 }
 
 /// Finds a snapshot by its number.
 pub struct GetNumberedSnapshot {
-    /// The directory.
+    /// The path of the directory.
     pub path: String,
     /// The number among the snapshots of that directory.
     pub number: u64,

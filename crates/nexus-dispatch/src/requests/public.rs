@@ -1,4 +1,5 @@
-//! Requests behind the routes that need no key.
+//! The requests behind the HTTP routes that need no API key: readiness checks, public links and
+//! workflow triggers.
 
 use bytes::Bytes;
 use nexus_api::EntryPage;
@@ -12,10 +13,11 @@ requests! {
     TriggerWorkflow => u64: "trigger_workflow", Change [Zone];
 }
 
-/// Returns the newest revision if the stores answer and no other node has taken them over.
+/// Returns the latest revision, if the stores respond and no other node has taken them over.
 pub struct CheckReady;
 
-/// Lists what a public link may show of a directory. Returns `None` for a file that the link may show.
+/// Lists the entries of a directory that a public link may show. Returns `None` if the path is a
+/// file that the link may show.
 pub struct ListLinked {
     /// The file or directory.
     pub path: String,
@@ -23,12 +25,12 @@ pub struct ListLinked {
     pub cursor: Option<String>,
 }
 
-/// Starts a workflow, and returns the id of its run.
+/// Starts a workflow, and returns the id of the execution.
 pub struct TriggerWorkflow {
     /// The secret in the workflow's URL.
     pub secret: String,
-    /// The input of the run.
+    /// The input of the execution.
     pub body: Bytes,
-    /// Requests with the same key start one run.
+    /// An idempotency key. Requests with the same key start only one execution.
     pub key: Option<String>,
 }

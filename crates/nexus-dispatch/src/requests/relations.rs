@@ -1,4 +1,5 @@
-//! Relationships between entities: files, users, and the zone's own types alike.
+//! Internal requests for relationships, which treat files, users and the zone's own types uniformly
+//! as entities.
 
 use nexus_api::{LookUpRelations, Verdict};
 use nexus_kernel::{Revision, Timestamp};
@@ -28,20 +29,22 @@ pub struct Unrelate(pub String);
 
 /// Lists the relationships that the caller may see.
 pub struct ListRelationships {
-    /// Only those of this subject.
+    /// Only list relationships with this subject.
     pub subject: Option<Entity>,
-    /// Only those of this object.
+    /// Only list relationships with this object.
     pub object: Option<Entity>,
 }
 
-/// Checks a permission. The second field has the facts for caveats, as a JSON object.
+/// Checks a permission. The second field is the context for caveats, as a JSON object.
 pub struct Decide(pub Triple, pub Option<String>);
 
-/// Finds the entities that fit where an id is empty. Returns a page of them, and the next cursor.
+/// Finds the entities that satisfy a triple in the position whose id is empty. Returns a page of
+/// them, and the next cursor.
 pub struct SearchEntities(pub Triple, pub LookUpRelations);
 
 /// Lists the built-in namespaces and those that were set.
 pub struct ListNamespaces;
 
-/// Creates or replaces the namespace of a type, or removes it if there is no configuration. Returns whether there was one.
+/// Creates or replaces the namespace of a type, or removes it if the configuration is `None`.
+/// Returns whether the namespace existed.
 pub struct SetNamespace(pub String, pub Option<Map<String, Value>>);

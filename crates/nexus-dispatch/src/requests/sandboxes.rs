@@ -1,4 +1,5 @@
-//! Sandboxes. A key sees only those that it created.
+//! Requests that manage sandboxes. A sandbox is a server-side fork of a directory in which programs
+//! run. An API key sees only the sandboxes that it created.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ requests! {
     RunInSandbox => Ran: "run_in_sandbox", Change [Zone];
 }
 
-/// Lists the caller's sandboxes. Like the other requests, it fails if the caller may not have any.
+/// Lists the caller's sandboxes. Like the other sandbox requests, it fails if the caller may not
+/// use sandboxes.
 pub struct ListSandboxes;
 
 /// Forks a directory for a new sandbox.
@@ -22,77 +24,77 @@ pub struct CreateSandbox(pub NewSandbox, pub Bearer);
 /// Acts on the sandbox with this id.
 pub struct ControlSandbox(pub String, pub SandboxAction);
 
-/// Runs a program in the sandbox with this id, and waits for its end.
+/// Runs a program in the sandbox with this id, and waits for it to exit.
 pub struct RunInSandbox(pub String, pub Bearer, pub Code);
 
 /// What a [`ControlSandbox`] does.
 pub enum SandboxAction {
-    /// Nothing.
+    /// Changes nothing, and only returns the state of the sandbox.
     Inspect,
-    /// Restarts its time to live.
+    /// Resets the sandbox's time to live.
     Touch,
-    /// Refuses programs until it is resumed.
+    /// Rejects new programs until the sandbox is resumed.
     Pause,
-    /// Ends a pause, and restarts its time to live.
+    /// Resumes a paused sandbox, and resets its time to live.
     Resume,
-    /// Ends its program, and removes it with its fork.
+    /// Stops the running program, and removes the sandbox and its fork.
     Stop,
 }
 
 /// The settings of a sandbox.
 #[derive(Clone)]
 pub struct NewSandbox {
-    /// Unique among the sandboxes of a key.
+    /// The name, which is unique among the sandboxes of an API key.
     pub name: String,
     /// The directory that is forked.
     pub directory: String,
-    /// How long it may be idle.
+    /// How long the sandbox may be idle before it expires.
     pub ttl: Duration,
 }
 
 /// The state of a sandbox.
 pub struct SandboxInfo {
-    /// Names it in requests.
+    /// The id that identifies the sandbox in requests.
     pub id: String,
-    /// What it was created with.
+    /// The settings that the sandbox was created with.
     pub settings: NewSandbox,
-    /// The path of its fork, once that exists.
+    /// The path of the sandbox's fork, once it exists.
     pub fork: Option<String>,
-    /// When it was created.
+    /// When the sandbox was created.
     pub created: Timestamp,
-    /// When it was last used.
+    /// When the sandbox was last used.
     pub last_active: Timestamp,
-    /// When it was paused, if it is.
+    /// When the sandbox was paused, if it is paused.
     pub paused: Option<Timestamp>,
-    /// Whether it has been stopped.
+    /// Whether the sandbox has been stopped.
     pub stopped: bool,
 }
 
-/// The caller's key. It goes to one child process, and is not stored.
+/// The caller's API key. It is passed to one child process, and is not stored.
 pub struct Bearer(pub String);
 
 /// A program to be run.
 pub struct Code {
-    /// The command that reads the text from standard input.
+    /// The command that reads the source code from standard input.
     pub interpreter: &'static [&'static str],
     /// The source code.
     pub text: String,
-    /// After this time it is killed.
+    /// The time after which the program is killed.
     pub timeout: Duration,
 }
 
 /// The result of a program.
 pub struct Ran {
-    /// Its standard output.
+    /// The program's standard output.
     pub stdout: String,
-    /// Its standard error.
+    /// The program's standard error.
     pub stderr: String,
-    /// Whether either was cut short.
+    /// Whether either output was truncated.
     pub truncated: bool,
-    /// Whether it was killed for its timeout.
+    /// Whether the program was killed because it timed out.
     pub timed_out: bool,
-    /// Its exit status.
+    /// The program's exit status.
     pub status: i32,
-    /// How long it ran.
+    /// How long the program ran.
     pub took: Duration,
 }

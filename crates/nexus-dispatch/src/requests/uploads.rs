@@ -1,4 +1,4 @@
-//! Uploads that can be resumed.
+//! Requests for resumable uploads.
 
 use nexus_api::{Changed, WriteOptions};
 use nexus_kernel::{ByteStream, Timestamp};
@@ -14,48 +14,49 @@ requests! {
 
 /// The state of an upload.
 pub struct Upload {
-    /// Its number, which is valid only with the key that began it.
+    /// The id of the upload, which is valid only with the API key that began it.
     pub id: u64,
     /// The length of the whole content.
     pub size: u64,
     /// How many bytes have arrived.
     pub received: u64,
-    /// What the client said about it at the start.
+    /// The text that the client supplied when it began the upload.
     pub about: String,
-    /// When it is removed if nothing more arrives.
+    /// When the upload is removed if no more data arrives.
     pub expires: Timestamp,
 }
 
-/// Begins an upload, unless writing the file would be refused now.
+/// Begins an upload. Fails if writing the file would currently be rejected.
 pub struct BeginUpload {
-    /// The file.
+    /// The path of the file.
     pub path: String,
     /// How the file will be written.
     pub options: WriteOptions,
     /// The length of the whole content.
     pub size: u64,
-    /// Text that is kept with the upload.
+    /// Client-defined text that is stored with the upload.
     pub about: String,
 }
 
-/// Finds an upload by its number, and interrupts a request that is still adding to it.
+/// Returns an upload by its id, and interrupts any request that is still appending to it.
 pub struct GetUpload(pub u64);
 
-/// Adds to an upload. The last byte writes the file.
+/// Appends to an upload. The file is written when the last byte arrives.
 pub struct ContinueUpload {
-    /// The upload.
+    /// The id of the upload.
     pub id: u64,
-    /// How many bytes must have arrived before. Otherwise the error has the fact `upload_offset`.
+    /// The number of bytes that must already have arrived. On a mismatch, the error has the fact
+    /// `upload_offset`.
     pub offset: u64,
     /// The next bytes.
     pub body: ByteStream,
-    /// Keep nothing of a body that ends with an error.
+    /// Discard the whole body if it ends with an error.
     pub atomic: bool,
-    /// The file.
+    /// The path of the file.
     pub path: String,
     /// How the file is written.
     pub options: WriteOptions,
 }
 
-/// Removes an upload by its number. A file that was written stays.
+/// Removes an upload by its id. If the file was already written, it is not affected.
 pub struct DeleteUpload(pub u64);

@@ -1,4 +1,4 @@
-//! The trail of refusals, for administrators.
+//! Protobuf conversions for the audit log of denied requests.
 
 use super::{messages, requests};
 

@@ -1,4 +1,4 @@
-//! Backups of all zones.
+//! Protobuf conversions for backups and zone imports.
 
 use super::{messages, requests};
 

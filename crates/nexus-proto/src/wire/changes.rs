@@ -1,4 +1,4 @@
-//! Changes.
+//! Protobuf conversions for the requests that change files and directories.
 
 use nexus_api::{
     BatchStep, Copy, MakeDirectory, MkdirOptions, MoveOptions, Precondition, Rename, Replace, ask,
@@ -78,7 +78,7 @@ impl Field<Option<v1::Precondition>> for Precondition {
     }
 }
 
-/// In its message a durability stands beside the options.
+/// Combines the options and the durability, which are separate fields in the message.
 fn mkdir(options: Option<v1::MkdirOptions>, durability: Durability) -> MkdirOptions {
     let v1::MkdirOptions {
         parents,
@@ -101,7 +101,7 @@ fn mkdir_message(parents: bool, exist_ok: bool, mode: Option<u32>) -> Option<v1:
     })
 }
 
-/// Likewise.
+/// Decodes the options of a rename or copy, apart from the durability, which is a separate field.
 fn moving(options: Option<v1::MoveOptions>) -> Result<(Replace, bool)> {
     let v1::MoveOptions { replace, parents } = options.unwrap_or_default();
     Ok((Field::take(replace)?, parents))
@@ -137,7 +137,7 @@ impl Wire for MakeDirectory {
     }
 }
 
-/// A rename and a copy say the same in two messages.
+/// Implements `Wire` for rename and copy, whose messages have the same fields.
 macro_rules! moves {
     ($($noun:ident = $message:ident;)*) => {$(
         impl Wire for $noun {
@@ -216,7 +216,7 @@ impl Field<v1::BatchStep> for BatchStep {
                 durability: Durability::default(),
             })
         };
-        let empty = || Error::invalid("a step of the batch is empty; leave it out");
+        let empty = || Error::invalid("a step of the batch is empty; remove it");
         Ok(match step.step.ok_or_else(empty)? {
             Step::Write(write) => Self::Write {
                 path: write.path,

@@ -1,4 +1,4 @@
-//! What a model is given to read, put together within a budget.
+//! Protobuf conversions for assembling the context of a language model.
 
 use super::{messages, requests};
 

@@ -1,4 +1,4 @@
-//! Credentials of outside stores, for administrators.
+//! Protobuf conversions for the stored credentials of external buckets.
 
 use super::{messages, requests};
 

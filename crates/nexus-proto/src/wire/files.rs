@@ -1,4 +1,4 @@
-//! Files, directories, searches and metadata.
+//! Protobuf conversions for attributes, listings, glob, grep and metadata.
 
 use nexus_api::{At, FileKind};
 use nexus_kernel::Result;
@@ -54,7 +54,7 @@ impl Field<String> for At {
     }
 }
 
-/// A point; none where none is named.
+/// An optional point in time, where an empty string means `None`.
 impl Field<String> for Option<At> {
     fn give(self) -> String {
         self.map(At::give).unwrap_or_default()

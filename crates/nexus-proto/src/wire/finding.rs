@@ -1,4 +1,4 @@
-//! Passages by their words and by what they mean, and the text of documents.
+//! Protobuf conversions for search and for extracting the text of documents.
 
 use nexus_api::SearchMode;
 

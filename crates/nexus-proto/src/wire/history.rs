@@ -1,4 +1,4 @@
-//! Versions, the log, differences and lineage.
+//! Protobuf conversions for versions, the operation log, diffs and lineage.
 
 use nexus_api::{
     ChangeKind, DiffMode, LineageDirection, LineageEntry, LineageSource, TraceLineage,
@@ -65,7 +65,7 @@ enumerations! {
     } any Unknown;
 }
 
-/// Neither set: the newest content.
+/// One side of a diff. If neither field is set, it selects the latest content.
 impl Field<Option<v1::VersionAt>> for VersionAt {
     fn give(self) -> Option<v1::VersionAt> {
         let point = match self {
@@ -141,7 +141,7 @@ impl Field<v1::LineageEntry> for LineageEntry {
         let source = match message.source {
             Some(Source::File(file)) => LineageSource::File(Field::take(file)?),
             Some(Source::External(name)) => LineageSource::External(name),
-            None => return Err(Error::invalid("a lineage without a source")),
+            None => return Err(Error::invalid("the lineage entry has no source")),
         };
         Ok(convert!(Self {
             direction: Field::take(message.direction)?,

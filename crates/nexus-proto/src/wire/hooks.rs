@@ -1,4 +1,4 @@
-//! Hooks and plugins: code of others that has a say in what is done.
+//! Protobuf conversions for hooks and plugins.
 
 use super::{enumerations, messages, requests};
 

@@ -1,4 +1,4 @@
-//! The long work of the node itself.
+//! Protobuf conversions for maintenance jobs.
 
 use super::{enumerations, messages, requests};
 

@@ -1,4 +1,5 @@
-//! Snapshots, retention, workspaces, cursors, keys and care.
+//! Protobuf conversions for snapshots, retention, workspaces, cursors, API keys and zone
+//! maintenance.
 
 use std::time::Duration;
 
@@ -161,7 +162,7 @@ impl Wire for PoliciesLeft {
         v1::RemoveRetentionResponse {}
     }
 
-    /// Which are left is not in the message.
+    /// Returns an empty list, because the message does not include the remaining policies.
     fn from_message(_: Self::Message) -> Result<Self> {
         Ok(Self::default())
     }
@@ -189,7 +190,7 @@ impl Field<Option<v1::FeedPosition>> for FeedPosition {
     }
 
     fn take(position: Option<v1::FeedPosition>) -> Result<Self> {
-        let missing = || Error::invalid("say up to which position of the feed");
+        let missing = || Error::invalid("the request needs a position in the change feed");
         Field::take(position.ok_or_else(missing)?)
     }
 }
@@ -213,7 +214,7 @@ impl Wire for nexus_api::RewindCursor {
     }
 }
 
-/// What answers nothing.
+/// The response of an operation that returns nothing.
 impl Wire for () {
     type Message = ();
 

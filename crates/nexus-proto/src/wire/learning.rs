@@ -1,4 +1,4 @@
-//! What agents did, and the playbooks that they draw from it.
+//! Protobuf conversions for trajectories and playbooks.
 
 use nexus_api::{DeltaKind, TrajectoryEventKind};
 

@@ -1,4 +1,4 @@
-//! Links that people without a key can follow.
+//! Protobuf conversions for public links.
 
 use super::{messages, requests};
 

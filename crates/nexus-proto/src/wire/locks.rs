@@ -1,4 +1,4 @@
-//! Locks.
+//! Protobuf conversions for leases and file locks.
 
 use nexus_api::{AcquireLock, FileLock, FileLockKind, LockMode, ask, convert};
 use nexus_kernel::{Error, Result};
@@ -112,7 +112,7 @@ impl Wire for FileLock {
             v1::FileLockKind::Fcntl => FileLockKind::Fcntl,
             v1::FileLockKind::Unspecified => {
                 return Err(Error::invalid(
-                    "say which lock is meant: a flock or an fcntl",
+                    "the kind of file lock is missing; specify flock or fcntl",
                 ));
             }
         };

@@ -1,4 +1,4 @@
-//! What agents and people have learned.
+//! Protobuf conversions for memories.
 
 use nexus_api::{MemoryScope, MemoryState, RememberOutcome};
 

@@ -1,4 +1,4 @@
-//! Users, and the agents that belong to them.
+//! Protobuf conversions for users and their agents.
 
 use super::{enumerations, messages, requests};
 

@@ -1,4 +1,4 @@
-//! Questions in SQL.
+//! Protobuf conversions for SQL queries and their results.
 
 use nexus_api::SqlValue;
 use nexus_kernel::Result;

@@ -1,4 +1,4 @@
-//! Sharing and relations.
+//! Protobuf conversions for roles, groups, relationships and delegations.
 
 use super::{enumerations, messages, requests};
 

@@ -1,4 +1,4 @@
-//! Skills in the format of <https://agentskills.io/specification>.
+//! Protobuf conversions for agent skills.
 
 use nexus_api::SkillTier;
 

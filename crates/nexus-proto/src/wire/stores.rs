@@ -1,4 +1,4 @@
-//! Mounted stores.
+//! Protobuf conversions for attached stores.
 
 use super::{messages, requests};
 

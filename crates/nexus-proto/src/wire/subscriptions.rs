@@ -1,4 +1,4 @@
-//! Webhooks and exporters: the changes of a zone, sent to others.
+//! Protobuf conversions for webhooks and exporters.
 
 use super::{enumerations, messages, requests};
 

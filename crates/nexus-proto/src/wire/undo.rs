@@ -1,4 +1,4 @@
-//! Undo and restore.
+//! Protobuf conversions for undo and restore.
 
 use nexus_api::{OnConflict, Undo, UndoKind, ask};
 use nexus_kernel::Result;

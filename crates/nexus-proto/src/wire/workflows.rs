@@ -1,4 +1,4 @@
-//! Workflows, and their runs.
+//! Protobuf conversions for workflows and their executions.
 
 use super::{enumerations, messages, requests};
 

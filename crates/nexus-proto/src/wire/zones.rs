@@ -1,4 +1,4 @@
-//! The zones of a node, which the administrators of its root zone manage.
+//! Protobuf conversions for managing zones.
 
 use super::{messages, requests};
 
