@@ -35,7 +35,7 @@ pub(crate) struct TextOrBase64;
 pub(crate) struct OrNever;
 
 /// Defines the inline JSON Schema of a type that is serialised through an adapter.
-macro_rules! described {
+macro_rules! json_schema_as {
     ($shape:ty as $type:ty: $schema:tt) => {
         impl JsonSchemaAs<$type> for $shape {
             fn inline_schema() -> bool {
@@ -53,18 +53,18 @@ macro_rules! described {
     };
 }
 
-described!(Number as Revision: { "type": "integer", "format": "uint64", "minimum": 0 });
-described!(Rfc3339 as Timestamp: { "type": "string", "format": "date-time" });
-described!(Acknowledged as Durability: {
+json_schema_as!(Number as Revision: { "type": "integer", "format": "uint64", "minimum": 0 });
+json_schema_as!(Rfc3339 as Timestamp: { "type": "string", "format": "date-time" });
+json_schema_as!(Acknowledged as Durability: {
     "type": "string",
     "enum": ["sync", "relaxed"],
     "description": "When a change is acknowledged: once it would survive a power failure (sync), or as \
          soon as it is visible (relaxed). The next sync makes a relaxed change durable."
 });
 
-described!(Octal as u32: { "type": "string", "examples": ["0644"] });
-described!(OrNever as Option<Option<Timestamp>>: { "type": ["string", "null"], "format": "date-time" });
-described!(TextOrBase64 as Bytes: {
+json_schema_as!(Octal as u32: { "type": "string", "examples": ["0644"] });
+json_schema_as!(OrNever as Option<Option<Timestamp>>: { "type": ["string", "null"], "format": "date-time" });
+json_schema_as!(TextOrBase64 as Bytes: {
     "oneOf": [
         { "type": "string", "description": "UTF-8." },
         {

@@ -12,7 +12,7 @@ use nexus_proto::{Encoded, Wire};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::connection::Client;
-use crate::error::{from_status, from_status_of_change, understood};
+use crate::error::{check_decoded, from_status, from_status_of_change};
 
 impl Client {
     /// Sends a request and returns its response. Most other methods of the client build a request
@@ -54,7 +54,11 @@ impl Client {
         let ask = &ask;
         let begin = |client: Self| async move {
             let mut calls = client.encoded();
-            calls.ready().await.map_err(lost).map_err(from_status)?;
+            calls
+                .ready()
+                .await
+                .map_err(transport_status)
+                .map_err(from_status)?;
             let answer = calls.server_streaming(Request::new(ask.clone()), path.clone(), Encoded);
             Ok(answer.await.map_err(from_status)?.into_inner())
         };
@@ -67,34 +71,34 @@ impl Client {
         retry: Retry,
         ask: Bytes,
     ) -> BoxFuture<'a, Result<Bytes>> {
-        let told = match row.right {
+        let to_error = match row.right {
             Right::Read => from_status,
             Right::Change | Right::Admin => from_status_of_change,
         };
         let exchange = move |client: Self| {
             let ask = ask.clone();
-            async move { Ok(client.send(row, ask).await.map_err(told)?.into_inner()) }
+            async move { Ok(client.send(row, ask).await.map_err(to_error)?.into_inner()) }
         };
         Box::pin(self.retrying(retry, || true, exchange))
     }
 
     pub(crate) async fn send(&self, row: &Row, ask: Bytes) -> Result<Response<Bytes>, Status> {
         let mut calls = self.encoded();
-        calls.ready().await.map_err(lost)?;
+        calls.ready().await.map_err(transport_status)?;
         calls.unary(Request::new(ask), path(row)?, Encoded).await
     }
 }
 
 /// Converts a response message, for calls that are not in the operation table.
 pub(crate) fn received<T: Wire>(message: T::Message) -> Result<T> {
-    understood(T::from_message(message))
+    check_decoded(T::from_message(message))
 }
 
 fn decoded<T: Wire>(answer: Bytes) -> Result<T> {
-    understood(T::decode(answer))
+    check_decoded(T::decode(answer))
 }
 
-fn lost(error: tonic::transport::Error) -> Status {
+fn transport_status(error: tonic::transport::Error) -> Status {
     Status::from_error(error.into())
 }
 

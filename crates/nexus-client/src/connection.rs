@@ -20,7 +20,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use crate::dialing;
-use crate::retrying::Calls;
+use crate::retrying::RetryState;
 use crate::trust::Trust;
 
 /// The maximum size of a message from the node. A page of 10,000 entries with attributes fits.
@@ -43,7 +43,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(20);
 pub struct Client {
     channel: Channel,
     pub(crate) credentials: Credentials,
-    pub(crate) calls: Arc<Calls>,
+    pub(crate) calls: Arc<RetryState>,
 }
 
 /// Options for connecting to a node.
@@ -146,7 +146,7 @@ impl Client {
         Ok(Self {
             channel,
             credentials,
-            calls: Arc::new(Calls::new(url.contains(','))?),
+            calls: Arc::new(RetryState::new(url.contains(','))?),
         })
     }
 
@@ -159,8 +159,8 @@ impl Client {
     /// program. A name that is `None` or not a valid header value is ignored.
     #[must_use]
     pub fn acting_for(&self, session: Option<&str>, program: Option<&str>) -> Self {
-        let client = self.clone().naming("x-nexus-session", session);
-        client.naming("x-nexus-program", program)
+        let client = self.clone().set_header("x-nexus-session", session);
+        client.set_header("x-nexus-program", program)
     }
 
     /// Returns a client on the same connection whose changes are committed only while these leases,
@@ -168,7 +168,7 @@ impl Client {
     #[must_use]
     pub fn standing_on(&self, fences: &[Fence]) -> Self {
         let mut client = self.clone();
-        client.credentials.stand_on(fences);
+        client.credentials.add_fences(fences);
         client
     }
 
@@ -191,7 +191,7 @@ impl Client {
     pub fn with_header(self, header: &'static str, value: &str) -> Result<Self> {
         let checked = value.parse::<MetadataValue<Ascii>>();
         checked.map_err(|_| not_ascii(header))?;
-        Ok(self.naming(header, Some(value)))
+        Ok(self.set_header(header, Some(value)))
     }
 
     /// Sets a deadline of `time` from now for all calls, including their retries.
@@ -206,7 +206,7 @@ impl Client {
     /// exceed a rate limit.
     #[must_use]
     pub fn patient(&self) -> Self {
-        self.clone().naming("x-nexus-patient", Some("true"))
+        self.clone().set_header("x-nexus-patient", Some("true"))
     }
 
     /// Returns a client on the same connection whose reads may miss changes from the last `age`,
@@ -216,11 +216,11 @@ impl Client {
     #[must_use]
     pub fn stale_by(&self, age: Duration) -> Self {
         let age = age.as_millis().to_string();
-        self.clone().naming(nexus_api::STALE_HEADER, Some(&age))
+        self.clone().set_header(nexus_api::STALE_HEADER, Some(&age))
     }
 
     /// Sets or replaces a header. Does nothing if the value is `None` or not valid in a header.
-    pub(crate) fn naming(mut self, header: &'static str, value: Option<&str>) -> Self {
+    pub(crate) fn set_header(mut self, header: &'static str, value: Option<&str>) -> Self {
         if let Some(value) = value.and_then(|value| value.parse().ok()) {
             self.credentials.headers.retain(|(name, _)| *name != header);
             self.credentials.headers.push((header, value));
@@ -278,11 +278,11 @@ impl Credentials {
             parsed.set_sensitive(name == "authorization");
             credentials.headers.push((name, parsed));
         }
-        credentials.stand_on(&options.fences);
+        credentials.add_fences(&options.fences);
         Ok(credentials)
     }
 
-    fn stand_on(&mut self, fences: &[Fence]) {
+    fn add_fences(&mut self, fences: &[Fence]) {
         let values = fences.iter().map(|fence| {
             let resource = utf8_percent_encode(&fence.resource, NOT_IN_A_HEADER);
             let value = format!("{} {resource}", fence.token).parse();
@@ -311,7 +311,7 @@ pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
     let endpoint = Endpoint::from_shared(url.to_owned())
         .ok()
         .filter(|_| url.starts_with("http://"));
-    let endpoint = endpoint.ok_or_else(|| no_url(url))?;
+    let endpoint = endpoint.ok_or_else(|| invalid_url(url))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
@@ -323,7 +323,7 @@ pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
         .expect("the crate name and version are a valid header value"))
 }
 
-pub(crate) fn no_url(url: &str) -> Error {
+pub(crate) fn invalid_url(url: &str) -> Error {
     Error::invalid("invalid node URL; expected, for example, http://127.0.0.1:2026")
         .with("url", url.escape_debug())
 }

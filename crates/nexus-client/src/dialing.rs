@@ -16,13 +16,13 @@ use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 
-use crate::connection::{CONNECT_TIMEOUT, endpoint, no_url, unreachable};
-use crate::trust::{Refused, Trust};
+use crate::connection::{CONNECT_TIMEOUT, endpoint, invalid_url, unreachable};
+use crate::trust::{RejectedCertificate, Trust};
 
 pub(crate) const TLS: &str = "https://";
 /// How long one of several nodes may be unresponsive before the client switches to another. It must
 /// exceed the five seconds for which a member is silent while it waits for a leader.
-const MISSED_AFTER: Duration = Duration::from_secs(6);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(6);
 
 #[compile_once]
 impl Trust {
@@ -37,14 +37,16 @@ impl Trust {
     /// certificate has expired or a trusted authority issued it for another name.
     pub async fn at_first_use(url: &str) -> Result<Self> {
         if !url.starts_with(TLS) {
-            return Err(no_url(url));
+            return Err(invalid_url(url));
         }
         let Err(error) = Dialer::new(url, Self::System)?.dial().await else {
             return Ok(Self::System);
         };
-        let refused = of_tls(&error).and_then(Refused::behind);
-        let stranger = refused.and_then(Refused::stranger);
-        stranger.map(Self::Pinned).ok_or_else(|| failed(url, error))
+        let refused = tls_cause(&error).and_then(RejectedCertificate::from_tls_error);
+        let untrusted_fingerprint = refused.and_then(RejectedCertificate::untrusted_fingerprint);
+        untrusted_fingerprint
+            .map(Self::Pinned)
+            .ok_or_else(|| connect_error(url, error))
     }
 }
 
@@ -62,8 +64,8 @@ pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
     if dialer.nodes.len() > 1 {
         endpoint = endpoint
             .connect_timeout(CONNECT_TIMEOUT * dialer.nodes.len() as u32)
-            .http2_keep_alive_interval(MISSED_AFTER / 4)
-            .keep_alive_timeout(MISSED_AFTER);
+            .http2_keep_alive_interval(UNRESPONSIVE_AFTER / 4)
+            .keep_alive_timeout(UNRESPONSIVE_AFTER);
     }
     let until = Instant::now()
         + if dialer.nodes.len() > 1 {
@@ -77,7 +79,7 @@ pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
     });
     loop {
         let channel = Box::pin(endpoint.connect_with_connector(connector.clone())).await;
-        match channel.map_err(|error| failed(url, error)) {
+        match channel.map_err(|error| connect_error(url, error)) {
             Err(error) if error.kind() == Kind::Unavailable && Instant::now() < until => {
                 sleep(TAKEOVER_WITHIN / 50).await;
             }
@@ -117,7 +119,7 @@ impl Dialer {
         let nodes = urls
             .trim_end_matches([',', ' '])
             .split(',')
-            .map(|url| node(url.trim()).ok_or_else(|| no_url(url)));
+            .map(|url| node(url.trim()).ok_or_else(|| invalid_url(url)));
         let tls = || {
             let mut config = trust.tls_config();
             config.alpn_protocols = vec![b"h2".to_vec()];
@@ -143,7 +145,7 @@ impl Dialer {
                 Ok(connection) => return Ok(connection),
                 Err(error) => {
                     failure = failure
-                        .filter(|told| of_tls(told).is_some())
+                        .filter(|reported| tls_cause(reported).is_some())
                         .or(Some(error));
                 }
             }
@@ -169,16 +171,16 @@ impl Dialer {
 }
 
 /// Finds the TLS error in an error's chain of causes.
-fn of_tls<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
+fn tls_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
     let mut causes = std::iter::successors(Some(error), |error| error.source());
     causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
 }
 
-fn failed(url: &str, error: impl std::error::Error + Send + Sync + 'static) -> Error {
-    let Some(cause) = of_tls(&error) else {
+fn connect_error(url: &str, error: impl std::error::Error + Send + Sync + 'static) -> Error {
+    let Some(cause) = tls_cause(&error) else {
         return unreachable(url, error);
     };
-    let told = Refused::behind(cause).map_or_else(
+    let reported = RejectedCertificate::from_tls_error(cause).map_or_else(
         || {
             Error::invalid(
                 "the TLS handshake with the node failed; start the node with --tls, or use \
@@ -186,7 +188,7 @@ fn failed(url: &str, error: impl std::error::Error + Send + Sync + 'static) -> E
             )
             .with("cause", cause)
         },
-        Refused::error,
+        RejectedCertificate::error,
     );
-    told.with("url", url)
+    reported.with("url", url)
 }

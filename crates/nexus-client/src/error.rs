@@ -154,7 +154,7 @@ fn intern(name: &str) -> Option<&'static str> {
 }
 
 /// Returns the error for a malformed response.
-pub(crate) fn misunderstood(what: &'static str) -> Error {
+pub(crate) fn malformed_response(what: &'static str) -> Error {
     Error::unsupported(
         "this client cannot interpret the node's response; use a client of the same \
          version as the node",
@@ -163,8 +163,8 @@ pub(crate) fn misunderstood(what: &'static str) -> Error {
 }
 
 /// Maps a failure to convert a response to the error for a malformed response.
-pub(crate) fn understood<T>(noun: nexus_kernel::Result<T>) -> nexus_kernel::Result<T> {
-    noun.map_err(|why| misunderstood("the response contains an unknown value").because(why))
+pub(crate) fn check_decoded<T>(decoded: nexus_kernel::Result<T>) -> nexus_kernel::Result<T> {
+    decoded.map_err(|why| malformed_response("the response contains an unknown value").because(why))
 }
 
 #[cfg(test)]

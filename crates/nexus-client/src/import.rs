@@ -10,7 +10,7 @@ use nexus_proto::v1::import_request::Part;
 use tokio::sync::mpsc;
 
 use crate::connection::Client;
-use crate::error::{from_status_of_change, understood};
+use crate::error::{check_decoded, from_status_of_change};
 
 /// The chunk size, which is well below the largest message that the node accepts.
 const PIECE_BYTES_MAX: usize = 256 << 10;
@@ -41,7 +41,7 @@ impl Client {
             Some(error) = failure.recv() => Err(error),
             answer = archives.import(requests) => {
                 let report = answer.map_err(from_status_of_change)?.into_inner();
-                understood(RestoreReport::from_message(report))
+                check_decoded(RestoreReport::from_message(report))
             }
         }
     }

@@ -12,7 +12,7 @@ use nexus_proto::{Field, Wire};
 
 use crate::call::received;
 use crate::connection::{Authenticated, Client};
-use crate::error::{from_status, from_status_of_change, misunderstood, understood};
+use crate::error::{check_decoded, from_status, from_status_of_change, malformed_response};
 
 mod types;
 
@@ -512,7 +512,7 @@ impl Inodes {
 fn opened(wire: v1::Opened) -> Result<Opened> {
     let stat = wire
         .stat
-        .ok_or_else(|| misunderstood("the opened file has no attributes"))?;
+        .ok_or_else(|| malformed_response("the opened file has no attributes"))?;
     Ok(Opened {
         stat: received(stat)?,
         handle: wire.handle,
@@ -523,7 +523,7 @@ fn opened(wire: v1::Opened) -> Result<Opened> {
 
 fn entry(wire: v1::DirectoryEntry) -> Result<DirectoryEntry> {
     Ok(DirectoryEntry {
-        kind: understood(Field::take(wire.kind))?,
+        kind: check_decoded(Field::take(wire.kind))?,
         name: wire.name,
         ino: wire.ino,
         stat: wire.stat.map(received).transpose()?,

@@ -16,7 +16,7 @@ use tonic::Streaming;
 
 use crate::call::received;
 use crate::connection::Client;
-use crate::error::{from_status, misunderstood};
+use crate::error::{from_status, malformed_response};
 use crate::options::{ListOptions, ReadOptions};
 use crate::paging::{all_pages, page_size};
 
@@ -122,7 +122,7 @@ impl Client {
         let mut parts = answer.into_inner();
         let first = parts.message().await.map_err(from_status)?;
         let Some(Part::Header(header)) = first.and_then(|response| response.part) else {
-            return Err(misunderstood("the read response has no header"));
+            return Err(malformed_response("the read response has no header"));
         };
         let range = header.offset..header.offset + header.length;
         let stat = received(header.stat.unwrap_or_default())?;
@@ -236,11 +236,11 @@ fn body(parts: Streaming<v1::ReadResponse>, length: u64) -> ByteStream {
                 Some(Some(Part::Data(data))) => {
                     let left = left.checked_sub(data.len() as u64);
                     let left = left.ok_or_else(|| {
-                        misunderstood("the read response has more bytes than announced")
+                        malformed_response("the read response has more bytes than announced")
                     })?;
                     Ok(Some((data, (parts, left))))
                 }
-                Some(_) => Err(misunderstood("the read response has a second header")),
+                Some(_) => Err(malformed_response("the read response has a second header")),
                 None if left > 0 => Err(Error::unavailable(
                     "the node ended the response before the end of the file; read the \
                      file again",

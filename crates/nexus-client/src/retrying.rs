@@ -13,33 +13,33 @@ use crate::connection::Client;
 use crate::error::is_unsent;
 
 /// How long a call waits for a leader after its first failure, and the maximum number of attempts.
-const PATIENCE: Duration = Duration::from_secs(10);
+const LEADER_WAIT: Duration = Duration::from_secs(10);
 const TRIES_MAX: usize = 8;
 /// The timeout of a probe. It must exceed the five seconds that a member waits for a leader before
 /// it reports that there is none.
-const ANSWER_WITHIN: Duration = Duration::from_secs(7);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(7);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// The retry state that all clones of a client share.
 #[derive(Debug)]
-pub(crate) struct Calls {
+pub(crate) struct RetryState {
     client: u128,
     made: AtomicU64,
     /// Whether the client's URL lists several nodes.
-    has_others: bool,
+    has_several_nodes: bool,
 }
 
-impl Calls {
-    pub(crate) fn new(has_others: bool) -> Result<Self> {
+impl RetryState {
+    pub(crate) fn new(has_several_nodes: bool) -> Result<Self> {
         Ok(Self {
             client: random()?,
             made: AtomicU64::new(0),
-            has_others,
+            has_several_nodes,
         })
     }
 
-    fn next_name(&self) -> String {
+    fn next_call_id(&self) -> String {
         format!(
             "{:032x}-{:x}",
             self.client,
@@ -68,8 +68,8 @@ impl Client {
     where
         F: Future<Output = Result<T>>,
     {
-        let name = (retry == Retry::WithKey).then(|| self.calls.next_name());
-        let client = self.clone().naming(CALL_HEADER, name.as_deref());
+        let name = (retry == Retry::WithKey).then(|| self.calls.next_call_id());
+        let client = self.clone().set_header(CALL_HEADER, name.as_deref());
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
         loop {
             let error = match call(client.clone()).await {
@@ -83,8 +83,8 @@ impl Client {
             is_in_doubt |= error.outcome() == Outcome::Unknown;
             let was_turned_away = is_unsent(&error) || error.fact("retry_after_ms").is_some();
             let is_safe = (retry != Retry::Never || was_turned_away) && can_repeat();
-            let until = *until.get_or_insert_with(|| Instant::now() + PATIENCE);
-            if !is_safe || tries == TRIES_MAX || !Box::pin(self.cluster_serves(until)).await {
+            let until = *until.get_or_insert_with(|| Instant::now() + LEADER_WAIT);
+            if !is_safe || tries == TRIES_MAX || !Box::pin(self.wait_for_cluster(until)).await {
                 return Err(if is_in_doubt {
                     error.outcome_unknown()
                 } else {
@@ -96,7 +96,7 @@ impl Client {
 
     /// Waits until the cluster serves requests again. Returns false immediately for a standalone
     /// node, which would apply a retried change twice.
-    async fn cluster_serves(&self, until: Instant) -> bool {
+    async fn wait_for_cluster(&self, until: Instant) -> bool {
         let until = until.min(self.credentials.deadline.unwrap_or(until));
         let (mut pause, mut losses) = (FIRST_PAUSE, 0);
         while Instant::now() < until {
@@ -106,11 +106,11 @@ impl Client {
             )
             .await;
             pause = PAUSE_MAX.min(2 * pause);
-            let failure = match timeout(ANSWER_WITHIN, self.send(&Whoami::ROW, Bytes::new())).await
+            let failure = match timeout(PROBE_TIMEOUT, self.send(&Whoami::ROW, Bytes::new())).await
             {
                 Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER_HEADER),
                 Ok(Err(status)) => status,
-                Err(_) if self.calls.has_others => continue,
+                Err(_) if self.calls.has_several_nodes => continue,
                 Err(_) => return false,
             };
             if failure.metadata().contains_key(MEMBER_HEADER) {
@@ -122,7 +122,7 @@ impl Client {
             // A member closes the connections that it was forwarding to a failed leader, so a few
             // lost connections are expected.
             losses += 1;
-            if !self.calls.has_others && (is_unsent(&failure) || losses == 3) {
+            if !self.calls.has_several_nodes && (is_unsent(&failure) || losses == 3) {
                 return false;
             }
         }

@@ -81,21 +81,21 @@ impl Trust {
 
 /// A certificate that the client rejected, with the reason.
 #[derive(Clone, Debug)]
-pub(crate) struct Refused {
+pub(crate) struct RejectedCertificate {
     shown: Fingerprint,
-    why: Why,
+    why: RejectionReason,
 }
 
 #[derive(Clone, Debug)]
-enum Why {
+enum RejectionReason {
     NotPinned(Fingerprint),
     NoAuthority,
     Invalid(rustls::Error),
 }
 
-impl Refused {
+impl RejectedCertificate {
     /// Extracts the rejected certificate from the error of a failed handshake.
-    pub(crate) fn behind(error: &rustls::Error) -> Option<&Self> {
+    pub(crate) fn from_tls_error(error: &rustls::Error) -> Option<&Self> {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::Other(other)) => {
                 other.0.downcast_ref()
@@ -106,33 +106,33 @@ impl Refused {
 
     /// Returns the certificate's fingerprint, if it was rejected only because no trusted authority
     /// signed it.
-    pub(crate) fn stranger(&self) -> Option<Fingerprint> {
-        matches!(self.why, Why::NoAuthority).then_some(self.shown)
+    pub(crate) fn untrusted_fingerprint(&self) -> Option<Fingerprint> {
+        matches!(self.why, RejectionReason::NoAuthority).then_some(self.shown)
     }
 
     pub(crate) fn error(&self) -> Error {
         let error = Error::unauthenticated(self.to_string()).with("fingerprint", self.shown);
         match &self.why {
-            Why::NotPinned(pinned) => error.with("expected", pinned),
-            Why::NoAuthority => error,
-            Why::Invalid(cause) => error.with("cause", cause),
+            RejectionReason::NotPinned(pinned) => error.with("expected", pinned),
+            RejectionReason::NoAuthority => error,
+            RejectionReason::Invalid(cause) => error.with("cause", cause),
         }
     }
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for RejectedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.why {
-            Why::NotPinned(_) => {
+            RejectionReason::NotPinned(_) => {
                 "the node's certificate does not match the pinned fingerprint, so nothing was \
                  sent; the certificate was replaced or the connection is being intercepted; \
                  ask the node's operator for the current fingerprint"
             }
-            Why::NoAuthority => {
+            RejectionReason::NoAuthority => {
                 "the node's certificate is not signed by a trusted certificate authority, so \
                  nothing was sent; ask the node's operator for its fingerprint, and pin it"
             }
-            Why::Invalid(_) => {
+            RejectionReason::Invalid(_) => {
                 "the node's certificate is not valid, so nothing was sent; check the host \
                  name in the URL and the system clock, or have the certificate renewed"
             }
@@ -140,7 +140,7 @@ impl fmt::Display for Refused {
     }
 }
 
-impl std::error::Error for Refused {}
+impl std::error::Error for RejectedCertificate {}
 
 #[derive(Debug)]
 struct Verifier {
@@ -166,18 +166,19 @@ impl ServerCertVerifier for Verifier {
         };
         let verdict = match self.trust {
             Trust::Pinned(pinned) if pinned == shown => Ok(()),
-            Trust::Pinned(pinned) => Err(Why::NotPinned(pinned)),
+            Trust::Pinned(pinned) => Err(RejectionReason::NotPinned(pinned)),
             Trust::System => by_authority().map_err(|error| match error {
                 // `Other` covers a certificate that is marked as an authority, such as those from
                 // `openssl req -x509`.
                 rustls::Error::InvalidCertificate(
                     CertificateError::UnknownIssuer | CertificateError::Other(_),
-                ) => Why::NoAuthority,
-                error => Why::Invalid(error),
+                ) => RejectionReason::NoAuthority,
+                error => RejectionReason::Invalid(error),
             }),
         };
-        verdict
-            .map_err(|why| CertificateError::Other(OtherError(Arc::new(Refused { shown, why }))))?;
+        verdict.map_err(|why| {
+            CertificateError::Other(OtherError(Arc::new(RejectedCertificate { shown, why })))
+        })?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -13,14 +13,13 @@ mod changes;
 mod contexts;
 mod credentials;
 mod files;
-mod finding;
 mod history;
 mod hooks;
 mod jobs;
-mod keeping;
 mod learning;
 mod links;
 mod locks;
+mod management;
 mod memories;
 mod people;
 mod records;
@@ -28,6 +27,7 @@ mod sharing;
 mod skills;
 mod stores;
 mod subscriptions;
+mod text_search;
 mod undo;
 mod workflows;
 mod zones;
@@ -79,7 +79,7 @@ pub trait Field<M>: Sized {
 }
 
 /// Implements `Field` for types that need no conversion.
-macro_rules! as_they_are {
+macro_rules! unconverted {
     ($($type:ty),*) => {$(
         impl Field<$type> for $type {
             fn give(self) -> $type {
@@ -93,7 +93,7 @@ macro_rules! as_they_are {
     )*};
 }
 
-as_they_are!(String, Bytes, bool, i32, u32, u64, f64);
+unconverted!(String, Bytes, bool, i32, u32, u64, f64);
 
 impl Field<u64> for Revision {
     fn give(self) -> u64 {
@@ -213,26 +213,26 @@ impl Field<HashMap<String, Bytes>> for Vec<(String, Bytes)> {
 /// Implements `Wire` for types whose messages have the same fields. A field with a different name
 /// in the message is written as `created = created_ns`.
 macro_rules! messages {
-    ($($nouns:tt)*) => { $crate::wire::alike!(noun $($nouns)*); };
+    ($($nouns:tt)*) => { $crate::wire::field_by_field!(noun $($nouns)*); };
 }
 
 /// Like `messages!`, but for requests. Requests are non-exhaustive, so they are built from their
 /// default value.
 macro_rules! requests {
-    ($($requests:tt)*) => { $crate::wire::alike!(request $($requests)*); };
+    ($($requests:tt)*) => { $crate::wire::field_by_field!(request $($requests)*); };
 }
 
-macro_rules! alike {
+macro_rules! field_by_field {
     ($kind:ident) => {};
     ($kind:ident $noun:ident = $message:ident { $($fields:tt)* } $($more:tt)*) => {
-        $crate::wire::alike!(@fields $kind $noun $message [] $($fields)*);
-        $crate::wire::alike!($kind $($more)*);
+        $crate::wire::field_by_field!(@fields $kind $noun $message [] $($fields)*);
+        $crate::wire::field_by_field!($kind $($more)*);
     };
     (@fields $kind:ident $noun:ident $message:ident [$($done:tt)*] $ours:ident = $theirs:ident, $($rest:tt)*) => {
-        $crate::wire::alike!(@fields $kind $noun $message [$($done)* ($ours $theirs)] $($rest)*);
+        $crate::wire::field_by_field!(@fields $kind $noun $message [$($done)* ($ours $theirs)] $($rest)*);
     };
     (@fields $kind:ident $noun:ident $message:ident [$($done:tt)*] $ours:ident, $($rest:tt)*) => {
-        $crate::wire::alike!(@fields $kind $noun $message [$($done)* ($ours $ours)] $($rest)*);
+        $crate::wire::field_by_field!(@fields $kind $noun $message [$($done)* ($ours $ours)] $($rest)*);
     };
     (@fields $kind:ident $noun:ident $message:ident [$(($ours:ident $theirs:ident))*]) => {
         impl $crate::wire::Wire for nexus_api::$noun {
@@ -248,11 +248,11 @@ macro_rules! alike {
                 let $crate::v1::$message { $($theirs,)* } = message;
                 $(let $theirs = $crate::wire::Field::take($theirs)
                     .map_err(|error: nexus_kernel::Error| error.with("field", stringify!($theirs)))?;)*
-                Ok($crate::wire::alike!(@made $kind $noun { $($ours: $theirs,)* }))
+                Ok($crate::wire::field_by_field!(@made $kind $noun { $($ours: $theirs,)* }))
             }
         }
 
-        $crate::wire::alike!(@nested $kind $noun);
+        $crate::wire::field_by_field!(@nested $kind $noun);
     };
     (@made noun $noun:ident $fields:tt) => { nexus_api::$noun $fields };
     (@made request $noun:ident $fields:tt) => {{
@@ -340,7 +340,7 @@ macro_rules! lists {
     )*};
 }
 
-use {alike, enumerations, messages, nested, requests};
+use {enumerations, field_by_field, messages, nested, requests};
 
 enumerations! {
     Durability = Durability { Sync, Relaxed } or Sync;

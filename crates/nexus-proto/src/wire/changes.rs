@@ -102,7 +102,7 @@ fn mkdir_message(parents: bool, exist_ok: bool, mode: Option<u32>) -> Option<v1:
 }
 
 /// Decodes the options of a rename or copy, apart from the durability, which is a separate field.
-fn moving(options: Option<v1::MoveOptions>) -> Result<(Replace, bool)> {
+fn move_options(options: Option<v1::MoveOptions>) -> Result<(Replace, bool)> {
     let v1::MoveOptions { replace, parents } = options.unwrap_or_default();
     Ok((Field::take(replace)?, parents))
 }
@@ -153,7 +153,7 @@ macro_rules! moves {
             }
 
             fn from_message(message: Self::Message) -> Result<Self> {
-                let (replace, parents) = moving(message.options)?;
+                let (replace, parents) = move_options(message.options)?;
                 Ok(ask!(Self {
                     from: message.from,
                     to: message.to,
@@ -209,7 +209,7 @@ impl Field<v1::BatchStep> for BatchStep {
 
     fn take(step: v1::BatchStep) -> Result<Self> {
         let options = |options| {
-            let (replace, parents) = moving(options)?;
+            let (replace, parents) = move_options(options)?;
             Ok::<_, Error>(MoveOptions {
                 replace,
                 parents,
