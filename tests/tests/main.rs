@@ -35,6 +35,7 @@ mod python;
 mod rates;
 mod real_tree;
 mod records;
+mod reference;
 mod refusals;
 mod released;
 mod runs;

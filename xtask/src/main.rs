@@ -1,4 +1,4 @@
-//! The project's own commands. `cargo xtask ci` is the truth: what it accepts, the project accepts.
+//! The project's development commands. A change is accepted if `cargo xtask ci` passes.
 
 #![expect(
     clippy::print_stdout,
@@ -10,6 +10,7 @@ mod bench;
 mod ci;
 mod conformance;
 mod dist;
+mod docs;
 mod nemesis;
 mod privileges;
 mod promises;
@@ -29,7 +30,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// The project's own commands.
+/// The project's development commands.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Arguments {
@@ -42,7 +43,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Everything a change has to pass: formatting, lints, tidy, bans, tests. Writes no source file.
+    /// Run every check that a change must pass: formatting, lints, tidy, bans and tests. Changes no source file.
     Ci,
     /// Install what the tests need, then build and run every test, or only those that a filter selects.
     Test {
@@ -53,62 +54,64 @@ enum Command {
         #[arg(last = true)]
         options: Vec<String>,
     },
-    /// The rules of the tree that no compiler checks.
+    /// Check the repository's rules that the compiler does not enforce.
     Tidy,
-    /// What is promised, each with the test that proves it; with words, those that have them.
+    /// Regenerate the reference pages of commands, settings, errors and metrics in docs/reference.
+    Docs,
+    /// List the guarantees with the tests that prove them, or only those that contain all of the given words.
     Promises { words: Vec<String> },
-    /// Measure what docs/PERFORMANCE.md claims, in release builds; a few minutes after the build.
+    /// Run the benchmarks of docs/PERFORMANCE.md in release builds. They take a few minutes after the build.
     Bench {
         /// What to measure and how; `--help` lists it.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// What is released, in target/dist: an archive, a Debian package and a container file.
+    /// Build the release files in target/dist: an archive, a Debian package and a container file.
     Dist {
         /// Pack the programs in this folder, instead of building them with every driver.
         #[arg(long, value_name = "FOLDER")]
         from: Option<PathBuf>,
     },
-    /// The conformance suite of MCP, on the door for agents' programs; needs npm.
+    /// Run the MCP conformance suite against the MCP server. Needs npm.
     Conformance,
-    /// The test suites of SpiceDB and OpenFGA, on the engine of permissions; needs PyYAML.
+    /// Run the test suites of SpiceDB and OpenFGA against the permission engine. Needs PyYAML.
     Relations {
-        /// Has their YAML files in `spicedb/` and `openfga/`.
+        /// The folder that has their YAML files in `spicedb/` and `openfga/`.
         folder: PathBuf,
     },
-    /// Random questions to the engine of permissions, SpiceDB and OpenFGA; needs npm and pip.
+    /// Compare the permission engine with SpiceDB and OpenFGA on random queries. Needs npm and pip.
     Differential(rivals::Worlds),
-    /// Measure the engine of permissions beside Cedar and SpiceDB, as `bench permissions` does last.
+    /// Benchmark the permission engine against Cedar and SpiceDB. This is also the last step of `bench permissions`.
     Rivals,
-    /// The simulation of clusters, with more seeds than `ci` tries.
+    /// Run the cluster simulation with more seeds than `ci` uses.
     Sim {
-        /// FIRST..END.
+        /// The range of seeds, as FIRST..END.
         #[arg(default_value = "100..5000")]
         seeds: String,
     },
-    /// More of the random work that `ci` cuts short: the reference model, fsx on a mount, and faults of real nodes in a cluster.
+    /// Run the randomised tests for longer than `ci` does: the reference model, fsx on a mount, and faults of real nodes in a cluster.
     Wide {
-        /// So many times as much.
+        /// The factor by which to multiply the amount of work.
         #[arg(default_value_t = 10)]
         times: u32,
     },
-    /// The tests of plugins in WebAssembly, whose engine `ci` does not build.
+    /// Run the tests of WebAssembly plugins, whose engine `ci` does not build.
     Plugins,
-    /// Real nodes, each in a network namespace of its own, until Ctrl-C; needs root, ip and nft.
+    /// Run a cluster of real nodes, each in its own network namespace, until Ctrl-C. Needs root, ip and nft.
     #[command(disable_help_flag = true)]
     Cluster {
-        /// Such as `--nodes 5`; `--help` lists them.
+        /// Options such as `--nodes 5`; `--help` lists them.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// The same cluster with clients and faults, and a check of what the clients were told.
+    /// Run a cluster with clients and injected faults, then check the responses that the clients received.
     #[command(disable_help_flag = true)]
     Nemesis {
-        /// Such as `--minutes 10`; `--help` lists them.
+        /// Options such as `--minutes 10`; `--help` lists them.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Install what the tests need into `.tools/`. Quick when it is there already.
+    /// Install what the tests need into `.tools/`. This is quick if everything is already installed.
     Setup,
 }
 
@@ -136,6 +139,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Tidy => tidy::check(),
+        Command::Docs => docs::write(cargo),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),
         Command::Dist { from } => dist::make(cargo, from),

@@ -189,6 +189,12 @@ impl std::error::Error for Error {
 
 macro_rules! shorthand {
     ($($name:ident => $kind:ident),* $(,)?) => {
+        impl Kind {
+            /// Every kind, for the generated reference of errors.
+            #[doc(hidden)]
+            pub const ALL: &'static [Self] = &[$(Self::$kind),*];
+        }
+
         impl Error {
             $(
                 #[doc = concat!("An error of kind [`Kind::", stringify!($kind), "`].")]

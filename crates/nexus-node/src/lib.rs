@@ -42,4 +42,7 @@ pub use offline::{ImportConfig, RestoreConfig, Restored};
 pub use probe::Probe;
 pub use traces::Traces;
 #[doc(hidden)]
-pub use {config::paths, program::run_program};
+pub use {
+    config::paths,
+    program::{command_line, run_program, setting_flags},
+};

@@ -15,6 +15,7 @@ use tokio::runtime::Runtime;
 
 use crate::{Config, ImportConfig, MountConfig, Node, Probed, RawConfig};
 use cli::{Cli, Command, ConfigCommand, ImportZone};
+pub use cli::{command_line, setting_flags};
 
 mod cli;
 mod importing;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use nexus_kernel::{Error, Result};
 
 use crate::{ClusterCommand, Sources};
@@ -178,7 +178,8 @@ impl Cli {
         })
     }
 
-    fn flags(&self) -> Result<Vec<(String, String, String)>> {
+    /// Returns each setting that has a flag in this command, with the flag and its value if given.
+    fn named_flags(&self) -> Vec<(&'static str, &'static str, Option<String>)> {
         let mut given = vec![
             ("data", "--data", self.data.clone()),
             ("listen", "--listen", self.listen.clone()),
@@ -205,7 +206,12 @@ impl Cli {
                 ("mount.as", "--as", mount.on_behalf_of.clone()),
             ]);
         }
-        let given = given
+        given
+    }
+
+    fn flags(&self) -> Result<Vec<(String, String, String)>> {
+        let given = self
+            .named_flags()
             .into_iter()
             .filter_map(|(name, flag, value)| Some(Ok((name.to_owned(), value?, flag.to_owned()))));
         let set = self.set.iter().map(|pair| {
@@ -220,6 +226,21 @@ impl Cli {
         });
         given.chain(set).collect()
     }
+}
+
+/// Returns the argument parser of `nexus-node`, for the generated reference of commands.
+#[must_use]
+pub fn command_line() -> clap::Command {
+    Cli::command()
+}
+
+/// Returns the name and flag of each setting that has a flag, for the generated reference of
+/// settings.
+#[must_use]
+pub fn setting_flags() -> Vec<(&'static str, &'static str)> {
+    // `mount` is the only command that adds flags for settings.
+    let flags = Cli::parse_from(["nexus-node", "mount", "folder"]).named_flags();
+    flags.iter().map(|&(name, flag, _)| (name, flag)).collect()
 }
 
 /// Returns the setting's value for a boolean flag, or `None` if the flag is absent.

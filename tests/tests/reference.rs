@@ -1,0 +1,64 @@
+//! The generated pages in `docs/reference` match the code.
+//!
+//! Each test renders one page and compares it with the file. `cargo xtask docs` runs the same tests
+//! with the variable [`WRITE`] set, which makes them write the files instead.
+
+mod commands;
+mod errors;
+mod markdown;
+mod metrics;
+mod settings;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const WRITE: &str = "NEXUS_WRITE_REFERENCE";
+const GENERATED: &str = "This page is generated from the code by `cargo xtask docs`. To change it, \
+                         change the code and run that command.";
+
+#[test]
+fn the_page_of_commands_is_current() {
+    check("commands.md", "Commands", &commands::blocks());
+}
+
+#[test]
+fn the_page_of_settings_is_current() {
+    check("settings.md", "Settings", &settings::blocks());
+}
+
+#[test]
+fn the_page_of_errors_is_current() {
+    check("errors.md", "Errors", &errors::blocks());
+}
+
+#[test]
+fn the_page_of_metrics_is_current() {
+    check("metrics.md", "Metrics", &metrics::blocks());
+}
+
+/// Compares a page with its file, or writes the file. The first block is the introduction.
+fn check(name: &str, title: &str, blocks: &[String]) {
+    let (introduction, body) = (&blocks[0], blocks[1..].join("\n\n"));
+    let text = format!("# {title}\n\n{introduction}\n\n{GENERATED}\n\n{body}");
+    let lines: Vec<_> = text.lines().map(str::trim_end).collect();
+    let page = lines.join("\n") + "\n";
+    let path = repository().join("docs/reference").join(name);
+    if std::env::var_os(WRITE).is_some() {
+        fs::write(path, page).expect("docs/reference is writable");
+        return;
+    }
+    assert!(
+        fs::read_to_string(path).is_ok_and(|stored| stored == page),
+        "docs/reference/{name} does not match the code; run `cargo xtask docs` and commit the result"
+    );
+}
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Reads a source file, given its path from the root of the repository.
+fn source(path: &str) -> String {
+    let text = fs::read_to_string(repository().join(path));
+    text.unwrap_or_else(|error| panic!("cannot read {path}: {error}"))
+}
