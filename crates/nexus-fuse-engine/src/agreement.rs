@@ -1,4 +1,4 @@
-//! What is agreed with the kernel when a zone is mounted.
+//! Negotiates FUSE capabilities and request sizes with the kernel when a zone is mounted.
 
 use fuser::{InitFlags, KernelConfig};
 
@@ -8,13 +8,14 @@ const WRITE_BYTES_MAX: u32 = 1 << 20;
 const READ_AHEAD_BYTES_MAX: u32 = 1 << 20;
 const BACKGROUND_REQUESTS_MAX: u16 = 64;
 
-/// Both: the kernel keeps those locks itself that it was not told of.
+/// The capabilities that forward file locks to the mount. Both are needed, because the kernel
+/// handles locally any kind of lock that the mount does not claim.
 const LOCKS: [InitFlags; 2] = [InitFlags::FUSE_POSIX_LOCKS, InitFlags::FUSE_FLOCK_LOCKS];
 
-/// What is asked of the kernel, where it can.
+/// The capabilities that the mount requests if the kernel supports them.
 const WANTED: [InitFlags; 8] = [
     InitFlags::FUSE_ASYNC_DIO,
-    // One version for an overwritten file, and none without its content.
+    // Overwriting a file then creates one version, with no empty version before it.
     InitFlags::FUSE_ATOMIC_O_TRUNC,
     InitFlags::FUSE_AUTO_INVAL_DATA,
     InitFlags::FUSE_CACHE_SYMLINKS,
@@ -31,14 +32,15 @@ impl Core {
         let locks = LOCKS.into_iter().filter(|_| self.shares_locks());
         for wanted in WANTED.into_iter().chain(write_cache).chain(locks) {
             if let Err(missing) = config.add_capabilities(wanted) {
-                tracing::debug!(?missing, "this kernel's FUSE does without");
+                tracing::debug!(?missing, "the kernel does not support this FUSE capability");
             }
         }
-        // To gather writes itself, the kernel has to read everything through the mount.
+        // The write-back cache requires all reads to go through the mount, so it excludes
+        // passthrough.
         if !self.options.write_cache && passes_through(config) {
             self.files.passthrough.allow();
         }
-        // Each answers with the nearest value that is possible.
+        // If a value is too large, the setter returns the nearest value that the kernel accepts.
         let _ = config
             .set_max_write(WRITE_BYTES_MAX)
             .or_else(|most| config.set_max_write(most));
@@ -49,8 +51,9 @@ impl Core {
     }
 }
 
-/// Asks the kernel to read files of disks by itself. Whatever stands on the mount may still be in
-/// layers, so what the mount stands on may not.
+/// Enables FUSE passthrough and returns whether the kernel accepted it. A stack depth of 1 lets a
+/// layered filesystem use the mount, but means that backing files cannot be on a layered
+/// filesystem.
 fn passes_through(config: &mut KernelConfig) -> bool {
     let asked = config.add_capabilities(InitFlags::FUSE_PASSTHROUGH);
     asked.is_ok() && config.set_max_stack_depth(1).is_ok()

@@ -1,4 +1,4 @@
-//! `fallocate`: longer files, and zeros in the midst of them.
+//! Implements `fallocate`: extending a file and zeroing a range within it.
 
 use bytes::Bytes;
 use fuser::{Errno, FileHandle, INodeNo};
@@ -9,13 +9,13 @@ use crate::bridge::Answer;
 use crate::mounted::Core;
 use crate::volume::VolumeFile;
 
-/// Zeros are written so many at a time.
+/// The number of zero bytes in one write.
 const PIECE: usize = 1 << 20;
 static ZEROS: [u8; PIECE] = [0; PIECE];
 
 impl Core {
-    /// No space is set aside: contents are stored by their hash when they are complete. What is
-    /// asked for beyond the end reads as zeros; a hole is zeros too.
+    /// Extends a file or zeroes a range. No space is reserved, because contents are stored by hash
+    /// once they are complete. The extended part and punched holes both read as zeros.
     pub(crate) async fn allocate(
         &self,
         ino: INodeNo,
@@ -39,7 +39,8 @@ impl Core {
             zero(&*file, offset, end.min(size)).await?;
         }
         if end > size && !keeps_size {
-            // Not cut to that size: who makes it longer meanwhile loses nothing.
+            // Write the last byte instead of truncating, which could discard a concurrent
+            // extension.
             file.write(Some(end - 1), Bytes::from_static(&[0])).await?;
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Attributes of inodes, and of the whole.
+//! Reads and changes inode attributes, and reports filesystem space for `statfs`.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,30 +10,30 @@ use crate::bridge::Answer;
 use crate::mounted::Core;
 
 const BLOCK_BYTES: u32 = 4096;
-/// What `stat` counts blocks in, whatever the block size.
+/// The unit of `st_blocks`, which does not depend on the block size.
 const STAT_BLOCK_BYTES: u64 = 512;
-/// What `df` shows where there is no disk to ask: contents in memory.
+/// The block count that `df` shows when there is no disk to query, as for contents in memory.
 const BLOCKS_UNKNOWN: u64 = 1 << 28;
 
 const SET_USER_ID: u32 = 0o4000;
 const SET_GROUP_ID: u32 = 0o2000;
 const GROUP_EXECUTE: u32 = 0o010;
 
-/// As `setattr` brings them.
+/// The changes in a `setattr` request.
 pub(crate) struct Changes {
-    /// Whether the set-id bits go with the change of the size, as the kernel has it.
+    /// Whether the kernel wants the set-id bits cleared along with the size change.
     pub kills_set_ids: bool,
     pub mode: Option<u32>,
     pub uid: Option<u32>,
     pub gid: Option<u32>,
     pub size: Option<u64>,
-    /// Through which the size is changed, if through one.
+    /// The open file through which the size is changed, if any.
     pub file: Option<FileHandle>,
     pub accessed: Option<TimeOrNow>,
     pub modified: Option<TimeOrNow>,
 }
 
-/// As `statfs` answers it, in blocks of [`BLOCK_BYTES`].
+/// The result of `statfs`, in blocks of [`BLOCK_BYTES`].
 pub(crate) struct Space {
     pub blocks: u64,
     pub free: u64,
@@ -74,9 +74,9 @@ impl Core {
         Ok(self.volume.setattr(Ino(ino.0), set).await?)
     }
 
-    /// Takes the set-id bits from a file, as Linux does when it gets another owner, or when
-    /// anybody but root changes its content. The kernel leaves that to us, and need not ask for
-    /// the attribute `security.capability` before each write.
+    /// Clears the set-id bits of a file, as Linux does when the owner changes or a user other than
+    /// root changes the content. Because the mount does this, the kernel need not query
+    /// `security.capability` before each write.
     pub(crate) async fn drop_set_ids(&self, ino: INodeNo) -> Answer<()> {
         let ino = Ino(ino.0);
         let stat = self.volume.getattr(ino).await?;
@@ -122,7 +122,8 @@ impl Changes {
     }
 }
 
-/// Without group execution, the bit of the group means something else.
+/// Clears the set-id bits of a mode. The set-group-id bit stays unless the group may execute the
+/// file, because it has a different meaning then.
 fn without_set_ids(mode: u32) -> u32 {
     let group = if mode & GROUP_EXECUTE == 0 {
         0
@@ -132,7 +133,7 @@ fn without_set_ids(mode: u32) -> u32 {
     mode & !(SET_USER_ID | group)
 }
 
-/// As the kernel wants them.
+/// Converts a `Stat` to the kernel's attribute structure.
 pub(crate) fn attributes(stat: &Stat) -> FileAttr {
     FileAttr {
         ino: INodeNo(stat.ino.0),
@@ -170,7 +171,7 @@ fn system_time(time: Timestamp) -> SystemTime {
     }
 }
 
-/// A time beyond what a timestamp reaches becomes the last that it does, as on other
+/// Converts a system time to a timestamp. A time that is out of range is clamped, as on other
 /// filesystems.
 fn timestamp(time: SystemTime) -> Timestamp {
     let nanoseconds = |distance: Duration| i64::try_from(distance.as_nanos()).unwrap_or(i64::MAX);

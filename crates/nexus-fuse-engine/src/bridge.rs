@@ -1,4 +1,5 @@
-//! From a request to an answer.
+//! Runs the kernel's requests as asynchronous tasks, with a concurrency limit and a deadline, and
+//! sends the replies.
 
 use std::future::Future;
 use std::os::fd::OwnedFd;
@@ -18,8 +19,7 @@ use tokio::sync::Semaphore;
 use crate::errno::errno;
 use crate::lookout::Lookout;
 
-/// Why a request gets no answer: in words for the log, or just the number where that is all
-/// there is to say.
+/// The reason why a request failed: a full error that can be logged, or only an error number.
 pub(crate) enum Refusal {
     Error(Error),
     Errno(Errno),
@@ -39,7 +39,7 @@ impl From<Errno> for Refusal {
     }
 }
 
-/// Runs requests, so many at a time and each for so long.
+/// Runs requests with a concurrency limit and a deadline for each.
 pub(crate) struct Bridge {
     runtime: Handle,
     slots: Arc<Semaphore>,
@@ -59,13 +59,13 @@ impl Bridge {
         }
     }
 
-    /// Stays awake for requests that come to this device in quick succession.
+    /// Enables polling of this FUSE device for requests that arrive in quick succession.
     pub(crate) fn look_out(&self, device: OwnedFd) {
         self.lookout.on(device);
     }
 
-    /// Does `work` and answers with what it yields: at once if nothing has to be waited for,
-    /// else from a task. Waits for a free slot where too many are under way already.
+    /// Runs `work` and replies with its result: immediately if it does not have to wait, otherwise
+    /// from a task. Blocks until a slot is free if too many requests are in progress.
     pub(crate) fn serve<R, T>(
         &self,
         operation: &'static str,
@@ -87,8 +87,8 @@ impl Bridge {
         self.start(task);
     }
 
-    /// As [`serve`](Self::serve), for what waits for other programs: for as long as that takes, and
-    /// in nobody's way.
+    /// Like [`serve`](Self::serve), for a request that waits for other programs. The request has no
+    /// deadline and occupies no slot.
     pub(crate) fn serve_patiently<R, T>(
         &self,
         operation: &'static str,
@@ -107,7 +107,7 @@ impl Bridge {
         });
     }
 
-    /// As [`serve`](Self::serve), for a reply that `work` itself fills.
+    /// Like [`serve`](Self::serve), for a reply that `work` fills itself.
     pub(crate) fn fill<R: Fill>(
         &self,
         operation: &'static str,
@@ -115,7 +115,7 @@ impl Bridge {
     ) {
         let deadline = self.deadline;
         self.start(async move {
-            // A reply that is dropped says EIO.
+            // Dropping a reply sends EIO.
             match within(deadline, operation, work).await {
                 Some((reply, Ok(()))) => reply.filled(),
                 Some((reply, Err(refusal))) => reply.refuse(refusal.number(operation)),
@@ -126,7 +126,7 @@ impl Bridge {
 
     fn start(&self, task: impl Future<Output = ()> + Send + 'static) {
         let arrived = Instant::now();
-        // A panic must not take the kernel's thread along; the reply, dropped, says EIO.
+        // A panic must not end the thread that reads requests. The dropped reply sends EIO.
         let mut task = Box::pin(AssertUnwindSafe(task).catch_unwind());
         let entered = self.runtime.enter();
         let done = (&mut task).now_or_never();
@@ -139,7 +139,8 @@ impl Bridge {
 
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let slots = Arc::clone(&self.slots);
-        // It goes on at once, for it may hold what others wait for; the next one waits.
+        // This task continues immediately, because it may hold a lock that other tasks need. The
+        // limit delays the next request instead.
         self.runtime.spawn(async move {
             work.await;
             slots.add_permits(1);
@@ -151,25 +152,25 @@ impl Bridge {
         slot.expect("the slots are never closed").forget();
     }
 
-    /// Waits until no request is under way.
+    /// Waits until no request is in progress.
     pub(crate) async fn idle(&self) {
         let all = self.slots.acquire_many(self.slots_max).await;
         drop(all);
     }
 
-    /// Waits for `work`, but not for ever, on a thread that is none of the runtime's.
+    /// Blocks on `work` until `deadline`. The calling thread must not belong to the runtime.
     pub(crate) fn finish(&self, deadline: Duration, work: impl Future<Output = ()>) {
         let work = async { tokio::time::timeout(deadline, work).await };
         if self.runtime.block_on(work).is_err() {
             tracing::error!(
                 ?deadline,
-                "what was written last could not be stored in time"
+                "timed out while storing the last writes; they may be lost"
             );
         }
     }
 }
 
-/// None when time is up.
+/// Runs `work` and returns `None` if the deadline passes first.
 async fn within<T>(
     deadline: Duration,
     operation: &'static str,
@@ -180,14 +181,14 @@ async fn within<T>(
         tracing::error!(
             operation,
             ?deadline,
-            "no answer in time, the caller gets EIO"
+            "the request timed out; the caller receives EIO"
         );
     }
     done.ok()
 }
 
 impl Refusal {
-    /// Whether the kernel is to walk the path once more.
+    /// Returns whether the error is `ESTALE`, which makes the kernel resolve the path again.
     pub(crate) fn is_stale(&self) -> bool {
         let number = match self {
             Self::Errno(number) => *number,
@@ -196,7 +197,7 @@ impl Refusal {
         number.code() == Errno::ESTALE.code()
     }
 
-    /// The number to answer with; what is an error of the store goes to the log.
+    /// Returns the error number for the reply, and logs the full error if there is one.
     pub(crate) fn number(self, operation: &'static str) -> Errno {
         match self {
             Self::Errno(number) => number,
@@ -218,7 +219,7 @@ pub(crate) trait Refuse: Send + 'static {
     fn refuse(self, errno: Errno);
 }
 
-/// A reply that is filled piece by piece.
+/// A reply that is filled one entry at a time.
 pub(crate) trait Fill: Refuse {
     fn filled(self);
 }

@@ -1,4 +1,5 @@
-//! Who asks for a change: the program behind a request, by its process id.
+//! Identifies the program and session behind a request from its process id, so that the operation
+//! log can attribute the change.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -13,29 +14,30 @@ use tokio::time::{Instant, timeout};
 use crate::mounted::Core;
 use crate::volume::Caller;
 
-/// What names the run of an agent in the environment of its programs.
+/// The environment variable that names an agent's session.
 const SESSION_VARIABLE: &[u8] = b"NEXUS_SESSION=";
-/// As in the headers of other doors.
+/// The same limit as for the session header of the other protocols.
 const SESSION_BYTES_MAX: usize = 128;
-/// How long a process is taken for the program that it was: its number is used again, and it
-/// may become another program.
+/// How long the identity of a process is cached. Process ids are reused, and a process can execute
+/// another program.
 const KNOWN_FOR: Duration = Duration::from_millis(100);
-/// Processes that are known at a time.
+/// The maximum number of cached processes.
 const KNOWN_MAX: usize = 1024;
-/// How long is waited to learn who asks. The kernel answers at once, unless the process is
-/// itself stuck in a request to this mount.
+/// The timeout for identifying a process. `/proc` responds immediately unless the process is
+/// blocked in a request to this mount.
 const PATIENCE: Duration = Duration::from_millis(50);
 const STATUS_BYTES_MAX: u64 = 4 << 10;
 const ENVIRONMENT_BYTES_MAX: u64 = 256 << 10;
 
-/// Who asked a moment ago, with what acts for them.
+/// A cache of recent callers, each with the `Core` that attributes changes to it.
 #[derive(Default)]
 pub(crate) struct Callers(Mutex<HashMap<u32, (Instant, Arc<Core>)>>);
 
 impl Callers {
-    /// What changes the volume for a process; `core` itself where nothing is known of it.
+    /// Returns a `Core` that attributes changes to the process, or `core` itself if the process
+    /// cannot be identified.
     pub(crate) async fn acting(&self, core: Arc<Core>, pid: u32) -> Arc<Core> {
-        // None that this process could see.
+        // The caller is not visible in this process's PID namespace.
         if pid == 0 {
             return core;
         }
@@ -68,26 +70,26 @@ impl Callers {
     }
 }
 
-/// On a thread of its own: the environment of a process cannot be read while its memory is
-/// being changed, and that may wait for this very mount.
+/// Identifies a process on a blocking thread. Its environment cannot be read while its memory map
+/// is being changed, and that change may be waiting for this mount.
 async fn identify(pid: u32) -> Caller {
     let read = spawn_blocking(move || caller(pid));
     match timeout(PATIENCE, read).await {
         Ok(Ok(caller)) => caller,
         failed => {
-            tracing::debug!(pid, ?failed, "it is not known which program asks");
+            tracing::debug!(pid, ?failed, "cannot identify the calling program");
             Caller::default()
         }
     }
 }
 
-/// What is known of a process, which may have ended, or be somebody's whose environment is not
-/// to be read.
+/// Reads the name and session of a process. Either may be missing, because the process may have
+/// exited or its environment may be unreadable.
 fn caller(pid: u32) -> Caller {
     let Ok(status) = read(pid, "status", STATUS_BYTES_MAX) else {
         return Caller::default();
     };
-    // A thread has a name of its own.
+    // Use the name of the process, because a thread can have a different one.
     let process = thread_group(&status).unwrap_or(pid);
     let program = read(process, "comm", STATUS_BYTES_MAX).ok();
     let program = program.map(|name| String::from_utf8_lossy(&name).trim_end().into());
@@ -104,7 +106,7 @@ fn thread_group(status: &[u8]) -> Option<u32> {
     std::str::from_utf8(group).ok()?.trim().parse().ok()
 }
 
-/// The session that an environment names, if it is one that any door would take.
+/// Returns the session named in an environment, if the other protocols would also accept that name.
 fn session(environment: &[u8]) -> Option<Arc<str>> {
     let mut variables = environment.split(|byte| *byte == 0);
     let value = variables.find_map(|variable| variable.strip_prefix(SESSION_VARIABLE))?;
@@ -113,7 +115,7 @@ fn session(environment: &[u8]) -> Option<Arc<str>> {
         return None;
     }
     if value.len() > SESSION_BYTES_MAX || !value.iter().all(printable) {
-        tracing::debug!("NEXUS_SESSION is left out: it holds up to 128 ASCII characters");
+        tracing::debug!("ignoring NEXUS_SESSION: it must be at most 128 printable ASCII characters");
         return None;
     }
     std::str::from_utf8(value).ok().map(Arc::from)

@@ -1,4 +1,5 @@
-//! What others change, the kernel is told of: so it may go by what it has without asking.
+//! Invalidates the kernel's caches when other clients change the zone, so that the kernel can use
+//! cached entries and contents without querying the mount.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -15,17 +16,18 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::volume::Volume;
 
-/// What the kernel has yet to be told.
+/// The maximum number of queued invalidations.
 const UNTOLD_MAX: usize = 1024;
-/// How long it looks away after a change of the mount's own, of which there are many in a row
-/// as a rule: waking for each costs more than the change.
+/// How long the watcher sleeps after a change made through this mount. Such changes usually come in
+/// bursts, and waking for each costs more than the change itself.
 const PAUSE: Duration = Duration::from_millis(2);
-/// How long a watch that failed rests.
+/// The delay before a failed watch is retried.
 const REST: Duration = Duration::from_secs(1);
-/// Not the name of what has changed: the kernel would show open files of that name as deleted.
+/// A placeholder name to invalidate. Invalidating the changed file's real name would make the
+/// kernel show its open files as deleted.
 const ANY_NAME: &str = ".nexus-no-such-name";
 
-/// Tells the kernel of changes, until dropped.
+/// Sends invalidations to the kernel until it is dropped.
 pub(crate) struct Coherence(JoinHandle<()>);
 
 impl Drop for Coherence {
@@ -34,39 +36,41 @@ impl Drop for Coherence {
     }
 }
 
-/// How much the kernel has heard.
+/// Sends invalidations to the kernel and tracks which revision they have reached.
 #[derive(Default)]
 pub(crate) struct News {
-    /// None before it is mounted.
+    /// Empty until the zone is mounted.
     notifier: OnceLock<Notifier>,
-    /// It knows of everything that was changed up to this revision.
+    /// The kernel has been notified of all changes up to this revision.
     told: AtomicU64,
-    /// What is on its way to it.
+    /// The number of queued messages.
     untold: AtomicUsize,
 }
 
-/// Something that the kernel may have and that is no longer so, in the order in which it is told.
+/// Data that the kernel may have cached and that is now out of date. The variants are in the order
+/// in which they are invalidated.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stale {
-    /// Lookups and listings of a directory that are being answered. They may bring the kernel an inode as it was,
-    /// and news of an inode that it does not have yet it drops. It takes news of a name only once they are through
-    /// (`fuse_reverse_inval_entry` in `fs/fuse/dir.c` locks the directory).
+    /// The lookups and listings of a directory that are in progress. They may return an old state
+    /// of an inode, and the kernel ignores invalidations of inodes that it does not have yet.
+    /// Invalidating a name waits for them to finish, because `fuse_reverse_inval_entry` in
+    /// `fs/fuse/dir.c` locks the directory.
     Answers(INodeNo),
-    /// A name, or that there is none.
+    /// A directory entry, or the cached absence of one.
     Name(INodeNo, String),
     Attributes(INodeNo),
     Content(INodeNo),
 }
 
-/// What the thread is told that tells the kernel.
+/// A message to the thread that notifies the kernel.
 enum Message {
     Tell(Stale),
-    /// That was all up to here.
+    /// All invalidations up to this revision have been sent.
     ToldUntil(Revision),
 }
 
 impl Coherence {
-    /// Tells of every change after `after`.
+    /// Starts sending invalidations for every change after the revision `after`.
     pub(crate) fn start(
         volume: Arc<dyn Volume>,
         news: Arc<News>,
@@ -74,18 +78,19 @@ impl Coherence {
         after: Revision,
     ) -> Self {
         news.heard_until(after);
-        // It is mounted once.
+        // A mount is started only once, so the cell is empty.
         let _ = news.notifier.set(notifier);
         let (sender, receiver) = mpsc::channel(UNTOLD_MAX);
-        // The kernel may have a caller wait for a directory that a request still holds; no
-        // thread that requests need may wait with it.
+        // A notification can block on a directory that a request has locked, so it must not run on
+        // a thread that requests need.
         let teller = std::thread::Builder::new().name("fuse-notify".into());
         let told = teller.spawn({
             let news = Arc::clone(&news);
             move || news.tell_all(receiver)
         });
         if let Err(error) = told {
-            tracing::error!(%error, "no thread to tell the kernel of changes: it sees them when its own memory of them ends");
+            tracing::error!(%error, "cannot start the cache invalidation thread; changes made elsewhere appear \
+                 only when the kernel's cache expires");
         }
         Self(tokio::spawn(watch(volume, news, sender, after)))
     }
@@ -98,12 +103,14 @@ async fn watch(
     mut after: Revision,
 ) {
     while let Err(error) = follow(&*volume, &news, &told, &mut after).await {
-        tracing::error!(?error, "changes made elsewhere are not seen for now");
+        tracing::error!(?error, "cannot follow the zone's changes; changes made elsewhere are not visible until a \
+             retry succeeds");
         tokio::time::sleep(REST).await;
     }
 }
 
-/// Ends when nobody is told any more.
+/// Follows the volume's changes and queues invalidations, until the stream ends or the notifying
+/// thread has stopped.
 async fn follow(
     volume: &dyn Volume,
     news: &News,
@@ -151,16 +158,16 @@ impl News {
         self.told.fetch_max(revision.0, Ordering::AcqRel);
     }
 
-    /// There was nothing to tell of a commit; so the kernel has heard of it, unless something from
-    /// before is still on its way.
+    /// Marks a commit that needs no invalidation as notified, unless earlier invalidations are
+    /// still queued.
     fn passed(&self, revision: Revision) {
         if self.untold.load(Ordering::Acquire) == 0 {
             self.heard_until(revision);
         }
     }
 
-    /// Tells the kernel of everything that others have changed up to a revision, and comes back when
-    /// it has heard.
+    /// Invalidates everything that other clients changed up to a revision, and returns when the
+    /// kernel has processed the invalidations.
     pub(crate) async fn catch_up(
         self: &Arc<Self>,
         volume: &dyn Volume,
@@ -171,7 +178,8 @@ impl News {
         }
         let told = Revision(self.told.load(Ordering::Acquire));
         let all = match all_stale(volume, told, until).await {
-            // Nothing came for long: what is collected by now was none of this caller's business.
+            // The mount saw no change for a long time, so the pruned records were not relevant to
+            // this caller.
             Err(error) if let Some(oldest) = oldest_readable(&error) => {
                 all_stale(volume, oldest.max(told), until).await?
             }
@@ -184,12 +192,12 @@ impl News {
         Ok(())
     }
 
-    /// Has the kernel write what programs have changed of a file through their memory, and forget
-    /// what it has of the file (`fuse_reverse_inval_inode` in `fs/fuse/inode.c`).
+    /// Makes the kernel write back the dirty mapped pages of a file and drop its cached content
+    /// (`fuse_reverse_inval_inode` in `fs/fuse/inode.c`).
     pub(crate) async fn forget_content(self: &Arc<Self>, ino: Ino) {
         let content = Stale::Content(INodeNo(ino.0));
         if let Err(error) = self.tell_now(BTreeSet::from([content])).await {
-            tracing::error!(%ino, ?error, "a file may be shown as it is not");
+            tracing::error!(%ino, ?error, "cannot invalidate the kernel's cache of a file; reads may return stale content");
         }
     }
 
@@ -197,7 +205,7 @@ impl News {
         let news = Arc::clone(self);
         let told = spawn_blocking(move || all.iter().for_each(|stale| news.tell(stale)));
         told.await.map_err(|error| {
-            Error::unavailable("the kernel could not be told what has changed").because(error)
+            Error::unavailable("cannot notify the kernel of changes").because(error)
         })
     }
 
@@ -218,18 +226,18 @@ impl News {
         let told = match stale {
             Stale::Answers(parent) => notifier.inval_entry(*parent, OsStr::new(ANY_NAME)),
             Stale::Name(parent, name) => notifier.inval_entry(*parent, OsStr::new(name)),
-            // A negative offset leaves the content.
+            // A negative offset keeps the cached content.
             Stale::Attributes(ino) => notifier.inval_inode(*ino, -1, 0),
             Stale::Content(ino) => notifier.inval_inode(*ino, 0, 0),
         };
         if let Err(error) = told {
-            // Unmounted meanwhile, most likely.
-            tracing::debug!(%error, ?stale, "the kernel did not take it");
+            // The zone has most likely been unmounted.
+            tracing::debug!(%error, ?stale, "the kernel rejected a cache invalidation");
         }
     }
 }
 
-/// What others have made stale between two revisions.
+/// Returns the cache entries that other clients' changes made stale between two revisions.
 async fn all_stale(
     volume: &dyn Volume,
     after: Revision,
@@ -254,7 +262,7 @@ fn stale_by(record: &Record) -> impl Iterator<Item = Stale> {
     record.changes.iter().flat_map(stale)
 }
 
-/// What a change makes stale.
+/// Returns the cache entries that a change makes stale.
 fn stale(change: &Change) -> Vec<Stale> {
     if change.kind.leaves_files() {
         return Vec::new();

@@ -1,15 +1,16 @@
-//! What an error is called here: the one table.
+//! Maps Nexus errors to Linux error numbers. All FUSE replies use this table.
 
 use fuser::Errno;
 use nexus_kernel::{Error, Kind};
 
-/// The number for `error`. Kinds that Linux tells apart further go by the facts of the error.
+/// Returns the error number for `error`. Where Linux has several numbers for one error kind, the
+/// error's facts select the number.
 pub(crate) fn errno(error: &Error) -> Errno {
     let has = |fact| error.fact(fact).is_some();
     match error.kind() {
         Kind::NotFound if has("key") => Errno::ENODATA,
-        // An inode, not a name. The kernel walks the path once more then (`retry_estale` in
-        // `fs/namei.c`), and finds what has taken the name.
+        // The inode is gone, but the name may exist. `ESTALE` makes the kernel resolve the path
+        // again (`retry_estale` in `fs/namei.c`) and find the replacement.
         Kind::NotFound if has("ino") => Errno::ESTALE,
         Kind::NotFound => Errno::ENOENT,
         Kind::AlreadyExists => Errno::EEXIST,
@@ -35,7 +36,7 @@ pub(crate) fn errno(error: &Error) -> Errno {
         }
         Kind::LimitExceeded => Errno::ENOSPC,
         Kind::Unsupported if has("read_only") => Errno::EROFS,
-        // Who moves something copies it then, and removes the original.
+        // On `EXDEV`, tools such as `mv` copy the file and remove the original.
         Kind::Unsupported if has("store") => Errno::EXDEV,
         Kind::Unsupported => Errno::EOPNOTSUPP,
         Kind::Unavailable | Kind::Corrupt => Errno::EIO,

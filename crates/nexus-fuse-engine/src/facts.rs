@@ -1,6 +1,7 @@
-//! What a zone knows of an inode, as extended attributes that can only be read: `user.nexus.*`.
+//! Exposes the revision, etag and versions of an inode as the read-only extended attributes
+//! `user.nexus.*`.
 //!
-//! They are not listed, so that no tool copies them.
+//! `listxattr` omits these attributes, so that tools do not copy them.
 
 use std::fmt::Write;
 
@@ -12,16 +13,16 @@ use nexus_types::{FileKind, Ino, Version};
 use crate::bridge::Answer;
 use crate::mounted::Core;
 
-/// Metadata keys that begin so cannot be set by any door.
+/// The reserved prefix. No protocol can set a metadata key that starts with it.
 pub(crate) const PREFIX: &str = nexus_types::FACT_KEYS;
-/// Linux has no larger values.
+/// The maximum size of an extended attribute on Linux.
 const VALUE_BYTES_MAX: usize = 64 << 10;
-/// More do not fit a value.
+/// More versions than this do not fit in one attribute.
 const VERSIONS_MAX: usize = 640;
 const LEFT_OUT: &str = "# older versions are left out here; `nexus versions` lists all\n";
 
 impl Core {
-    /// The fact of that name, without the prefix.
+    /// Returns the value of a read-only attribute. `name` excludes the prefix.
     pub(crate) async fn fact(&self, ino: Ino, name: &str) -> Answer<Bytes> {
         let stat = self.volume.getattr(ino).await?;
         let is_file = stat.kind == FileKind::File;
@@ -39,7 +40,7 @@ impl Core {
     }
 }
 
-/// One line for each version, as many as fit.
+/// Formats one line per version, for as many versions as fit in an attribute.
 fn table(versions: &[Version]) -> String {
     let mut table = String::new();
     for version in versions {
@@ -72,7 +73,7 @@ fn line(version: &Version) -> String {
         "{number}\t{revision}\t{time}\t{size}\t{etag}\t{}",
         author.escape_debug()
     )
-    .expect("a string takes what is written to it");
+    .expect("writing to a String cannot fail");
     line
 }
 

@@ -1,4 +1,4 @@
-//! Open files.
+//! The table of open files, and the requests that open, read, write and close them.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -24,38 +24,39 @@ mod passthrough;
 
 use passthrough::{Passthrough, Past};
 
-/// What the kernel has open, by the number it was given.
+/// The files that the kernel has open, by file handle.
 #[derive(Default)]
 pub(crate) struct Files {
     open: Mutex<HashMap<u64, Arc<dyn VolumeFile>>>,
-    /// Those of them that run as programs.
+    /// The open files that are being executed.
     programs: Mutex<HashMap<u64, Ino>>,
     next: AtomicU64,
     pages: Pages,
     pub(crate) passthrough: Passthrough,
 }
 
-/// A file that was opened, for the kernel.
+/// The result of opening a file, to be returned to the kernel.
 pub(crate) struct Opened {
     pub(crate) file: FileHandle,
     pub(crate) hints: FopenFlags,
-    /// Of a file that never changes.
+    /// Set if the file is immutable.
     past: Option<Past>,
 }
 
-/// Which version of a file the kernel has pages of.
+/// The version of each file that is in the kernel's page cache.
 #[derive(Default)]
 struct Pages(Mutex<HashMap<Ino, u64>>);
 
-/// Among the flags of an open by `execve`: `__FMODE_EXEC` in `include/linux/fs.h`.
+/// The flag that marks an open by `execve`: `__FMODE_EXEC` in `include/linux/fs.h`.
 const TO_RUN: OFlags = OFlags::from_bits_retain(0x20);
 
-/// Files whose pages are kept track of. Beyond, the kernel reads them again.
+/// The maximum number of files whose cached version is tracked. Beyond it, the kernel reads files
+/// again.
 const PAGES_FILES_MAX: usize = 1 << 16;
 
 impl Pages {
-    /// Notes that the kernel reads this version from now on; says whether what it has is of that
-    /// version already.
+    /// Records that the kernel now reads this version, and returns whether its cached pages already
+    /// belong to it.
     fn read(&self, file: &dyn VolumeFile) -> bool {
         let mut versions = self.0.lock();
         if versions.len() >= PAGES_FILES_MAX {
@@ -75,8 +76,9 @@ impl Files {
         FileHandle(number)
     }
 
-    /// The kernel keeps writers from a program that runs. But with `O_RDONLY | O_TRUNC` it looks only
-    /// after the open has cut the file (`do_open` in `fs/namei.c`: `vfs_open`, then `handle_truncate`).
+    /// Refuses to truncate a running program. The kernel normally does this, but with
+    /// `O_RDONLY | O_TRUNC` it checks only after the open has truncated the file (`do_open` in
+    /// `fs/namei.c`: `vfs_open`, then `handle_truncate`).
     fn check_cuts_no_program(&self, ino: Ino, flags: OpenFlags) -> Result<(), Errno> {
         let is_unchecked = has(flags, OFlags::TRUNC) && flags.acc_mode() == OpenAccMode::O_RDONLY;
         match is_unchecked && self.programs.lock().values().any(|runs| *runs == ino) {
@@ -85,7 +87,7 @@ impl Files {
         }
     }
 
-    /// All that are open of an inode.
+    /// Returns all open files of an inode.
     pub(crate) fn of(&self, ino: Ino) -> Vec<Arc<dyn VolumeFile>> {
         let open = self.open.lock();
         let of_it = open.values().filter(|file| file.ino() == ino);
@@ -102,7 +104,7 @@ impl Opened {
     pub(crate) fn answer(self, reply: ReplyOpen, files: &Files) {
         let Self { file, hints, past } = self;
         match past.and_then(|past| files.passthrough.opened(past, &reply)) {
-            // There are no pages to keep.
+            // A passthrough file has no cached pages to keep.
             Some(backing) => {
                 reply.opened_passthrough(file, hints - FopenFlags::FOPEN_KEEP_CACHE, &backing);
             }
@@ -134,8 +136,8 @@ impl Core {
         }
         let mut hints = FopenFlags::empty();
         hints.set(FopenFlags::FOPEN_KEEP_CACHE, self.files.pages.read(&*file));
-        // The kernel would not tell either of a process that closes it, and with it all `fcntl` locks
-        // that it has on the file.
+        // With `FOPEN_NOFLUSH`, the kernel would not report a close, which must release all of the
+        // process's `fcntl` locks on the file.
         let is_told = writable || self.shares_locks() && !self.never_changes(Ino(ino.0));
         hints.set(FopenFlags::FOPEN_NOFLUSH, !is_told);
         let past = self.past(&*file).await;
@@ -146,7 +148,8 @@ impl Core {
         })
     }
 
-    /// Opens what another has made meanwhile, unless asked not to.
+    /// Creates and opens a file. If another client has just created it, opens that file unless
+    /// `O_EXCL` is set.
     pub(crate) async fn create(
         &self,
         parent: INodeNo,
@@ -163,7 +166,7 @@ impl Core {
                 let found = self.volume.lookup((Ino(parent.0), text(name)?));
                 (found.await?, flags, kills_set_ids)
             }
-            // There is nothing to cut: that would be a version of its own.
+            // A new file is already empty, and truncating it would create an extra version.
             made => (made?, without(flags, OFlags::TRUNC), false),
         };
         let ino = INodeNo(stat.ino.0);
@@ -189,13 +192,14 @@ impl Core {
             self.drop_set_ids(INodeNo(file.ino().0)).await?;
         }
         let written = data.len() as u32;
-        // Pages of a mapping go where they belong, whatever the file was opened for.
+        // Mapped pages are written back at their own offset, even if the file was opened for
+        // appending.
         let appends = has(flags, OFlags::APPEND) && !from.contains(WriteFlags::FUSE_WRITE_CACHE);
         file.write((!appends).then_some(offset), data).await?;
         Ok(written)
     }
 
-    /// At each close of a descriptor: its errors are the last that a program hears of.
+    /// Handles the close of a descriptor. This is the last request whose errors reach the program.
     pub(crate) async fn flush(&self, file: FileHandle) -> Answer<()> {
         self.flush_file(&*self.files.get(file)?).await
     }
@@ -205,18 +209,18 @@ impl Core {
         self.show_stored(file.ino(), flushed).await
     }
 
-    /// Has the kernel forget what was written to a file, if that was refused, so that everybody is
-    /// shown what the volume has.
+    /// If storing a file failed, drops the kernel's cached content, so that readers see what the
+    /// volume contains.
     async fn show_stored(&self, ino: Ino, stored: Result<(), Error>) -> Answer<()> {
         if let Err(error) = &stored {
-            // Shells do not look at what `close` answers.
-            tracing::warn!(%error, inode = ino.0, "what was written to a file is not stored");
+            // Log the failure, because shells ignore the result of `close`.
+            tracing::warn!(%error, inode = ino.0, "cannot store the data written to a file");
             self.news.forget_content(ino).await;
         }
         Ok(stored?)
     }
 
-    /// Cuts or extends through an open descriptor: one version with what is written besides.
+    /// Truncates or extends an open file. The size change and the other writes form one version.
     pub(crate) async fn resize(&self, file: FileHandle, size: u64) -> Answer<()> {
         Ok(self.files.get(file)?.truncate(size).await?)
     }
@@ -226,7 +230,7 @@ impl Core {
         self.show_stored(file.ino(), file.fsync().await).await
     }
 
-    /// After the last close.
+    /// Releases a file after its last descriptor was closed.
     pub(crate) async fn release(&self, file: FileHandle) -> Answer<()> {
         self.files.programs.lock().remove(&file.0);
         self.unlock_through(file).await;
@@ -241,20 +245,20 @@ impl Core {
         self.show_stored(ino, file.close().await).await
     }
 
-    /// Closes what the kernel will not close any more.
+    /// Closes the files that are still open at unmount, which the kernel will not release.
     pub(crate) async fn close_all(&self) {
         self.second_looks.give_up(Duration::ZERO).await;
         let open = std::mem::take(&mut *self.files.open.lock());
         for file in open.into_values() {
             let ino = file.ino();
             if let Err(error) = file.close().await {
-                tracing::error!(%ino, ?error, "what was written to a file could not be kept");
+                tracing::error!(%ino, ?error, "cannot store the data written to a file that was open at unmount");
             }
         }
     }
 }
 
-/// Whether a file is opened to be changed.
+/// Returns whether the flags open a file for modification.
 pub(crate) fn writes(flags: OpenFlags) -> bool {
     flags.acc_mode() != OpenAccMode::O_RDONLY || has(flags, OFlags::TRUNC)
 }

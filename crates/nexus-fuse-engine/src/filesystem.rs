@@ -1,4 +1,4 @@
-//! The kernel's requests, one method each.
+//! The implementation of `fuser::Filesystem`, with one method for each FUSE request.
 
 use std::ffi::OsStr;
 use std::io;
@@ -29,12 +29,12 @@ use crate::replies::{GENERATION, NO_ENTRY, Plus, done, opened, sized};
 
 mod locking;
 
-/// A zone as the kernel sees it.
+/// The FUSE filesystem for one zone.
 pub(crate) struct ZoneFilesystem {
     pub(crate) core: Arc<Core>,
     pub(crate) bridge: Arc<Bridge>,
     pub(crate) callers: Arc<Callers>,
-    /// Becomes true when the kernel has no more to ask.
+    /// Becomes true when the FUSE connection ends.
     pub(crate) ended: watch::Sender<bool>,
 }
 
@@ -43,7 +43,7 @@ impl ZoneFilesystem {
         Arc::clone(&self.core)
     }
 
-    /// What makes a change, on record as that of the program which asks for it.
+    /// Returns a `Core` that attributes changes to the program that sent the request.
     fn acting(&self, request: &Request) -> impl Future<Output = Arc<Core>> + Send + use<> {
         let (core, callers, pid) = (self.core(), Arc::clone(&self.callers), request.pid());
         async move { callers.acting(core, pid).await }
@@ -60,7 +60,7 @@ impl Filesystem for ZoneFilesystem {
         Ok(())
     }
 
-    /// What is still open then, the kernel will not close any more.
+    /// Closes the files that are still open, because the kernel will not release them.
     fn destroy(&self) {
         self.core.locks.interrupt_all();
         let deadline = self.core.options.unmount_deadline;
@@ -93,7 +93,7 @@ impl Filesystem for ZoneFilesystem {
         self.bridge.serve("getattr", reply, work, self.attr());
     }
 
-    /// The kernel then goes by `getattr`.
+    /// Not implemented; the kernel falls back to `getattr`.
     fn statx(
         &self,
         _: &Request,
@@ -338,7 +338,7 @@ impl Filesystem for ZoneFilesystem {
         self.bridge.serve("fsync", reply, work, done);
     }
 
-    /// Asks for the locks that the kernel leaves to the mount.
+    /// Queries the locks that the kernel forwards to the mount.
     fn getlk(
         &self,
         _: &Request,
@@ -388,7 +388,7 @@ impl Filesystem for ZoneFilesystem {
         self.set_lock(request, file, lock, kind, waits, reply);
     }
 
-    /// Only who waits for a lock is interrupted: everything else comes to an end by itself.
+    /// Interrupts a request that waits for a lock. All other requests have a deadline.
     fn interrupt(&self, _: &Request, request: RequestId) -> Result<(), Errno> {
         self.core.locks.interrupt(request);
         Ok(())
@@ -464,7 +464,7 @@ impl Filesystem for ZoneFilesystem {
         reply.ok();
     }
 
-    /// Names are committed when they change; this makes those commits durable.
+    /// Makes earlier commits durable. Directory entries are already committed when they change.
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         let core = self.core();
         let work = async move { Ok(core.volume.sync().await?) };
@@ -542,12 +542,12 @@ impl Filesystem for ZoneFilesystem {
         self.bridge.serve("fallocate", reply, work, done);
     }
 
-    /// The kernel then takes every file for one without holes.
+    /// Not implemented; the kernel then treats every file as having no holes.
     fn lseek(&self, _: &Request, _: INodeNo, _: FileHandle, _: i64, _: i32, reply: ReplyLseek) {
         reply.error(Errno::ENOSYS);
     }
 
-    /// The kernel then copies by reading and writing.
+    /// Not implemented; the kernel then copies by reading and writing.
     fn copy_file_range(
         &self,
         _: &Request,

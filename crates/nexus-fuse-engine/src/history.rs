@@ -1,9 +1,9 @@
-//! Past states in a mount: `.nexus/at/<point>`.
+//! Shows past states of the zone inside a mount, under `.nexus/at/<point>`.
 //!
-//! The directory `.nexus` in the root is not listed, but it is there for who asks for it, like
-//! `.zfs` and `.snapshot` elsewhere. The kernel knows what is in it by numbers with the top bit
-//! set ([`numbers`]); behind each point stands a past state of the volume ([`states`]).
-//! `/__sys__` has such numbers too ([`system`]).
+//! The root does not list `.nexus`, but the directory can be opened by name, like `.zfs` and
+//! `.snapshot` on other filesystems. Its inode numbers have the top bit set ([`numbers`]), and each
+//! point resolves to a past state of the volume ([`states`]). `/__sys__` uses the same range of
+//! numbers ([`system`]).
 
 use std::fs::File;
 use std::sync::Arc;
@@ -28,18 +28,18 @@ mod numbers;
 mod states;
 mod system;
 
-/// The directory in the root that past states are reached by.
+/// The directory in the root that leads to past states.
 const NAME: &str = ".nexus";
-/// The directory in it whose entries are points in time.
+/// The subdirectory of `.nexus` whose entries are points in time.
 const POINTS: &str = "at";
 const SYSTEM_TOP: Name<'static> = (Ino::ROOT, system::NAME);
-/// How long the kernel may go by what it knows of the past, which never changes.
+/// How long the kernel may cache entries of past states, which never change.
 const KEPT_FOR: Duration = Duration::from_secs(60 * 60);
-/// How long a point stays what it was when it was first looked up: `2h` moves on with the
-/// clock, but not under the feet of a program that reads.
+/// How long a point keeps resolving to the same state. A relative point such as `2h` moves with the
+/// clock, but should not move while a program is reading it.
 const POINT_KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// A volume with its past, and with `/__sys__` if the mount shows that.
+/// A volume extended with its past states and, if the mount shows it, `/__sys__`.
 #[derive(Clone)]
 pub(crate) struct WithPast {
     pub(crate) present: Arc<dyn Volume>,
@@ -52,7 +52,8 @@ impl WithPast {
         self.system.as_deref().ok_or_else(|| no_entry(system::NAME))
     }
 
-    /// What is stored as `/__sys__`, or else the node's subtree.
+    /// Returns the stored entry `/__sys__` if there is one, and otherwise the root of the node's
+    /// virtual subtree.
     async fn system_top(&self) -> Result<Stat> {
         match self.present.lookup(SYSTEM_TOP).await {
             Err(error) if error.kind() == Kind::NotFound => {}
@@ -64,7 +65,8 @@ impl WithPast {
         }
     }
 
-    /// Refuses to change an entry of a read-only directory, or to replace `/__sys__` while it shows.
+    /// Refuses to change an entry of a read-only directory, or to replace `/__sys__` while it is
+    /// visible.
     async fn check_entry(&self, name: Name<'_>) -> Result<()> {
         self.check_present(name.0)?;
         if name != SYSTEM_TOP {
@@ -76,7 +78,7 @@ impl WithPast {
         }
     }
 
-    /// Refuses to change the past, and the way to it.
+    /// Refuses to change a past state or one of the virtual directories.
     fn check_present(&self, ino: Ino) -> Result<()> {
         match Node::of(ino) {
             Node::Present => Ok(()),
@@ -96,7 +98,7 @@ impl WithPast {
         self.check_entry(name).await?;
         if is_door(name) {
             return Err(Error::already_exists(
-                "past states are found under this name; choose another",
+                "this name is reserved for past states; choose another",
             )
             .with("name", NAME));
         }
@@ -126,7 +128,7 @@ impl WithPast {
         }
     }
 
-    /// The root of the state that a point names.
+    /// Returns the root directory of the past state that a point names.
     async fn point(&self, name: &str) -> Result<Stat> {
         let found = async {
             let state = self.present.as_of(name.parse()?).await?;
@@ -136,7 +138,8 @@ impl WithPast {
         };
         found.await.map_err(|error| match error.kind() {
             Kind::InvalidArgument | Kind::NotFound => {
-                // Programs look for `.git` and the like wherever they are.
+                // Programs probe every directory for `.git` and similar names, so those are not
+                // logged.
                 if !name.starts_with('.') {
                     tracing::info!(point = %name.escape_debug(), %error, "no such past state");
                 }
@@ -147,23 +150,23 @@ impl WithPast {
     }
 }
 
-/// Whether a number is that of an inode of a past state, under `.nexus/at`.
+/// Returns whether an inode belongs to a past state under `.nexus/at`.
 pub(crate) fn is_past(ino: Ino) -> bool {
     matches!(Node::of(ino), Node::Past(..))
 }
 
-/// How long the kernel may keep what it is told of an inode, if not as long as of others.
+/// Returns how long the kernel may cache an inode's attributes, or `None` for the mount's default.
 pub(crate) fn attributes_kept_for(ino: Ino) -> Option<Duration> {
     match Node::of(ino) {
         Node::Present => None,
         Node::Door(_) | Node::Past(..) => Some(KEPT_FOR),
-        // No change is announced when the node restarts or the caller loses its rights.
+        // No invalidation is sent when the node restarts or the caller loses its permissions.
         Node::System(_) => Some(Duration::ZERO),
     }
 }
 
-/// How long the kernel may keep what it is told of a name in `parent`, or that there is no
-/// such name, if not as long as elsewhere.
+/// Returns how long the kernel may cache an entry of `parent` or its absence, or `None` for the
+/// mount's default.
 pub(crate) fn name_kept_for(parent: Ino, found: Option<Ino>) -> Option<Duration> {
     match Node::of(parent) {
         Node::Door(Door::Points) => Some(found.map_or(Duration::ZERO, |_| POINT_KEPT_FOR)),
@@ -303,7 +306,7 @@ impl Volume for WithPast {
                     stat: Some(self.door(Door::Points)),
                 }])
             }
-            // Any point can be looked up; those that have names are listed, and none has.
+            // Any point can be looked up, but none is listed.
             Node::Door(_) => Ok(Vec::new()),
             Node::System(index) => self.system()?.readdir(index, after, limit).await,
             Node::Past(state, directory) => {
@@ -419,8 +422,8 @@ impl Volume for WithPast {
 }
 
 impl WithPast {
-    /// The root as it is listed: an entry of the zone that has the name of the way to the past
-    /// is hidden by it.
+    /// Lists the root directory, omitting a stored entry named `.nexus`, which the virtual
+    /// directory hides.
     async fn root(
         &self,
         after: Option<&str>,
@@ -439,7 +442,7 @@ impl WithPast {
     }
 }
 
-/// A file of the past, under the number that the kernel knows it by.
+/// An open file of a past state, with the inode number that the kernel uses for it.
 struct PastFile {
     ino: Ino,
     file: Arc<dyn VolumeFile>,

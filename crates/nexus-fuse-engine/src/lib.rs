@@ -1,30 +1,30 @@
-//! Serves a [`Volume`] over FUSE, wherever its zone is.
+//! Serves a [`Volume`] over FUSE, whether its zone is in this process or on a remote node.
 //!
 //! This crate is internal: programs use `nexus-fuse`. It does not depend on `nexus-fs`, so the
 //! command line can mount a remote zone without compiling the filesystem.
 //!
-//! The kernel's requests come in on a few threads of the `fuser` crate. Each becomes one call
-//! of a [`Volume`], which is tried at once on that thread: what is in
-//! memory is answered without a detour. What has to wait goes on as a task of the runtime
-//! that the mount was started in, and is answered from there. A thread that has answered
-//! stays awake for a moment: the next request is often on its way.
+//! The kernel's requests arrive on a few threads of the `fuser` crate. Each request becomes a call
+//! of a [`Volume`], which is first polled on that thread, so that data in memory is returned
+//! without a thread switch. A call that has to wait continues as a task of the runtime in which the
+//! mount was started, and replies from there. After replying, a thread polls briefly for the next
+//! request before it sleeps.
 //!
-//! | file | what |
+//! | module | purpose |
 //! | --- | --- |
-//! | `mount` | mounting, unmounting |
-//! | `options` | how a zone is mounted |
-//! | `volume` | what is mounted: a zone in this process, or elsewhere |
-//! | `filesystem`, `replies` | the kernel's requests, one method each |
-//! | `agreement` | what is agreed with the kernel at the beginning |
-//! | `mounted` | what they work on |
-//! | `bridge`, `lookout` | from a request to an answer: tasks, limits, deadlines; waiting for the next |
-//! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | what the requests do |
-//! | `locks`, `mappings` | `flock` and `fcntl`, among all mounts of a zone |
-//! | `second_look` | files that are replaced while somebody opens them |
-//! | `history` | what the root does not list: past states under `.nexus/at`, and `/__sys__` |
-//! | `callers` | which program asks |
-//! | `coherence` | what others change, told to the kernel |
-//! | `errno` | what an error is called: the one table |
+//! | `mount` | mounting and unmounting |
+//! | `options` | mount options |
+//! | `volume` | the interface to a local or remote zone |
+//! | `filesystem`, `replies` | one method for each FUSE request, and the replies |
+//! | `negotiation` | the capabilities negotiated with the kernel |
+//! | `mounted` | the state that all requests share |
+//! | `bridge`, `request_poller` | tasks, limits and deadlines; polling for the next request |
+//! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | the request handlers |
+//! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
+//! | `second_look` | files that are replaced while a program is opening them |
+//! | `history` | the unlisted directories `.nexus/at` and `/__sys__` |
+//! | `callers` | identifying the calling program |
+//! | `coherence` | invalidating the kernel's caches after changes made elsewhere |
+//! | `errno` | mapping errors to error numbers |
 #![deny(missing_docs)]
 
 mod agreement;

@@ -1,4 +1,4 @@
-//! Open directories.
+//! The table of open directories, and the `opendir` and `readdir` requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,19 +16,19 @@ pub(crate) use positions::Positions;
 
 mod positions;
 
-/// Names read at a time; a reply of the usual size takes about as many.
+/// The number of entries fetched at a time, which is about what fits in a typical reply.
 const PAGE: usize = 128;
-/// With attributes, which take more room.
+/// The page size for `readdirplus`, whose entries are larger.
 const PAGE_PLUS: usize = 96;
 
-/// What the kernel reads, by the number it was given.
+/// The directories that the kernel has open, by handle.
 #[derive(Default)]
 pub(crate) struct Directories {
     open: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Positions>>>>,
     next: AtomicU64,
 }
 
-/// An entry to be told, and where to go on after it.
+/// A directory entry for the kernel, with the offset at which to resume after it.
 pub(crate) struct Listed {
     pub name: String,
     pub ino: Ino,
@@ -37,7 +37,7 @@ pub(crate) struct Listed {
     pub offset: u64,
 }
 
-/// Takes entries until it has no room, which it says with `true`.
+/// A buffer for directory entries. `add` returns `true` if the entry did not fit.
 pub(crate) trait Sink: Send {
     fn add(&mut self, entry: &Listed) -> bool;
 }
@@ -50,7 +50,7 @@ impl Core {
         let number = self.directories.next.fetch_add(1, Ordering::Relaxed);
         let mut open = self.directories.open.lock();
         open.insert(number, Arc::default());
-        // The kernel reads a directory anew when its time has changed.
+        // The kernel may cache the listing; it lists again when the modification time changes.
         Ok((
             FileHandle(number),
             FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE,
@@ -61,8 +61,8 @@ impl Core {
         self.directories.open.lock().remove(&directory.0);
     }
 
-    /// Fills `sink` with what comes after `offset`, in the order of names: who is at a name
-    /// goes on behind it, whatever comes and goes meanwhile.
+    /// Fills `sink` with the entries after `offset`, in name order. A listing resumes after the
+    /// last name that it returned, even if entries are added or removed meanwhile.
     pub(crate) async fn list(
         &self,
         ino: INodeNo,
@@ -112,8 +112,8 @@ impl Core {
         Ok(self.volume.readdir(ino, after, limit, details).await?)
     }
 
-    /// The name to go on after. A position whose name is forgotten is found by counting from
-    /// one that is not.
+    /// Returns the name after which to resume. If the name at `offset` is no longer remembered,
+    /// counts forward from the nearest one that is.
     async fn seek(
         &self,
         ino: Ino,
@@ -147,7 +147,7 @@ impl Core {
         })
     }
 
-    /// The directory above; for one that is gone by now, itself.
+    /// Returns the parent directory, or the directory itself if it has been removed.
     async fn parent(&self, ino: Ino) -> Answer<Ino> {
         match self.volume.parent_of(ino).await {
             Err(error) if error.kind() == Kind::NotFound => Ok(ino),

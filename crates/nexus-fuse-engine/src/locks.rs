@@ -1,9 +1,8 @@
-//! Locks of programs, where they hold among all mounts of a zone.
+//! Implements `flock` and `fcntl` locks that apply across all mounts of a zone.
 //!
-//! What was written to a file is a version before a lock on it is given back. Who gets a lock after
-//! somebody on another mount waits until the kernel has heard of what was changed there before. So
-//! programs that share files by way of locks find in them what the others left, whatever the kernel
-//! remembers.
+//! Pending writes to a file are committed as a version before a lock on it is released. When a lock
+//! passes to another mount, the request waits until that mount's kernel caches have been
+//! invalidated. Programs that coordinate through locks therefore always see each other's writes.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -24,15 +23,15 @@ use held::{GivingBack, Interrupted};
 const SHARED: i32 = 0;
 const EXCLUSIVE: i32 = 1;
 pub(crate) const UNLOCK: i32 = 2;
-/// What the kernel calls the end of a file, wherever it is: the last byte that there can be.
+/// The largest possible file offset, which the kernel uses to mean "to the end of the file".
 const LAST_BYTE: u64 = i64::MAX as u64;
 const ALL: Range<u64> = 0..LAST_BYTE + 1;
-/// How long the volume is to wait before it is asked again.
+/// How long one call to the volume waits for a conflicting lock before it is repeated.
 const WAIT: Duration = Duration::from_secs(30);
 
 impl Core {
-    /// Has the kernel write what a program has changed through its memory, if others may read it
-    /// from now on. When a file is closed, the kernel does so by itself.
+    /// Makes the kernel write back a program's dirty mapped pages before an exclusive lock is
+    /// downgraded or released. On close, the kernel does this itself.
     pub(crate) async fn collect_mapped(
         &self,
         thread: u32,
@@ -47,15 +46,17 @@ impl Core {
         Ok(())
     }
 
-    /// Takes a lock at once, and sees that the kernel knows what others did who had one before.
+    /// Takes a lock without waiting, and invalidates the kernel's caches for the changes of
+    /// previous holders.
     pub(crate) async fn lock(&self, file: FileHandle, lock: &FileLock) -> Answer<()> {
         let ino = self.files.get(file)?.ino();
         if !lock.exclusive && self.locks.holds(&(ino, lock.kind, lock.owner)) {
-            // Others may read from now on what it has written alone.
+            // Downgrading lets others read what was written under the exclusive lock, so flush
+            // first.
             self.flush_all(ino).await?;
         }
-        // Whoever has closed a file has given its locks back, but the kernel does not wait for what
-        // comes of that, and may tell another thread of it.
+        // Closing a file releases its locks, but the kernel sends that release asynchronously,
+        // possibly to another thread. Wait for it before reporting a conflict.
         let left = self.locks.left(ino);
         self.locks.until_given_back(ino).await;
         let mut news = self.take(file, lock).await;
@@ -73,7 +74,7 @@ impl Core {
         let open = self.files.get(file)?;
         let owner = (open.ino(), lock.kind, lock.owner);
         let _turn = self.locks.turn(&owner).await;
-        // Before it is asked for: whether it was granted may never be known.
+        // Record the lock before requesting it, because the response may be lost.
         let had = self.locks.note(owner, file, lock.exclusive);
         let news = open.lock(lock).await.map_err(Refusal::from);
         if !had && is_refused(&news) {
@@ -82,7 +83,7 @@ impl Core {
         news
     }
 
-    /// The same, once nobody is in the way.
+    /// Takes a lock, waiting until no conflicting lock is held.
     pub(crate) async fn wait_for_lock(
         &self,
         file: FileHandle,
@@ -97,20 +98,20 @@ impl Core {
             let open = self.files.get(file)?;
             tokio::select! {
                 in_the_way = open.lock_in_the_way(lock, WAIT) => { in_the_way?; }
-                // The kernel begins anew, or ends the program.
+                // The kernel then restarts the call or terminates the program.
                 () = interrupted.told.notified() => return Err(Errno::EINTR.into()),
             }
         }
     }
 
-    /// Gives back what an owner has in a range; before, what was written becomes a version.
+    /// Commits pending writes as a version, then releases the owner's locks in a range.
     pub(crate) async fn unlock(&self, file: FileHandle, lock: &FileLock) -> Answer<()> {
         let open = self.files.get(file)?;
         let owner = (open.ino(), lock.kind, lock.owner);
         if !self.locks.holds(&owner) {
             return Ok(());
         }
-        // Others are not to wait for ever, whatever becomes of it.
+        // Release the lock even if the flush fails, so that other programs do not wait for ever.
         let flushed = self.flush_all(open.ino()).await;
         let _turn = self.locks.turn(&owner).await;
         if !open.unlock(lock).await? {
@@ -128,8 +129,8 @@ impl Core {
         Ok(open.lock_in_the_way(&lock, Duration::ZERO).await?)
     }
 
-    /// A process closes a file: its `fcntl` locks on it go, whichever descriptor they were taken
-    /// through.
+    /// Handles a process closing a descriptor. This releases all of its `fcntl` locks on the file,
+    /// whichever descriptor they were taken through.
     pub(crate) async fn closing(&self, file: FileHandle, owner: LockOwner) -> Answer<()> {
         let flock = (self.files.get(file)?.ino(), FileLockKind::Flock, file.0);
         self.locks.leave(flock);
@@ -138,7 +139,7 @@ impl Core {
         flushed.and(unlocked)
     }
 
-    /// An open file goes, and with it the locks that are of it.
+    /// Releases the locks that were taken through an open file.
     pub(crate) async fn unlock_through(&self, file: FileHandle) {
         let owners = self.locks.through(file);
         let Some(&(ino, ..)) = owners.first() else {
@@ -149,13 +150,13 @@ impl Core {
             let (_, kind, number) = owner;
             if let Err(refusal) = self.unlock(file, &all(kind, number)).await {
                 let number = refusal.number("unlock");
-                tracing::warn!(%ino, ?number, "a lock of a closed file is left to end with the mount");
+                tracing::warn!(%ino, ?number, "cannot release a lock of a closed file; it stays held until the mount ends");
                 self.locks.forget(&owner);
             }
         }
     }
 
-    /// Makes versions of what was written to a file, through whichever descriptor.
+    /// Commits the pending writes of every open file of an inode.
     async fn flush_all(&self, ino: Ino) -> Answer<()> {
         for open in self.files.of(ino) {
             self.flush_file(&*open).await?;
@@ -164,7 +165,7 @@ impl Core {
     }
 }
 
-/// Whether others hold the lock.
+/// Returns whether a request failed because another owner holds the lock.
 fn is_refused<T>(answer: &Answer<T>) -> bool {
     matches!(answer, Err(Refusal::Error(error)) if error.fact("locked").is_some())
 }
@@ -177,7 +178,7 @@ pub(crate) fn flock(file: FileHandle, kind: i32, process: u32) -> FileLock {
     }
 }
 
-/// The kernel names the last byte.
+/// Builds an `fcntl` lock. The kernel's range includes its last byte.
 pub(crate) fn fcntl(
     owner: LockOwner,
     (start, last): (u64, u64),

@@ -1,10 +1,10 @@
-//! Staying awake for the next request.
+//! Polls the FUSE device briefly for the next request instead of sleeping.
 //!
-//! A program at work on a mount asks one thing after another, each as soon as the last is
-//! answered. To sleep in between costs more than most requests: waking a processor takes
-//! microseconds, in a virtual machine tens of them. So a thread that has answered looks out for
-//! the next request for a moment, as long as the last one came that soon. The idea is that of
-//! the kernel's haltpoll governor.
+//! A busy program sends each request as soon as the previous one returns. Sleeping in between costs
+//! more than most requests: waking a processor takes microseconds, or tens of microseconds in a
+//! virtual machine. After replying, a thread therefore polls for a short time, provided that the
+//! previous request also arrived within that time. The kernel's haltpoll governor works in the same
+//! way.
 
 use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
@@ -13,26 +13,26 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-/// A request that comes this soon was worth staying awake for.
+/// The longest time to poll.
 const SOON: Duration = Duration::from_micros(100);
 
-/// Looks out for requests, one thread at a time.
+/// Polls for requests on at most one thread at a time.
 #[derive(Default)]
 pub(crate) struct Lookout {
     device: OnceLock<OwnedFd>,
-    /// When somebody last began to look out.
+    /// When a thread last started to poll.
     last: Mutex<Option<Instant>>,
 }
 
 impl Lookout {
-    /// Looks out on this device from now on.
+    /// Sets the device to poll.
     pub(crate) fn on(&self, device: OwnedFd) {
-        // It is mounted once.
+        // A mount is started only once, so the cell is empty.
         let _ = self.device.set(device);
     }
 
-    /// After a request that came at `arrived` was answered: returns when there is another one,
-    /// or when none comes soon.
+    /// Polls after handling a request that came at `arrived`. Returns when another request is ready
+    /// or the polling time is over.
     pub(crate) fn wait(&self, arrived: Instant) {
         let (Some(device), Some(mut last)) = (self.device.get(), self.last.try_lock()) else {
             return;
@@ -41,13 +41,14 @@ impl Lookout {
         let came_soon = last.is_some_and(|last| arrived.saturating_duration_since(last) < SOON);
         *last = Some(now);
         while came_soon && now.elapsed() < SOON && !is_ready(device) {
-            // Whoever has work to do here goes first.
+            // Let other threads use this processor.
             std::thread::yield_now();
         }
     }
 }
 
-/// Whether something can be read; an error is for the reader, too.
+/// Returns whether the device is readable. An error counts as readable, so that the reading thread
+/// handles it.
 fn is_ready(device: &OwnedFd) -> bool {
     let mut device = [PollFd::new(device, PollFlags::IN)];
     poll(&mut device, Some(&Timespec::default())) != Ok(0)

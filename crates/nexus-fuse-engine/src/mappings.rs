@@ -1,4 +1,4 @@
-//! Which programs write to files through their memory.
+//! Detects whether a process has a writable shared memory mapping of a file.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -8,12 +8,12 @@ use nexus_types::Ino;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How long is waited to learn what a program has in its memory. That may be changing, and wait for
-/// this very mount.
+/// The timeout for reading a process's memory map. The map may be locked by a change that is
+/// waiting for this mount.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// Whether the program of a thread may write to a file through its memory. Of other users' programs
-/// that is not known to everybody.
+/// Returns whether the thread's process may write to the file through a mapping. Returns true if
+/// the map cannot be read, as for other users' processes.
 pub(crate) async fn may_be_written_through(thread: u32, ino: Ino) -> bool {
     let look = spawn_blocking(move || {
         let maps = File::open(format!("/proc/{thread}/maps"))?;
@@ -27,8 +27,8 @@ pub(crate) async fn may_be_written_through(thread: u32, ino: Ino) -> bool {
     !matches!(timeout(PATIENCE, look).await, Ok(Ok(Ok(false))))
 }
 
-/// Whether a line of `maps`, as `proc_pid_maps(5)` has it, shares a file to write to it. Another file
-/// of that number, on another disk, is taken for it.
+/// Returns whether a line of `maps` (see `proc_pid_maps(5)`) is a writable shared mapping of the
+/// inode. The device is ignored, so a file with the same number on another filesystem also matches.
 fn maps_to_write(line: &str, ino: Ino) -> bool {
     let mut fields = line.split_ascii_whitespace();
     let shares = fields.nth(1).is_some_and(|rights| {

@@ -1,4 +1,4 @@
-//! Mounting and unmounting.
+//! [`Mount`]: mounts a volume on a folder through FUSE, and unmounts it.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -26,16 +26,17 @@ use crate::volume::Volume;
 
 const DEVICE: &str = "/dev/fuse";
 const READ_AHEAD_KIB: &str = "1024";
-/// As the kernel lists what is mounted.
+/// The filesystem name in the kernel's mount table.
 const NAME: &str = "nexus";
 
-/// A zone that is mounted. Dropped without [`unmount`](Self::unmount), it is unmounted all the
-/// same; where programs use it, that is waited for some seconds, and goes on in the background.
+/// A mounted zone. Dropping it without calling [`unmount`](Self::unmount) also unmounts the zone.
+/// If programs are still using the mount, the drop waits for a few seconds and unmounting then
+/// continues in the background.
 pub struct Mount {
     directory: PathBuf,
     core: Arc<Core>,
     bridge: Arc<Bridge>,
-    /// None once it is being unmounted, which dropping it does.
+    /// The FUSE connection. Dropping it unmounts the zone; `None` once that has begun.
     kernel: Option<BackgroundSession>,
     ended: watch::Receiver<bool>,
     _coherence: Coherence,
@@ -44,17 +45,16 @@ pub struct Mount {
 }
 
 impl Mount {
-    /// Mounts a volume on an empty directory. When this returns, the
-    /// directory shows the zone. Requests are served by the runtime this is called in, which has
-    /// to have several threads.
+    /// Mounts a volume on an empty folder, and returns once the zone is visible there. Requests are
+    /// served by the current Tokio runtime, which must be multi-threaded.
     ///
-    /// The kernel is told of every change that is not the mount's own. A past state is mounted
-    /// read-only; any other volume shows past states of itself under `.nexus/at`.
+    /// Changes made outside this mount invalidate the kernel's caches. A past state is mounted
+    /// read-only; any other volume shows its past states under `.nexus/at`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a place that cannot be mounted on, `Unavailable` where this
-    /// machine or user cannot mount.
+    /// Returns `InvalidArgument` if the folder cannot be used as a mount point, and `Unavailable`
+    /// if this machine or user cannot mount.
     pub async fn start(
         volume: Arc<dyn Volume>,
         directory: &Path,
@@ -63,7 +63,7 @@ impl Mount {
         Self::start_with_system_files(volume, None, directory, options).await
     }
 
-    /// As [`start`](Self::start), and shows `/__sys__` unless the volume is a past state.
+    /// Like [`start`](Self::start), but also shows `/__sys__` unless the volume is a past state.
     #[doc(hidden)]
     pub async fn start_with_system_files(
         volume: Arc<dyn Volume>,
@@ -124,38 +124,38 @@ impl Mount {
         })
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     #[must_use]
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Waits until it is mounted no longer: unmounted by somebody else, without
+    /// Waits until the zone is unmounted externally, for example by `umount`, instead of by
     /// [`unmount`](Self::unmount).
     ///
     /// # Cancel safety
     ///
-    /// May be dropped at will.
+    /// The future can be dropped at any time.
     pub async fn ended(&mut self) {
-        // An error means that the filesystem is gone, which is the same.
+        // An error means that the filesystem was dropped, so the mount has also ended.
         let _ = self.ended.wait_for(|ended| *ended).await;
     }
 
-    /// Unmounts, writes back what is open and makes everything durable. Where programs still
-    /// use the directory, it goes from the namespace all the same, and they get errors.
+    /// Unmounts the zone, flushes open files and makes all changes durable. The mount is removed
+    /// even if programs are still using it; their further calls fail.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Returns the stores' errors, or `Unavailable` if the stores do not respond in time.
     pub async fn unmount(mut self) -> Result<()> {
         let deadline = self.core.options.unmount_deadline;
-        // Comes back when nobody uses it any more, or after some seconds.
+        // The drop returns when the mount is no longer in use, or after a few seconds.
         let detached = self
             .kernel
             .take()
             .map(|kernel| spawn_blocking(|| drop(kernel)));
         if tokio::time::timeout(deadline, self.ended()).await.is_err() {
-            tracing::warn!(?deadline, "programs still use the mount; they are cut off");
+            tracing::warn!(?deadline, "programs are still using the mount; aborting the FUSE connection");
             self.abort().await;
         }
         if let Some(detached) = detached {
@@ -165,7 +165,7 @@ impl Mount {
             .await
             .is_err()
         {
-            tracing::warn!(?deadline, "requests still under way are left behind");
+            tracing::warn!(?deadline, "abandoning requests that are still in progress");
         }
         let stored = async {
             self.core.close_all().await;
@@ -176,14 +176,14 @@ impl Mount {
         stored.unwrap_or_else(|_| Err(too_late(deadline)))
     }
 
-    /// Ends the connection to the kernel; whoever still uses it gets `ENOTCONN`.
+    /// Aborts the FUSE connection. Programs that are still using it get `ENOTCONN`.
     async fn abort(&mut self) {
         let control = format!("/sys/fs/fuse/connections/{}/abort", self.connection);
         let aborted = blocking(move || Ok(fs::write(control, "1"))).await;
         match aborted {
             Ok(Ok(())) => self.ended().await,
-            // Where that is not to be had, the connection ends with the process.
-            failed => tracing::warn!(?failed, "the kernel's connection could not be ended"),
+            // If the control file is not writable, the connection ends when the process exits.
+            failed => tracing::warn!(?failed, "cannot abort the FUSE connection"),
         }
     }
 }
@@ -229,11 +229,11 @@ fn attach(
     Ok((kernel, connection))
 }
 
-/// Lets the kernel ask for more at once than the 128 KiB it begins with, where this user may.
+/// Raises the kernel's read-ahead above its default of 128 KiB, if this user is permitted to.
 fn read_far_ahead(connection: u64) {
     let control = format!("/sys/class/bdi/0:{connection}/read_ahead_kb");
     if let Err(error) = fs::write(&control, READ_AHEAD_KIB) {
-        tracing::debug!(%error, control, "sequential reads are done in smaller pieces");
+        tracing::debug!(%error, control, "cannot raise the read-ahead; sequential reads use smaller requests");
     }
 }
 
@@ -245,15 +245,15 @@ fn is_mount(directory: &Path) -> bool {
     }
 }
 
-/// The directory by its full name, if a zone can be mounted there.
+/// Checks that a zone can be mounted on the folder, and returns its canonical path.
 fn check_directory(directory: &Path) -> Result<PathBuf> {
     check_device()?;
     let unfit = |error: io::Error| {
         let message = match error.raw_os_error() {
             Some(code) if code == fuser::Errno::ENOTCONN.code() => {
-                "a mount whose process is gone is still there; unmount it first, with umount"
+                "a stale mount of an exited process is still here; remove it with umount"
             }
-            _ => "this directory cannot be mounted on; name an empty directory",
+            _ => "a zone cannot be mounted on this path; specify an existing empty folder",
         };
         Error::invalid(message)
             .with("directory", directory.display())
@@ -265,34 +265,37 @@ fn check_directory(directory: &Path) -> Result<PathBuf> {
     let mut entries = fs::read_dir(&full).map_err(unfit)?;
     if entries.next().is_some() {
         return Err(Error::invalid(
-            "this directory is not empty, and mounting would hide what is in it; name an empty one",
+            "the mount point is not empty, and mounting would hide its contents; specify \
+             an empty folder",
         )
         .with("directory", directory.display()));
     }
     if is_fuse(&full).map_err(unfit)? && is_mount(&full) {
         return Err(Error::invalid(
-            "something is mounted here already; unmount it first, or name another directory",
+            "a filesystem is already mounted here; unmount it first, or specify another \
+             folder",
         )
         .with("directory", directory.display()));
     }
     Ok(full)
 }
 
-/// Takes away what a process left behind that ended without unmounting: nobody can use it, and
-/// it would keep the next from mounting.
+/// Removes a stale mount left by a process that exited without unmounting. It is unusable and would
+/// prevent a new mount.
 fn clear_dead(directory: &Path) {
     let is_dead = |error: io::Error| error.raw_os_error() == Some(fuser::Errno::ENOTCONN.code());
     let Ok(full) = std::path::absolute(directory) else {
         return;
     };
-    // Attributes the kernel may still have; to list, it has to ask.
+    // List the folder instead of calling `stat`, which the kernel may serve from its cache.
     if fs::read_dir(&full).is_err_and(is_dead) && is_ours(&full) {
         let cleared = rustix::mount::unmount(&full, UnmountFlags::DETACH);
-        tracing::warn!(directory = %full.display(), ?cleared, "a mount whose process has ended was still there");
+        tracing::warn!(directory = %full.display(), ?cleared, "found a stale mount of an exited process and tried to remove it");
     }
 }
 
-/// Whether the last thing mounted there, by the kernel's list, is a zone.
+/// Returns whether the topmost mount on the folder is a Nexus zone, according to the kernel's mount
+/// table.
 fn is_ours(directory: &Path) -> bool {
     let list = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let mounts = list.lines().filter_map(|line| {
@@ -314,7 +317,8 @@ fn check_device() -> Result<()> {
     opened.map(drop).map_err(|error| {
         let message = match error.kind() {
             ErrorKind::PermissionDenied => {
-                "this user may not use /dev/fuse; become root, or give the container the device (--device /dev/fuse)"
+                "permission denied for /dev/fuse; become root, or give the container the \
+                 device (--device /dev/fuse)"
             }
             _ => {
                 "this machine has no /dev/fuse; load the module (modprobe fuse), or give the container the device (--device /dev/fuse)"
@@ -326,13 +330,14 @@ fn check_device() -> Result<()> {
     })
 }
 
-const FAILED: &str = "the zone could not be mounted; see the cause";
-const HELPER_MISSING: &str = "this user may not mount, and fusermount3, which mounts for users, is missing; install fuse3, or become root";
-const HELPER_REFUSED: &str = "this user may not mount, and fusermount3 (of fuse3), which mounts for users, refused as well; see the cause, or become root with the right to mount (of a container: --cap-add SYS_ADMIN)";
+const FAILED: &str = "cannot mount the zone";
+const HELPER_MISSING: &str = "mounting without root needs fusermount3, which is missing; install fuse3, or become root";
+const HELPER_REFUSED: &str = "the kernel and fusermount3 both refused to mount for this user; see the cause, or become \
+     root (a container also needs --cap-add SYS_ADMIN)";
 
-/// Why it could not be mounted. Where the kernel says `EPERM`, fuser has asked fusermount3, and the
-/// error is then that there is none, or what it said; any other answer of the kernel begins with
-/// the call that it is of (`mnt/fuse_pure.rs` of fuser 0.21).
+/// Explains a failed mount. After `EPERM`, fuser falls back to fusermount3, and the error is then
+/// that program's absence or its output. Any other kernel error starts with the name of the system
+/// call (`mnt/fuse_pure.rs` of fuser 0.21).
 fn refused(directory: &Path, error: io::Error) -> Error {
     let by_kernel = || error.to_string().starts_with("Error calling mount()");
     let message = match error.kind() {
@@ -352,7 +357,8 @@ fn unmounted(message: &'static str, directory: &Path, error: io::Error) -> Error
 
 fn too_late(deadline: Duration) -> Error {
     Error::unavailable(
-        "unmounted, but the stores did not answer in time: what was written last may be lost",
+        "the zone was unmounted, but the stores did not respond in time; recent writes \
+         may be lost",
     )
     .with("deadline", format_args!("{deadline:?}"))
     .outcome_unknown()

@@ -1,4 +1,5 @@
-//! What is mounted, and all that is known of its use.
+//! `Core`, the state that all requests of one mount share: the volume, open files, locks and
+//! options.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::options::{self, Options};
 use crate::second_look::kept::SecondLooks;
 use crate::volume::{Caller, Volume};
 
-/// What the requests work on. Cheap to clone.
+/// The state that requests operate on. Cheap to clone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Core {
     pub(crate) volume: Arc<dyn Volume>,
@@ -28,7 +29,7 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    /// The same, with changes on record as those of `caller`.
+    /// Returns a clone whose changes are attributed to `caller`.
     pub(crate) fn acting_for(&self, caller: &Caller) -> Self {
         Self {
             volume: self.volume.acting_for(caller),
@@ -36,7 +37,7 @@ impl Core {
         }
     }
 
-    /// Whether the kernel leaves the locks of programs to the mount.
+    /// Returns whether the kernel forwards file locks to the mount.
     pub(crate) fn shares_locks(&self) -> bool {
         self.options.locks == options::Locks::Zone && self.volume.shares_locks()
     }

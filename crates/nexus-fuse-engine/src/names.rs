@@ -1,4 +1,4 @@
-//! Names: finding, making, moving and removing them.
+//! The requests that look up, create, rename, link and remove directory entries.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::mounted::Core;
 
 const SET_GROUP_ID: u32 = 0o2000;
 
-/// Who makes something, and with which mode, the umask taken off.
+/// The owner and mode of a new inode, with the umask already applied.
 #[derive(Clone, Copy)]
 pub(crate) struct Maker {
     pub uid: u32,
@@ -22,11 +22,12 @@ pub(crate) struct Maker {
 }
 
 impl Core {
-    /// None where there is no such name, for the kernel to remember.
+    /// Looks up a name. Returns `None` if it does not exist, which the kernel caches.
     pub(crate) async fn lookup(&self, parent: INodeNo, name: &OsStr) -> Answer<Option<Stat>> {
         match self.volume.lookup((Ino(parent.0), text(name)?)).await {
             Ok(stat) => Ok(Some(stat)),
-            // Where the directory itself is gone, another may have its name by now.
+            // A missing parent (the fact `ino`) stays an error, because another directory may have
+            // replaced it.
             Err(error) if error.kind() == Kind::NotFound && error.fact("ino").is_none() => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -36,7 +37,8 @@ impl Core {
         self.make(parent, name, NewKind::Directory, by).await
     }
 
-    /// Only regular files: what is a pipe or a device to one machine is nothing to another.
+    /// Creates a regular file. Pipes and devices are refused, because they have no meaning on
+    /// another machine.
     pub(crate) async fn mknod(&self, parent: INodeNo, name: &OsStr, by: Maker) -> Answer<Stat> {
         match FileType::from_raw_mode(by.mode) {
             FileType::RegularFile => self.make(parent, name, NewKind::File, by).await,
@@ -119,12 +121,12 @@ impl Core {
     }
 }
 
-/// Names are text in a zone.
+/// Converts a name to UTF-8, which a zone requires.
 pub(crate) fn text(name: &OsStr) -> Answer<&str> {
     Ok(name.to_str().ok_or_else(|| {
         tracing::warn!(
             ?name,
-            "a name that is not UTF-8 is refused; rename it at its source"
+            "refused a file name that is not valid UTF-8; rename the source file"
         );
         Errno::EILSEQ
     })?)

@@ -1,51 +1,53 @@
-//! How a zone is mounted.
+//! The options for mounting a zone, and their defaults.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How a zone is mounted.
+/// Options for mounting a zone.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
     /// Refuse every change with `EROFS`.
     pub read_only: bool,
-    /// Let the kernel gather writes and send them in large pieces, at the latest at `close`. It
-    /// then goes by its own idea of a file's size and end: only for a zone that nobody changes
-    /// past this mount while it is mounted.
+    /// Enable the kernel's write-back cache, which buffers writes and sends them in large requests,
+    /// at the latest on `close`. The kernel then trusts its own record of a file's size, so use
+    /// this only if all changes to the zone go through this mount.
     pub write_cache: bool,
-    /// Among whom locks hold that programs take with `flock` and `fcntl`.
+    /// The scope of the locks that programs take with `flock` and `fcntl`.
     pub locks: Locks,
-    /// Let other users in than the one who mounts; the modes of files decide what they may do.
-    /// Without root this needs `user_allow_other` in `/etc/fuse.conf`.
+    /// Allow other users to access the mount, subject to file modes. Without root, this needs
+    /// `user_allow_other` in `/etc/fuse.conf`.
     pub allow_other: bool,
-    /// How long the kernel may go by names and attributes it has, without asking. It is told of
-    /// what changes past the mount; this is for what should get lost on the way.
+    /// How long the kernel may cache names and attributes. Changes made elsewhere invalidate the
+    /// cache, so this limit matters only if an invalidation is lost.
     pub cache_for: Duration,
-    /// A request that has no answer by then gets `EIO`, so that nothing hangs on a store that
-    /// does not answer.
+    /// The time after which a request fails with `EIO`, so that an unresponsive store cannot hang
+    /// programs.
     pub request_deadline: Duration,
-    /// How long unmounting waits for requests under way.
+    /// How long unmounting waits for requests in progress.
     pub unmount_deadline: Duration,
-    /// Threads that take requests from the kernel.
+    /// The number of threads that read requests from the kernel.
     pub threads: usize,
-    /// Most requests under way; beyond, the kernel waits.
+    /// The maximum number of concurrent requests. Further requests wait in the kernel.
     pub requests_max: u32,
-    /// The folder whose disk `df` is to show; none where contents lie in memory.
+    /// A folder on the disk whose space `df` reports, or `None` if contents are in memory.
     pub space_of: Option<PathBuf>,
 }
 
-/// Among whom the locks of programs hold.
+/// The scope of `flock` and `fcntl` locks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Locks {
-    /// All that use the zone through mounts, where the volume has such locks. Each takes a call.
+    /// Locks apply across all mounts of the zone, if the volume supports that. Each lock operation
+    /// costs one call to the volume.
     #[default]
     Zone,
-    /// Those that use this mount. The kernel keeps them.
+    /// Locks apply only among the programs that use this mount. The kernel manages them.
     Mount,
 }
 
-/// The kernel hands each request to the thread that has been idle longest: every thread more
-/// costs switches between processors, and what has to wait goes on elsewhere anyway.
+/// Returns the default number of threads, which is small. The kernel gives each request to the
+/// thread that has been idle longest, so more threads cause more processor switches, and requests
+/// that wait move to the runtime anyway.
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, |count| (count.get() / 2).clamp(1, 4))
 }

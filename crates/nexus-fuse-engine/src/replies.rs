@@ -1,4 +1,4 @@
-//! Replies that take more than a value.
+//! Builds the FUSE replies for entries, attributes, extended attributes and directory listings.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -15,10 +15,10 @@ use crate::filesystem::ZoneFilesystem;
 use crate::history::{States, attributes_kept_for};
 use crate::listing::{Listed, Sink};
 
-/// Inode numbers are never used twice.
+/// The generation is constant because inode numbers are never reused.
 pub(crate) const GENERATION: Generation = Generation(0);
 
-/// Inode number 0 stands for a name that is not there; the rest is not looked at.
+/// The reply for a name that does not exist: inode number 0. The kernel ignores the other fields.
 pub(crate) const NO_ENTRY: FileAttr = FileAttr {
     ino: INodeNo(0),
     size: 0,
@@ -64,7 +64,7 @@ pub(crate) fn opened(reply: ReplyOpen, (file, hints): (FileHandle, FopenFlags)) 
     reply.opened(file, hints);
 }
 
-/// Asked with size 0, only the length is wanted.
+/// Replies with an extended attribute value, or with only its length if `size` is 0.
 pub(crate) fn sized(reply: ReplyXattr, value: &[u8], size: u32) {
     let length = value.len() as u32;
     match size {
@@ -87,7 +87,7 @@ impl Fill for ReplyDirectory {
     }
 }
 
-/// A reply that takes attributes, for the kernel to keep so long.
+/// A `readdirplus` reply, with the time for which the kernel may cache its attributes.
 pub(crate) struct Plus {
     pub(crate) reply: ReplyDirectoryPlus,
     pub(crate) cache_for: Duration,
@@ -108,7 +108,7 @@ impl Fill for Plus {
 
 impl Sink for Plus {
     fn add(&mut self, entry: &Listed) -> bool {
-        // Without attributes the kernel asks for them itself.
+        // If attributes are missing, the kernel requests them separately.
         let attributes = entry.stat.as_ref().map_or(NO_ENTRY, attributes);
         let (ino, name) = (INodeNo(entry.ino.0), &entry.name);
         let full = self.reply.add(
@@ -119,7 +119,7 @@ impl Sink for Plus {
             &attributes,
             GENERATION,
         );
-        // The kernel does not count the directory itself and the one above as looked up.
+        // The kernel does not increment the lookup count for `.` and `..`.
         if !full && entry.stat.is_some() && !matches!(name.as_str(), "." | "..") {
             self.states.told(entry.ino);
         }

@@ -1,10 +1,10 @@
-//! Finding a file that is being replaced.
+//! Lets a program open a file that is being replaced repeatedly, without getting `ESTALE`.
 //!
-//! The kernel looks a name up, and then asks for the inode by its number. When another file has
-//! taken the name in between, the first may be gone, and the answer is `ESTALE`: the kernel then
-//! walks the path once more, past what it remembers, but only once (`do_filp_open` in
-//! `fs/namei.c`, `retry_estale` in `include/linux/namei.h`). So what a thread finds on its second
-//! walk is kept for a moment, and is there when it is asked for.
+//! The kernel looks up a name and then requests the inode by number. If the file was replaced in
+//! between, the inode may be gone and the reply is `ESTALE`. The kernel then resolves the path
+//! again, bypassing its cache, but only once (`do_filp_open` in `fs/namei.c`, `retry_estale` in
+//! `include/linux/namei.h`). The mount therefore pins the inode that a thread finds on its retry
+//! for a short time, so that the second attempt succeeds.
 
 use std::ffi::OsStr;
 
@@ -18,8 +18,8 @@ use crate::mounted::Core;
 pub(crate) mod kept;
 
 impl Core {
-    /// Does what a thread asks of something that it has found by a path, and notes when it has to
-    /// look for it once more.
+    /// Runs a request on an inode that a thread found by path. If the result is `ESTALE`, records
+    /// that the thread will retry.
     pub(crate) async fn after_walk<T>(
         &self,
         thread: u32,
@@ -32,7 +32,7 @@ impl Core {
         answer
     }
 
-    /// As [`lookup`](Self::lookup), for a thread that may be on its second walk.
+    /// Like [`lookup`](Self::lookup), but pins the result if the thread is retrying.
     pub(crate) async fn lookup_for(
         &self,
         thread: u32,
@@ -48,18 +48,18 @@ impl Core {
             if is_kept {
                 return Ok(found);
             }
-            // Replaced again already: there is another one to be found.
+            // The file was replaced again, so look up its replacement.
         }
     }
 
-    /// Keeps what a name led to for a moment; says whether it is there still.
+    /// Pins an inode for a short time, and returns whether it still exists.
     async fn keep(&self, stat: &Stat) -> bool {
         let file = match stat.kind {
             FileKind::Directory => return true,
             FileKind::Symlink => None,
             FileKind::File => match self.volume.open(stat.ino, OpenMode::Read, false).await {
                 Ok(file) => Some(file),
-                // Who may not read it is told so when it is asked for.
+                // A permission error is reported later, when the caller opens the file.
                 Err(error) => return error.kind() != Kind::NotFound,
             },
         };

@@ -1,9 +1,9 @@
-//! What a mount shows: a zone by its inodes.
+//! The [`Volume`] trait: the inode-level interface through which a mount accesses a zone.
 //!
-//! The mount speaks to a [`Volume`] and does not know whether the zone is in this process
-//! (`LocalVolume`) or on a node elsewhere. The contract is that of the inode-level interface
-//! of `nexus-fs`, whose errors a volume passes on: what is changed is visible to everybody when
-//! the call returns, and durable after [`Volume::sync`] or [`VolumeFile::fsync`].
+//! The mount does not know whether the zone is in this process (`LocalVolume`) or on a remote node.
+//! A volume follows the contract of the inode-level interface of `nexus-fs` and returns the same
+//! errors: a change is visible to all clients when the call returns, and durable after
+//! [`Volume::sync`] or [`VolumeFile::fsync`].
 
 use std::fs::File;
 use std::sync::Arc;
@@ -24,57 +24,57 @@ mod past;
 pub(crate) use past::ReadOnlyFile;
 pub use past::{PastState, PastVolume};
 
-/// A name in a directory.
+/// A directory entry, identified by the directory's inode and a name.
 pub type Name<'a> = (Ino, &'a str);
 
-/// A zone, or a past state of one, by its inodes.
+/// Inode-level access to a zone or to a past state of a zone.
 ///
 /// # Cancel safety
 ///
-/// Every call may be dropped; a change that was asked for may then have been made or not.
+/// Every future may be dropped. The requested change may or may not have been applied in that case.
 #[async_trait]
 pub trait Volume: Send + Sync + 'static {
-    /// The same, with changes on record as those of `caller`.
+    /// Returns the same volume with its changes attributed to `caller` in the operation log.
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume>;
 
-    /// The zone as it was at a point: a [`PastVolume`], which refuses to be changed.
+    /// Returns the zone as it was at a point in time, as a read-only [`PastVolume`].
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>>;
 
-    /// Whether it is a past state, which never changes.
+    /// Returns whether this volume is a past state, which never changes.
     fn is_past(&self) -> bool;
 
-    /// The newest revision of the zone; of a past state, that of the state.
+    /// Returns the latest revision of the zone, or the revision of a past state.
     async fn revision(&self) -> Result<Revision>;
 
-    /// The time that a change made now gets.
+    /// Returns the timestamp that a change made now would get.
     fn now(&self) -> Timestamp;
 
-    /// The entry of that name.
+    /// Looks up a directory entry.
     async fn lookup(&self, name: Name<'_>) -> Result<Stat>;
 
-    /// The attributes of an inode, with what is written to it and not flushed.
+    /// Returns the attributes of an inode, including the effect of unflushed writes.
     async fn getattr(&self, ino: Ino) -> Result<Stat>;
 
-    /// Changes attributes.
+    /// Changes the attributes of an inode.
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat>;
 
-    /// Makes a file, a directory or a link under a name that is free.
+    /// Creates a file, directory or symbolic link under a name that does not exist yet.
     async fn make(&self, name: Name<'_>, new: NewInode) -> Result<Stat>;
 
-    /// Removes the name of a file or link.
+    /// Removes a name of a file or symbolic link.
     async fn unlink(&self, name: Name<'_>) -> Result<()>;
 
     /// Removes an empty directory.
     async fn rmdir(&self, name: Name<'_>) -> Result<()>;
 
-    /// Moves a name.
+    /// Renames or moves a directory entry.
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()>;
 
-    /// Gives a file or link another name.
+    /// Creates a hard link to a file or symbolic link.
     async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat>;
 
-    /// Up to `limit` entries of a directory after the name `after`, in byte order, with
-    /// attributes if `details`; none only at the end.
+    /// Returns up to `limit` entries of a directory after the name `after`, in byte order, with
+    /// attributes if `details` is set. The result is empty only at the end of the directory.
     async fn readdir(
         &self,
         directory: Ino,
@@ -83,16 +83,16 @@ pub trait Volume: Send + Sync + 'static {
         details: bool,
     ) -> Result<Vec<DirEntry>>;
 
-    /// The directory that holds an inode's first name; the root's is itself.
+    /// Returns the directory that contains an inode's first name. The root is its own parent.
     async fn parent_of(&self, ino: Ino) -> Result<Ino>;
 
-    /// A custom metadata value.
+    /// Returns a custom metadata value.
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
 
-    /// The custom metadata keys, tags included.
+    /// Returns the custom metadata keys, including tags.
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
 
-    /// Sets a custom metadata value, or removes it.
+    /// Sets a custom metadata value, or removes it if `value` is `None`.
     async fn set_metadata_value(
         &self,
         ino: Ino,
@@ -101,30 +101,32 @@ pub trait Volume: Send + Sync + 'static {
         must: KeyPresence,
     ) -> Result<()>;
 
-    /// The versions of a file, of a past state those up to then, newest first; at most `limit`.
+    /// Returns at most `limit` versions of a file, newest first. A past state returns only the
+    /// versions that existed at its revision.
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>>;
 
-    /// Opens a file; for writing cut to nothing if `truncate`, in one version with what is
-    /// then written.
+    /// Opens a file. If `truncate` is set, the file is emptied, and the truncation and the
+    /// following writes form one version.
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>>;
 
-    /// Makes everything durable that was done before.
+    /// Makes all earlier changes durable.
     async fn sync(&self) -> Result<()>;
 
-    /// Every commit after a revision, in order; waits for more at the end.
+    /// Streams every commit after a revision, in order, and then waits for new commits.
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>>;
 
-    /// Whether a commit was this mount's own, so that its kernel knows of it.
+    /// Returns whether a commit was made through this mount, so that it needs no cache
+    /// invalidation.
     fn is_own(&self, record: &Record) -> bool;
 
-    /// Whether its files have locks that hold among all who use the zone. Without, the kernel keeps
-    /// the locks of programs, for those that use the same mount.
+    /// Returns whether the volume supports file locks that apply across all mounts of the zone. If
+    /// not, the kernel manages locks for this mount alone.
     fn shares_locks(&self) -> bool {
         false
     }
 
-    /// As [`changes`](Self::changes), and ends after the last up to a revision that there was. Asked
-    /// only of a volume that shares locks.
+    /// Like [`changes`](Self::changes), but ends at `until`, which must be an existing revision.
+    /// Called only on a volume that shares locks.
     fn changes_until(
         &self,
         _after: Revision,
@@ -134,75 +136,79 @@ pub trait Volume: Send + Sync + 'static {
     }
 }
 
-/// What whoever would change a past state is told.
+/// Returns the error for an attempt to change a past state.
 pub(crate) fn read_only() -> Error {
-    Error::unsupported("a past state cannot be changed; copy what you need out of it")
+    Error::unsupported("a past state is read-only; copy the files elsewhere to change them")
         .with("read_only", true)
 }
 
 fn no_locks() -> Error {
-    Error::unsupported("the locks of this volume are kept by the kernel")
+    Error::unsupported("this volume does not support locks across mounts")
 }
 
-/// An open file. Those of one inode see each other's writes.
+/// An open file. Open files of the same inode see each other's writes.
 #[async_trait]
 pub trait VolumeFile: Send + Sync {
-    /// The inode.
+    /// Returns the inode number.
     fn ino(&self) -> Ino;
 
-    /// The version that the file had when it was opened.
+    /// Returns the version that the file had when it was opened.
     fn version(&self) -> u64;
 
-    /// Up to `length` bytes from `offset`; fewer at the end of the file, none beyond it.
+    /// Reads up to `length` bytes at `offset`. Returns fewer at the end of the file, and none
+    /// beyond it.
     async fn read(&self, offset: u64, length: usize) -> Result<Bytes>;
 
-    /// A file of this machine that has exactly these bytes and is never written, for the kernel to
-    /// read by itself; none where there is none, or where it is not worth while. Asked only of
-    /// the files of a past state.
+    /// Returns an immutable local file with exactly this content, for FUSE passthrough. Returns
+    /// `None` if there is no such file or passthrough is not worthwhile. Called only on the files
+    /// of a past state.
     async fn backing(&self) -> Result<Option<File>>;
 
-    /// Writes at `offset`, or at the end, wherever it is.
+    /// Writes at `offset`, or appends if `offset` is `None`.
     async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()>;
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     async fn truncate(&self, size: u64) -> Result<()>;
 
-    /// Makes what was written through this file a version.
+    /// Commits the writes made through this open file as a version.
     async fn flush(&self) -> Result<()>;
 
-    /// As [`flush`](Self::flush), and makes it and all before it durable.
+    /// Like [`flush`](Self::flush), but also makes that version and all earlier changes durable.
     async fn fsync(&self) -> Result<()>;
 
-    /// Takes a lock at once, in place of what its owner has on the same bytes. Answers up to which
-    /// revision there may be changes that the mount has to hear of before a program goes by what it
-    /// finds. Asked only of a volume that [shares locks](Volume::shares_locks), like the next two.
+    /// Takes a lock without waiting, replacing the owner's locks on the same range. Returns the
+    /// revision up to which the mount must invalidate its caches before the program continues. This
+    /// and the next two methods are called only on a volume that [shares
+    /// locks](Volume::shares_locks).
     ///
-    /// `Conflict` with the fact `locked` when others are in the way.
+    /// Fails with `Conflict` and the fact `locked` if another owner holds a conflicting lock.
     async fn lock(&self, _lock: &FileLock) -> Result<Revision> {
         Err(no_locks())
     }
 
-    /// Gives back what a lock's owner has in its range; says whether it has others on the file.
+    /// Releases the owner's locks in the range, and returns whether the owner still has other locks
+    /// on the file.
     async fn unlock(&self, _lock: &FileLock) -> Result<bool> {
         Err(no_locks())
     }
 
-    /// A lock that is in the way of this one; waits so long, or less, for it to go.
+    /// Returns a lock that conflicts with this one, after waiting up to `wait` for it to be
+    /// released.
     ///
-    /// `Conflict` with the fact `deadlock` if that would be for ever.
+    /// Fails with `Conflict` and the fact `deadlock` if waiting would deadlock.
     async fn lock_in_the_way(&self, _lock: &FileLock, _wait: Duration) -> Result<Option<FileLock>> {
         Err(no_locks())
     }
 
-    /// Flushes what was written through this file and closes it. One that is dropped instead
-    /// does so in the background.
+    /// Flushes the writes made through this open file and closes it. A file that is dropped instead
+    /// is flushed and closed in the background.
     async fn close(self: Arc<Self>) -> Result<()>;
 }
 
-/// Which program asks, for the record.
+/// The program that makes a request, as recorded in the operation log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
-    /// Names the run of an agent whose operations belong together.
+    /// The session that the operations belong to, usually one task of an agent.
     pub session: Option<Arc<str>>,
     /// The name of the program.
     pub program: Option<Arc<str>>,

@@ -1,4 +1,4 @@
-//! Extended attributes: custom metadata in the namespace `user`.
+//! Exposes custom metadata as extended attributes in the `user` namespace.
 
 use std::ffi::OsStr;
 
@@ -13,7 +13,7 @@ use crate::mounted::Core;
 
 const NAMESPACE: &str = "user.";
 const NAME_BYTES_MAX: usize = 255;
-/// Tags are metadata too, with an interface of their own.
+/// The prefix of metadata keys that store tags. Tags have their own interface and are hidden here.
 const TAG: &str = "tag:";
 
 impl Core {
@@ -25,7 +25,7 @@ impl Core {
         Ok(self.volume.metadata_value(ino, key).await?)
     }
 
-    /// The names, each with a NUL after it.
+    /// Returns the attribute names, each terminated by a NUL.
     pub(crate) async fn listxattr(&self, ino: INodeNo) -> Answer<Bytes> {
         let keys = self.volume.metadata_keys(Ino(ino.0)).await?;
         let names = keys
@@ -76,12 +76,12 @@ impl Core {
     }
 }
 
-/// The metadata key that an attribute's name stands for.
+/// Returns the metadata key for an attribute name.
 fn key(name: &OsStr) -> Answer<&str> {
     let key = name.to_str().and_then(|name| name.strip_prefix(NAMESPACE));
     match key {
         Some(key) if !key.is_empty() && !key.starts_with(TAG) => Ok(key),
-        // Access control lists, capabilities and labels are not kept.
+        // Access control lists, capabilities and security labels are not stored.
         _ => Err(Errno::EOPNOTSUPP.into()),
     }
 }

@@ -1,4 +1,5 @@
-//! A zone mounted as a directory. This crate is meant for users.
+//! Mounts a zone as a directory of the operating system, through FUSE. This crate is meant for
+//! users.
 //!
 //! A [`Mount`] serves a [`Volume`]: a [`LocalVolume`] for a zone in this process, or the volume of
 //! `nexus-remote` for a zone on another node.

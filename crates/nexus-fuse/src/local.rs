@@ -1,4 +1,4 @@
-//! A zone in this process.
+//! [`LocalVolume`]: the volume for mounting a zone that is open in this process.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use crate::local_past::LocalPast;
 
 const RELAXED: Durability = Durability::Relaxed;
 
-/// A zone in this process, as its session sees it.
+/// A volume for a zone in this process, accessed with the permissions of a `Session`.
 pub struct LocalVolume {
     session: Session,
-    /// Has the locks of the mount's programs.
+    /// Holds the locks of the programs that use the mount.
     locker: Arc<Locker>,
 }
 
 impl LocalVolume {
-    /// The zone as `session` sees it. A mount knows its own changes by the principal and the
-    /// request id of the context, which must be its alone; without one, it takes all for those
-    /// of others.
+    /// Creates a volume for the zone as `session` sees it. A mount recognises its own changes by
+    /// the principal and request id of the session's context, so the request id must be unique to
+    /// this mount. Without a request id, all changes are treated as made elsewhere.
     #[must_use]
     pub fn new(session: Session) -> Self {
         let locker = Arc::new(session.locker());
@@ -194,17 +194,17 @@ impl Volume for LocalVolume {
 struct LocalFile {
     handle: Handle,
     locker: Arc<Locker>,
-    /// Written to, through this handle, since it was last flushed.
+    /// Whether this handle has been written to since its last flush.
     written: AtomicBool,
-    /// Cut to nothing when it was opened. By itself that is a version only in the end: a shell
-    /// closes a copy of the descriptor before anything is written, and nobody is to find the
-    /// file empty then.
+    /// Whether the file was truncated on open. The truncation alone is committed only at the final
+    /// close: a shell closes a duplicate of the descriptor before it writes, and readers must not
+    /// see an empty file then.
     cut: bool,
 }
 
 impl LocalFile {
-    /// Notes a write before and after it: a flush meanwhile may have missed it, and the write may
-    /// be given up when it has taken place.
+    /// Marks the file as unflushed both before and after a write. A concurrent flush may miss the
+    /// write, and the write may be cancelled after it has taken effect.
     async fn noted<T>(&self, write: impl Future<Output = Result<T>>) -> Result<()> {
         let _after = Unflushed(&self.written);
         self.written.store(true, Ordering::Release);
@@ -212,7 +212,7 @@ impl LocalFile {
     }
 }
 
-/// Notes when it goes that there is something to flush.
+/// A guard that marks the file as unflushed when it is dropped.
 struct Unflushed<'a>(&'a AtomicBool);
 
 impl Drop for Unflushed<'_> {
@@ -250,7 +250,8 @@ impl VolumeFile for LocalFile {
         self.noted(self.handle.truncate(size)).await
     }
 
-    /// What others wrote is left to them: it is no version yet.
+    /// Flushes only if this handle was written to, so that closing it does not commit other
+    /// handles' unfinished writes.
     async fn flush(&self) -> Result<()> {
         if !self.written.swap(false, Ordering::AcqRel) {
             return Ok(());
@@ -277,7 +278,7 @@ impl VolumeFile for LocalFile {
         self.handle.lock_in_the_way(&self.locker, lock, wait).await
     }
 
-    /// With a request still under way that was given up, it closes itself afterwards.
+    /// If an abandoned request still holds the file, the file closes itself when that request ends.
     async fn close(self: Arc<Self>) -> Result<()> {
         let Some(file) = Arc::into_inner(self) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A past state of a zone in this process.
+//! Implements `PastState` for a zone that is open in this process.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use nexus_fs::{At, DirEntry, Ino, PastFile, PastZone, Session, Stat, Version};
 use nexus_fuse_engine::{Name, PastState};
 use nexus_kernel::{Result, Revision, Timestamp};
 
-/// A past state of a zone in this process, as its session sees it.
+/// A past state of a zone in this process, read with the permissions of a `Session`.
 #[derive(Clone)]
 pub(crate) struct LocalPast {
     session: Session,

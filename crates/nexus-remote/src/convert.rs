@@ -1,10 +1,10 @@
-//! Between the client's types and the filesystem's.
+//! Converts between the gRPC client's types and the filesystem's types.
 
 use nexus_client as client;
 use nexus_kernel::Result;
 use nexus_types::{DirEntry, Ino, NewInode, NewKind};
 
-/// Versions in one answer.
+/// The maximum number of versions in one response.
 const VERSIONS_MAX: usize = 10_000;
 
 pub(crate) fn new_inode(new: &NewInode) -> client::NewInode {
@@ -22,7 +22,8 @@ pub(crate) fn new_inode(new: &NewInode) -> client::NewInode {
     }
 }
 
-/// An entry of a directory; of its path, the volume knows only the name.
+/// Converts a directory entry. Its path contains only the name, because the volume does not know
+/// the parent's path.
 pub(crate) fn entry(entry: client::DirectoryEntry) -> Result<DirEntry> {
     Ok(DirEntry {
         path: format!("/{}", entry.name),
@@ -32,7 +33,7 @@ pub(crate) fn entry(entry: client::DirectoryEntry) -> Result<DirEntry> {
     })
 }
 
-/// What one answer of the node may hold.
+/// Clamps a limit to the page size that the node accepts.
 pub(crate) fn page(limit: usize) -> u32 {
     limit.clamp(1, VERSIONS_MAX) as u32
 }

@@ -1,4 +1,4 @@
-//! The change feed, over lost connections.
+//! Follows a remote zone's change feed, reconnecting when the connection is lost.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use nexus_client::{At, Client, LogQuery, WatchQuery};
 use nexus_kernel::{Kind, Result, Revision};
 use nexus_types::Record;
 
-/// How long it rests after a connection was lost.
+/// The delay before reconnecting.
 const REST: Duration = Duration::from_millis(200);
 
-/// Every commit after a revision, from a node that may come and go.
+/// Streams every commit after a revision, resuming after the node has been unavailable.
 pub(crate) fn changes(client: Client, after: Revision) -> BoxStream<'static, Result<Record>> {
     let feed = Feed {
         client,
@@ -23,7 +23,7 @@ pub(crate) fn changes(client: Client, after: Revision) -> BoxStream<'static, Res
     stream::unfold(feed, next).boxed()
 }
 
-/// The commits between two revisions that there were.
+/// Streams the commits between two existing revisions.
 pub(crate) fn changes_until(
     client: Client,
     after: Revision,
@@ -43,7 +43,7 @@ pub(crate) fn changes_until(
 struct Feed {
     client: Client,
     after: Revision,
-    /// None while there is no connection.
+    /// `None` while disconnected.
     records: Option<BoxStream<'static, Result<nexus_client::Record>>>,
     is_lost: bool,
 }
@@ -55,7 +55,7 @@ impl Feed {
                 Ok(Some(record)) => return Ok(record),
                 Ok(None) => self.lost(),
                 Err(error) if error.kind() == Kind::Unavailable => {
-                    tracing::debug!(?error, "no change feed");
+                    tracing::debug!(?error, "the change feed is unavailable");
                     self.lost();
                 }
                 Err(error) => {
@@ -67,7 +67,7 @@ impl Feed {
         }
     }
 
-    /// None at the end of a connection.
+    /// Returns the next record, or `None` when the connection ends.
     async fn try_next(&mut self) -> Result<Option<Record>> {
         let records = match &mut self.records {
             Some(records) => records,
@@ -78,7 +78,7 @@ impl Feed {
                 };
                 let records = self.client.watch(query).await?;
                 if std::mem::take(&mut self.is_lost) {
-                    tracing::info!(after = %self.after, "the node answers again");
+                    tracing::info!(after = %self.after, "reconnected to the node");
                 }
                 self.records.insert(records)
             }
@@ -93,7 +93,8 @@ impl Feed {
     fn lost(&mut self) {
         self.records = None;
         if !std::mem::replace(&mut self.is_lost, true) {
-            tracing::warn!("the node is away: what changes there is not seen for now");
+            tracing::warn!("lost the connection to the node; changes made elsewhere are not visible \
+                 until it is restored");
         }
     }
 }

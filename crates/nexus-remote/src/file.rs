@@ -1,4 +1,5 @@
-//! An open file.
+//! An open file on a remote node: buffers writes, sends them in order, and resends them if the node
+//! restarts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -20,59 +21,58 @@ mod quota;
 
 use quota::Extent;
 
-/// A journal that holds more is flushed: the node would do the same of itself.
+/// The size at which a file's write-ahead log is flushed. The node would flush at this size too.
 const JOURNAL_BYTES_MAX: usize = 64 << 20;
 
-/// How many of its first bytes come with a file that is opened to be read.
+/// The number of leading bytes that are prefetched when a file is opened for reading.
 pub(crate) const HEAD_BYTES: u32 = 64 << 10;
-/// How long they are taken for what the file begins with: as long as news of others' changes may
-/// take.
+/// How long prefetched bytes stay valid, which is about the delay of the change feed.
 const HEAD_KEPT_FOR: Duration = Duration::from_millis(50);
 
-/// An open file. All who write to an inode have one in common, so that there is one order of what
-/// they write.
+/// An open file. All writers of an inode share one instance, so that their writes have a single
+/// order.
 pub(crate) struct OpenFile {
     shared: Arc<Shared>,
     inodes: Inodes,
     ino: u64,
     writes: bool,
-    /// Its first bytes, for who reads them next.
+    /// The prefetched leading bytes, for the next read.
     head: parking_lot::Mutex<Option<Head>>,
     state: Mutex<State>,
-    /// Whether something has gathered; so that nobody has to wait for the state to see it.
+    /// Whether there are unsent writes. It can be read without locking `state`.
     gathered: AtomicBool,
-    /// Whether something is not flushed; likewise.
+    /// Whether there are unflushed writes. It can be read without locking `state`.
     written: AtomicBool,
-    /// Bytes that the journal holds, as they were last counted.
+    /// The size of the write-ahead log in bytes, as last counted.
     counted: AtomicUsize,
-    /// Since when something is not flushed.
+    /// When the oldest unflushed write was made.
     since: parking_lot::Mutex<Option<Instant>>,
-    /// The locks that it was written under have ended.
+    /// Whether the locks under which the file was written have expired.
     is_forsaken: AtomicBool,
-    /// How many have it open, counted by the table of open files.
+    /// The number of opens that share this instance, maintained by the table of open files.
     pub(crate) users: AtomicUsize,
 }
 
 struct State {
-    /// None when the node has forgotten it.
+    /// The node's handle, or `None` if the node has lost it.
     handle: Option<u64>,
     journal: Journal,
     extent: Extent,
-    /// Others have changed the file, and the node has lost what was written to it here.
+    /// Whether the node lost the unflushed writes and another client has since changed the file.
     is_changed: bool,
 }
 
-/// The first bytes of a file, as they came with it when it was opened.
+/// The leading bytes of a file, prefetched when it was opened.
 struct Head {
     bytes: Bytes,
-    /// How much had been written before it was opened.
+    /// The value of the volume's write counter before the file was opened.
     writes: u64,
-    /// From when on they may be others.
+    /// When the bytes expire.
     ends: Instant,
 }
 
 impl OpenFile {
-    /// A file that the node has just opened.
+    /// Wraps a file that the node has just opened.
     pub(crate) fn new(
         shared: Arc<Shared>,
         inodes: Inodes,
@@ -104,7 +104,7 @@ impl OpenFile {
         file
     }
 
-    /// Keeps its first bytes, which came with it; `writes` had been counted before they did.
+    /// Caches the prefetched bytes. `writes` is the write counter from before they were fetched.
     pub(crate) fn keep_head(&self, bytes: Bytes, writes: u64) {
         let ends = Instant::now() + HEAD_KEPT_FOR;
         *self.head.lock() = Some(Head {
@@ -114,7 +114,8 @@ impl OpenFile {
         });
     }
 
-    /// What was asked for, if it came with the file just now and nothing was written since.
+    /// Returns the requested range from the prefetched bytes, if they are fresh and nothing has
+    /// been written since.
     fn take_head(&self, offset: u64, length: usize) -> Option<Bytes> {
         let Head {
             bytes,
@@ -137,41 +138,41 @@ impl OpenFile {
         self.ino
     }
 
-    /// How long the node may take to answer.
+    /// Returns how long a call to the node may take, including retries.
     pub(crate) fn patience(&self) -> Duration {
         self.shared.patience
     }
 
     pub(crate) fn locks(&self) -> Result<&Arc<Locks>> {
         let locks = self.shared.locks.as_ref();
-        locks.ok_or_else(|| Error::unsupported("this node keeps no locks for mounts; upgrade it"))
+        locks.ok_or_else(|| Error::unsupported("this node does not support locks across mounts; upgrade it"))
     }
 
-    /// The locks on it have ended: what was written under them is not to be stored, since others may
-    /// have changed the file. Who opens it from now on begins with what the node has.
+    /// Discards the unflushed writes after the file's locks have expired, because other clients may
+    /// have changed the file. Later opens start from the node's content.
     pub(crate) fn forsake(&self) {
         self.is_forsaken.store(true, Ordering::Release);
         self.shared.open.forget_writer(self);
     }
 
-    /// Whether something was written to it and not flushed.
+    /// Returns whether the file has unflushed writes.
     pub(crate) fn is_written(&self) -> bool {
         self.written.load(Ordering::Acquire)
     }
 
-    /// Bytes that are not flushed.
+    /// Returns the number of unflushed bytes.
     pub(crate) fn held(&self) -> usize {
         self.counted.load(Ordering::Acquire)
     }
 
-    /// Whether something was written so long ago and not flushed.
+    /// Returns whether a write has been unflushed for at least `age`.
     pub(crate) fn is_older_than(&self, age: Duration) -> bool {
         self.since
             .lock()
             .is_some_and(|since| since.elapsed() >= age)
     }
 
-    /// Sends what has gathered.
+    /// Sends the buffered writes.
     pub(crate) async fn send_gathered(&self) -> Result<()> {
         if !self.gathered.load(Ordering::Acquire) {
             return Ok(());
@@ -180,7 +181,7 @@ impl OpenFile {
         self.send_for_others(&mut state).await
     }
 
-    /// Sends what has gathered, and sees that the node still has what was sent before.
+    /// Sends the buffered writes, and checks that the node still has the earlier ones.
     pub(crate) async fn settle(&self) -> Result<()> {
         if !self.is_written() {
             return Ok(());
@@ -196,15 +197,15 @@ impl OpenFile {
         self.send_for_others(&mut state).await
     }
 
-    /// Whoever reads goes on with what the node has, should what was written be lost: those who
-    /// wrote it are told.
+    /// Sends the buffered writes on behalf of a reader. If the writes were lost, the reader
+    /// continues with the node's content and only the writers get the error.
     async fn send_for_others(&self, state: &mut State) -> Result<()> {
         let sent = self.send(state, Finish::Nothing).await;
         let is_given_up = state.is_changed || self.is_forsaken.load(Ordering::Acquire);
         if is_given_up { Ok(()) } else { sent }
     }
 
-    /// Cuts or extends it, as part of what is written.
+    /// Truncates or extends the file, in order with the other writes.
     pub(crate) async fn resize(&self, size: u64) -> Result<()> {
         self.write(Piece::Truncate(size)).await
     }
@@ -212,7 +213,7 @@ impl OpenFile {
     pub(crate) async fn write(&self, write: Piece) -> Result<()> {
         if !self.writes {
             return Err(Error::denied(
-                "this file was opened to read; open it to write",
+                "the file is open only for reading; open it for writing",
             ));
         }
         if let Piece::Put(offset, bytes) = &write {
@@ -301,7 +302,8 @@ impl OpenFile {
         self.send(&mut state, Finish::Fsync).await
     }
 
-    /// Sends all there is, and finishes. What fails is as it was, to be tried again.
+    /// Sends all unsent writes and then applies `finish`. After a failure, the writes stay in the
+    /// log for a later attempt.
     async fn send(&self, state: &mut State, finish: Finish) -> Result<()> {
         let mut patience = Patience::new(self.shared.patience);
         let sent = loop {
@@ -324,7 +326,7 @@ impl OpenFile {
         sent
     }
 
-    /// Makes one call; says whether it was the last.
+    /// Makes one call to the node, and returns whether it was the last.
     async fn step(&self, state: &mut State, finish: Finish) -> Result<bool> {
         self.check(state)?;
         let handle = self.handle(state).await?;
@@ -369,7 +371,7 @@ impl OpenFile {
         }
     }
 
-    /// The number of the open file; opened again if the node has forgotten it.
+    /// Returns the node's handle for the file, reopening the file if the node has lost it.
     async fn handle(&self, state: &mut State) -> Result<u64> {
         if let Some(handle) = state.handle {
             return Ok(handle);
@@ -382,7 +384,8 @@ impl OpenFile {
         Ok(handle)
     }
 
-    /// Sees that what is sent once more does not go over what others did since.
+    /// Checks that resending the writes will not overwrite changes that other clients have made
+    /// since.
     async fn reconcile(&self, state: &mut State, handle: u64, stat: &Stat) -> Result<()> {
         let is_kept = match state.journal.reopened(stat.version, stat.size) {
             Reopened::AsBefore => return Ok(()),
@@ -395,18 +398,18 @@ impl OpenFile {
         }
         tracing::error!(
             ino = self.ino,
-            "the node has lost what was written to a file and not flushed, and others have changed \
-             the file since: it is not written once more"
+            "discarding unflushed writes to a file: the node lost them, and another \
+             client has since changed the file"
         );
         state.journal = Journal::default();
         state.is_changed = true;
         self.note(state);
-        // Who opens it from now on begins with what the node has.
+        // Later opens start from the node's content.
         self.shared.open.forget_writer(self);
         Ok(())
     }
 
-    /// Whether the file has all of these bytes.
+    /// Returns whether the file contains all of these byte ranges.
     async fn has(&self, handle: u64, image: Vec<(u64, Bytes)>) -> Result<bool> {
         for (offset, bytes) in image {
             if self.inodes.read(handle, offset, bytes.len()).await? != bytes {
@@ -421,7 +424,7 @@ impl OpenFile {
             self.shared.open.forget_handle(handle);
             tracing::info!(
                 ino = self.ino,
-                "the node has lost an open file; it is opened again"
+                "the node lost the handle of an open file; reopening the file"
             );
             state.journal.lost();
         }
@@ -452,7 +455,7 @@ impl OpenFile {
             .await
     }
 
-    /// Asks something of the open file that may be asked twice.
+    /// Makes an idempotent call on the file's handle, with retries.
     pub(crate) async fn ask<T, F>(&self, call: impl Fn(u64) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -472,7 +475,7 @@ impl OpenFile {
                         self.lost(&mut state);
                     }
                     drop(state);
-                    // What only lost handles knew of the file comes first.
+                    // Resend the writes that the node lost before retrying.
                     self.shared.open.settle(self.ino).await?;
                 }
                 Err(error) => patience.rest(error).await?,
@@ -488,7 +491,7 @@ impl OpenFile {
         }
         let mut state = self.state.lock().await;
         if flushed.is_err() {
-            // Nobody is left to try again.
+            // This was the last writer, so the flush will not be retried.
             state.journal = Journal::default();
             self.note(&state);
         }
@@ -497,11 +500,11 @@ impl OpenFile {
         };
         let is_refused = |error: &Error| error.kind() != Kind::Unavailable;
         if flushed.as_ref().is_err_and(is_refused) && self.shared.open.forget_handle(handle) {
-            // What is read from now on is not to be what the node was sent and could not store. An
-            // error says that it ends with its lease.
+            // Close synchronously, so that later reads do not see data that the node received but
+            // could not store. If closing fails, the handle expires with its lease.
             let patience = Patience::new(self.shared.patience);
             let closed = patience.once(self.inodes.close(vec![handle])).await;
-            tracing::debug!(ino = self.ino, ?closed, "closed with what was not stored");
+            tracing::debug!(ino = self.ino, ?closed, "closed a file whose writes could not be stored");
         } else {
             self.shared.open.close_handle(handle);
         }
@@ -528,22 +531,22 @@ fn check_size(size: u64) -> Result<()> {
     if size <= CONTENT_BYTES_MAX {
         return Ok(());
     }
-    Err(Error::limit("a file has at most 64 GiB").with("size", size))
+    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
 }
 
 fn changed(ino: u64) -> Error {
     let error = Error::corrupt(
-        "the node has lost what was written to the file and not flushed, and others have changed \
-         the file since; open it again and write anew",
+        "the node lost unflushed writes to the file, and another client has since changed \
+         it; reopen the file and write again",
     );
     error.with("ino", ino)
 }
 
-/// Whether the node does not know the open file, as after a restart.
+/// Returns whether the error means that the node does not know the handle, as after a restart.
 fn is_lost(error: &Error) -> bool {
     error.kind() == Kind::NotFound && error.fact("handle").is_some()
 }
 
 pub(crate) fn unnumbered() -> Error {
-    Error::unsupported("the node opened a file and gave it no number; upgrade it")
+    Error::unsupported("the node opened a file but returned no handle; upgrade the node")
 }

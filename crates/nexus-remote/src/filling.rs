@@ -1,9 +1,11 @@
-//! What is known of directories that the mount is filling, so that a new file there is one call and not four.
+//! Caches the names and attributes of directories that the mount is populating, so that creating a
+//! file takes one call to the node instead of four.
 //!
-//! Before it makes a name, the kernel asks whether there is one, and for the directory's attributes, which each new
-//! name voids (`fuse_dir_changed` in `fs/fuse/dir.c`). The mount knows both of a directory that it has made, until the
-//! change feed tells of others' work there. News takes a moment, so it goes by what it knows only while it makes name
-//! after name: who makes one file and looks for another's finds it at once.
+//! Before it creates an entry, the kernel looks up the name and requests the directory's
+//! attributes, which each new entry invalidates (`fuse_dir_changed` in `fs/fuse/dir.c`). For a
+//! directory that it created, the mount knows both until the change feed reports another client's
+//! change there. The feed has a delay, so the cache is used only during a burst of creations. A
+//! program that creates one file and then looks for another client's file finds it immediately.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -13,10 +15,10 @@ use nexus_types::{Ino, Record, Stat};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-/// So many names in a row, none later than [`GAP_MAX`] after the one before.
+/// The number of creations that make a burst, each within [`GAP_MAX`] of the previous one.
 const ROW_MIN: usize = 8;
 const GAP_MAX: Duration = Duration::from_millis(250);
-/// After so many names and directories all is forgotten.
+/// The cache is cleared after this many names and directories have been added.
 const NOTED_MAX: usize = 1 << 17;
 
 #[derive(Default)]
@@ -25,15 +27,17 @@ pub(crate) struct Filling(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     attributes: HashMap<Ino, Stat>,
-    /// A name that is not among those of its directory is not there.
+    /// All names that may exist in each directory. A name that is missing from its directory's set
+    /// does not exist.
     names: HashMap<Ino, HashSet<Box<str>>>,
     noted: usize,
     now: Moment,
-    /// How many names were made in a row, and when the last.
+    /// The number of consecutive creations, and the time of the last.
     row: Option<(usize, Instant)>,
 }
 
-/// Taken before a call: its answer is of no use if something it may have missed has happened since.
+/// Change counters, read before a call. The response is not cached if the counters have changed
+/// since.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Moment {
     own_changes: u64,
@@ -61,7 +65,7 @@ impl Filling {
         self.in_a_row()?.attributes.get(&directory).cloned()
     }
 
-    /// The node has told attributes that were asked for `since`.
+    /// Caches attributes that the node returned for a request sent at `since`.
     pub(crate) fn told(&self, stat: &Stat, since: Moment) {
         let mut known = self.0.lock();
         if stat.is_dir() && known.now == since {
@@ -70,7 +74,7 @@ impl Filling {
         }
     }
 
-    /// Before each call that may bring a name, whatever becomes of it.
+    /// Records a name before any call that may create it, whether or not the call succeeds.
     pub(crate) fn expect(&self, (directory, name): Name<'_>) {
         let mut known = self.0.lock();
         known.make_room();
@@ -79,12 +83,12 @@ impl Filling {
         }
     }
 
-    /// The node has made something in a directory that was asked for `since`.
+    /// Records an entry that the node created for a request sent at `since`.
     pub(crate) fn made(&self, directory: Ino, new: &Stat, since: Moment) {
         let mut known = self.0.lock();
         known.row = Some((known.row_length() + 1, Instant::now()));
         known.now.own_changes += 1;
-        // One commit gave both their times.
+        // The same commit set the times of the new entry and of its directory.
         if let Some(stat) = known.attributes.get_mut(&directory) {
             stat.changed = stat.changed.max(new.created);
             stat.modified = stat.modified.max(new.created);
@@ -94,14 +98,14 @@ impl Filling {
         }
     }
 
-    /// After any other call that may have changed attributes of a directory.
+    /// Drops the cached attributes after any other call that may have changed a directory.
     pub(crate) fn changed(&self) {
         let mut known = self.0.lock();
         known.now.own_changes += 1;
         known.attributes = HashMap::new();
     }
 
-    /// Others have made a commit.
+    /// Drops the entries that another client's commit affects.
     pub(crate) fn heard(&self, record: &Record) {
         let mut known = self.0.lock();
         known.now.other_changes += 1;
@@ -116,7 +120,7 @@ impl Filling {
         }
     }
 
-    /// Others may have changed anything.
+    /// Clears the cache when other clients may have changed anything.
     pub(crate) fn forget(&self) {
         let mut known = self.0.lock();
         known.now.other_changes += 1;

@@ -1,4 +1,5 @@
-//! What was written to a file and is not known to be flushed, in order.
+//! The in-memory write-ahead log of an open file: the writes that the node has not yet confirmed as
+//! flushed, in order.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -13,41 +14,41 @@ mod covered;
 #[cfg(test)]
 mod tests;
 
-/// Bytes of one call.
+/// The maximum number of bytes in one call.
 pub(crate) const CALL_BYTES_MAX: usize = 1 << 20;
-/// Pieces of one call.
+/// The maximum number of writes in one call.
 const CALL_PIECES_MAX: usize = 1_024;
-/// A write below this is added to the one before it where the two touch.
+/// A write smaller than this is merged with the previous one if the two are adjacent.
 const JOINED_BYTES_MAX: usize = 64 << 10;
 
-/// What was written to a file and is not known to be flushed: first what the node has, then what
-/// is on its way, then what has gathered.
+/// The unflushed writes of a file: first those that the node has acknowledged, then those in
+/// flight, then those that are only buffered.
 #[derive(Default)]
 pub(crate) struct Journal {
     entries: VecDeque<Entry>,
     has: usize,
     under_way: usize,
-    /// Of the call that is under way, or was the last.
+    /// The sequence number of the current or most recent call.
     sequence: u64,
-    /// Bytes of all entries.
+    /// The total size of all entries.
     bytes: usize,
-    /// Bytes of those that have gathered.
+    /// The total size of the entries that are only buffered.
     gathered: usize,
     /// The file's size before the first entry.
     base: u64,
-    /// The file's version before the first entry that the node has, or had.
+    /// The file's version before the first entry that the node acknowledged.
     version: u64,
-    /// What the node had when it lost the file.
+    /// The number of acknowledged entries at the time when the node lost the handle.
     had: usize,
-    /// What was on its way then, next to that.
+    /// The number of entries that were in flight at that time.
     in_doubt: usize,
 }
 
 struct Entry {
     what: What,
-    /// Where it ended: as the node said, or else as is to be expected.
+    /// The offset at which the write ended, as reported by the node or else as predicted.
     end: Option<u64>,
-    /// An append that a node may have kept before it was lost.
+    /// Whether this is an append that the node may have stored before it lost the handle.
     doubtful: bool,
 }
 
@@ -59,34 +60,35 @@ enum What {
 
 enum Data {
     Whole(Bytes),
-    /// Of several writes.
+    /// The data of several merged writes.
     Joined(BytesMut),
 }
 
-/// What to do next.
+/// The next step in sending the log.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Nothing: the node has it all.
+    /// The node has acknowledged every entry.
     Done,
-    /// Make this call, or make it again.
+    /// Send or resend these writes with this sequence number.
     Call(u64, Vec<Piece>),
-    /// See whether these bytes are there already.
+    /// Check whether the file already contains these bytes at this offset.
     Check(u64, Bytes),
 }
 
-/// What to make of a file that was lost and is open again.
+/// How to continue with a file that was reopened after the node lost its handle.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reopened {
-    /// It is as it was before the first entry: all is to be sent.
+    /// The file is as it was before the first entry, so all entries must be resent.
     AsBefore,
-    /// It has another version. If these bytes are there, that is of what the node had.
+    /// The file has a new version. If it contains these bytes, that version consists of the
+    /// acknowledged entries.
     Compare(Vec<(u64, Bytes)>),
-    /// Others have changed it.
+    /// Another client has changed the file.
     Changed,
 }
 
 impl Journal {
-    /// Of a file of this size.
+    /// Creates an empty log for a file of this size.
     pub(crate) fn new(size: u64) -> Self {
         Self {
             base: size,
@@ -98,17 +100,17 @@ impl Journal {
         self.entries.is_empty()
     }
 
-    /// Bytes that it holds.
+    /// Returns the total size of all entries.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether there is something that the node does not have.
+    /// Returns whether any entry has not been acknowledged.
     pub(crate) fn is_unsent(&self) -> bool {
         self.has < self.entries.len()
     }
 
-    /// Whether so much has gathered that it is to be sent.
+    /// Returns whether enough writes are buffered to fill a call.
     pub(crate) fn is_full(&self) -> bool {
         let gathered = self.entries.len() - self.has - self.under_way;
         self.gathered >= CALL_BYTES_MAX || gathered >= CALL_PIECES_MAX
@@ -152,7 +154,7 @@ impl Journal {
         });
     }
 
-    /// The last entry, if it may still grow by `more` bytes and `touches` them.
+    /// Returns the last entry if it is unsent, has room for `more` bytes and satisfies `touches`.
     fn joinable(&mut self, more: usize, touches: impl Fn(&Entry) -> bool) -> Option<&mut Entry> {
         let may_grow = self.entries.len() > self.has + self.under_way;
         let last = self.entries.back_mut().filter(|_| may_grow)?;
@@ -160,7 +162,7 @@ impl Journal {
         (fits && !last.doubtful && touches(last)).then_some(last)
     }
 
-    /// What to do next. A call is the same until it is [answered](Self::answered).
+    /// Returns the next step. The same call is returned until it is [answered](Self::answered).
     pub(crate) fn next(&mut self) -> Next {
         let rest = self.entries.range(self.has..);
         if self.under_way == 0 {
@@ -183,7 +185,7 @@ impl Journal {
         Next::Call(self.sequence, call.map(Entry::piece).collect())
     }
 
-    /// The node has done the call.
+    /// Records that the node has applied the call in flight.
     pub(crate) fn answered(&mut self, Written { ends, version }: &Written) {
         if self.has == 0 {
             self.version = *version;
@@ -196,12 +198,12 @@ impl Journal {
         self.under_way = 0;
     }
 
-    /// Whether nothing is left to send after the call that is under way.
+    /// Returns whether nothing is left to send after the call in flight.
     pub(crate) fn is_last_call(&self) -> bool {
         self.has + self.under_way == self.entries.len()
     }
 
-    /// What was to be [checked](Next::Check) is there, or is not.
+    /// Records the result of a [check](Next::Check).
     pub(crate) fn checked(&mut self, is_there: bool) {
         let Some(entry) = self.entries.get_mut(self.has) else {
             return;
@@ -213,13 +215,13 @@ impl Journal {
         }
     }
 
-    /// The number to flush with, when there is nothing left to send.
+    /// Returns the sequence number for a flush when there are no writes left to send.
     pub(crate) fn next_sequence(&mut self) -> u64 {
         self.sequence += 1;
         self.sequence
     }
 
-    /// The node has made a version of what it has.
+    /// Removes the acknowledged entries after the node has committed them as a version.
     pub(crate) fn flushed(&mut self) {
         for entry in self.entries.drain(..self.has) {
             self.bytes -= entry.len();
@@ -228,8 +230,8 @@ impl Journal {
         self.has = 0;
     }
 
-    /// The node's memory of the file is gone. What it had and had not flushed is to be sent once
-    /// more, and numbered anew.
+    /// Records that the node has lost the handle. The unflushed entries must be resent, with new
+    /// sequence numbers.
     pub(crate) fn lost(&mut self) {
         let mut size = self.base;
         let (known, sent) = (self.has, self.has + self.under_way);
@@ -247,8 +249,8 @@ impl Journal {
         (self.has, self.under_way, self.sequence) = (0, 0, 0);
     }
 
-    /// What to make of the file, which is open again with this version and size. What the node
-    /// never had may go after whatever others did.
+    /// Decides how to continue with a file that was reopened with this version and size. Entries
+    /// that the node never acknowledged may be applied after other clients' changes.
     pub(crate) fn reopened(&self, version: u64, size: u64) -> Reopened {
         if self.had == 0 || version == self.version {
             return Reopened::AsBefore;
@@ -260,7 +262,8 @@ impl Journal {
         }
     }
 
-    /// What the node had, the file still has.
+    /// Records that the file still contains the entries that were acknowledged before the handle
+    /// was lost.
     pub(crate) fn kept(&mut self) {
         for entry in self.entries.range_mut(..self.had) {
             entry.doubtful = false;
@@ -269,7 +272,8 @@ impl Journal {
         self.has = self.had;
     }
 
-    /// Sizes that the file may have with what the node had, and some of what was on its way.
+    /// Returns the sizes that the file can have after the acknowledged entries and any prefix of
+    /// those in flight.
     fn sizes(&self) -> Vec<u64> {
         let mut size = self.base;
         let sizes = self.entries.iter().take(self.had + self.in_doubt);
@@ -280,7 +284,7 @@ impl Journal {
         sizes.skip(self.had - 1).collect()
     }
 
-    /// The bytes that the node had and that nothing after them has written over, or may have.
+    /// Returns the acknowledged byte ranges that no later entry can have overwritten.
     fn image(&self) -> Vec<(u64, Bytes)> {
         let mut covered = Covered::default();
         let mut image = Vec::new();
@@ -309,7 +313,7 @@ impl Entry {
     }
 
     fn join(&mut self, bytes: &Bytes) {
-        // It was that of the shorter one.
+        // The recorded end was that of the entry before the merge.
         self.end = None;
         if let What::Put(_, data) | What::Append(data) = &mut self.what {
             data.join(bytes);
@@ -335,7 +339,7 @@ impl Entry {
         }
     }
 
-    /// Where the file is another with it.
+    /// Returns the range of the file that this entry changes.
     fn touches(&self) -> Range<u64> {
         let length = self.len() as u64;
         match self.what {
@@ -348,7 +352,7 @@ impl Entry {
         }
     }
 
-    /// How large a file of this size is with it.
+    /// Returns the size that a file of `size` bytes has after this entry.
     fn size_after(&self, size: u64) -> u64 {
         let length = self.len() as u64;
         match &self.what {
@@ -385,7 +389,7 @@ impl Data {
         }
     }
 
-    /// The bytes; they grow no more.
+    /// Returns the bytes, freezing the buffer of merged writes.
     fn whole(&mut self) -> Bytes {
         if let Self::Joined(bytes) = self {
             *self = Self::Whole(std::mem::take(bytes).freeze());

@@ -1,26 +1,26 @@
-//! A zone on a node elsewhere, as a mount needs it: a [`Volume`](nexus_fuse_engine::Volume) over gRPC.
-//! This crate is meant for users who embed Nexus.
+//! A [`Volume`](nexus_fuse_engine::Volume) over gRPC, for mounting a zone of a remote node. This
+//! crate is meant for users who embed Nexus.
 //!
-//! What is written to a file gathers here and goes to the node in calls of a megabyte, at the
-//! latest when somebody reads it, or asks for its size, through the same volume. It is kept until
-//! the node has made it a version: a node that is killed and started again is sent it once more.
-//! Calls that the node does not answer are made again until the volume's patience ends; then they
-//! fail as `Unavailable`.
+//! Writes to a file are buffered and sent to the node in calls of up to 1 MiB, at the latest when
+//! the file is read or its size is requested through the same volume. They stay in memory until the
+//! node has committed them as a version, and are resent if the node restarts. Calls that get no
+//! response are retried for the time given by [`Options::patience`], and then fail with
+//! `Unavailable`.
 //!
-//! | file | what |
+//! | module | purpose |
 //! | --- | --- |
-//! | `volume` | names, attributes, metadata |
-//! | `shared` | what all who use a volume share |
-//! | `filling` | what is known of directories that the mount is filling |
+//! | `volume` | names, attributes and metadata |
+//! | `shared` | the state shared by all callers of a volume |
+//! | `directory_cache` | the cache for directories that the mount is populating |
 //! | `file` | an open file |
-//! | `remote_file` | the same, as the kernel has it |
+//! | `remote_file` | one open of a file by the kernel |
 //! | `past` | past states of the zone |
-//! | `journal` | what was written to it and is not flushed |
-//! | `locks` | `flock` and `fcntl`, which the node keeps for all mounts |
-//! | `open_files` | which files are open: leases, and who has something to send |
-//! | `patience` | calls made again |
-//! | `feed` | the change feed, over lost connections |
-//! | `convert` | between the client's types and the filesystem's |
+//! | `write_ahead_log` | the unflushed writes of a file |
+//! | `locks` | `flock` and `fcntl` locks, which the node holds for all mounts |
+//! | `open_files` | the table of open files, their leases and background flushing |
+//! | `retry` | retrying calls with backoff |
+//! | `feed` | the change feed, with reconnection |
+//! | `convert` | conversions between client and filesystem types |
 #![deny(missing_docs)]
 
 mod convert;

@@ -1,4 +1,4 @@
-//! Locks of programs, which the node keeps for all mounts.
+//! The client side of `flock` and `fcntl` locks, which the node holds for all mounts under a lease.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use crate::file::OpenFile;
 use crate::open_files::OpenFiles;
 
-/// How often the node is told that the locks are in use; it waits for half a minute.
+/// How often the lease is renewed. The node expires it after 30 seconds.
 const RENEW_EVERY: Duration = Duration::from_secs(8);
-/// Longest wait in one call, so that a node that has gone is noticed.
+/// The longest wait within one call, so that a lost node is noticed.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The locks of a mount's programs.
+/// The locks of the programs that use one mount.
 pub(crate) struct Locks {
     inodes: Inodes,
     open: Arc<OpenFiles>,
@@ -25,24 +25,24 @@ pub(crate) struct Locks {
 
 #[derive(Default)]
 struct State {
-    /// What the node knows them by; none once it has forgotten it.
+    /// The node's id for this mount's locks, or `None` once the lease has expired.
     locker: Option<u64>,
-    /// Who may have some, by inode.
+    /// The owners that may hold locks, by inode.
     held: HashMap<u64, HashSet<Owner>>,
-    /// Who had some that have ended, and has not been told.
+    /// The owners whose locks have expired and that have not been notified yet.
     lost: HashSet<(u64, Owner)>,
 }
 
 type Owner = (FileLockKind, u64);
 
 impl Locks {
-    /// None where the node keeps no locks for mounts.
+    /// Starts the lease. Returns `None` if the node does not support locks across mounts.
     pub(crate) async fn start(inodes: Inodes, open: Arc<OpenFiles>) -> Result<Option<Arc<Self>>> {
         let locker = match inodes.open_locker().await {
             Err(error) if error.kind() == Kind::Unsupported => {
                 tracing::warn!(
-                    "this node is older than this program: locks hold among the programs of this \
-                     mount alone"
+                    "the node is too old to share locks across mounts; locks apply only \
+                     within this mount"
                 );
                 return Ok(None);
             }
@@ -69,14 +69,15 @@ impl Locks {
         Ok(*self.state.lock().locker.get_or_insert(new))
     }
 
-    /// What a write to a file stands on: the node refuses it once the locks have ended.
+    /// Returns the locker id that fences writes to a locked file. The node refuses such a write
+    /// once the lease has expired.
     pub(crate) fn behind(&self, ino: u64) -> Option<u64> {
         let state = self.state.lock();
         state.locker.filter(|_| state.held.contains_key(&ino))
     }
 
-    /// The node has forgotten the locks: who had some may have been followed by others. What was
-    /// written to these files and is not flushed is given up.
+    /// Handles an expired lease. Other clients may have taken the locks since, so unflushed writes
+    /// to the locked files are discarded.
     pub(crate) fn ended(&self, locker: u64) {
         let mut state = self.state.lock();
         if state.locker != Some(locker) {
@@ -86,7 +87,8 @@ impl Locks {
         for (ino, owners) in std::mem::take(&mut state.held) {
             tracing::error!(
                 ino,
-                "the node was away for too long: the locks on a file have ended"
+                "the locks on a file expired because the node restarted or was \
+                 unreachable for too long"
             );
             state
                 .lost
@@ -120,7 +122,7 @@ impl Locks {
         }
     }
 
-    /// Says whether the owner has others on the file.
+    /// Releases a lock, and returns whether the owner still has other locks on the file.
     pub(crate) async fn unlock(&self, file: &OpenFile, lock: &FileLock) -> Result<bool> {
         let (ino, owner) = (file.ino(), (lock.kind, lock.owner));
         let locker = {
@@ -158,7 +160,8 @@ impl Locks {
         }
     }
 
-    /// Waits for a lock that is in the way, for so long or less.
+    /// Waits up to `wait` for a conflicting lock to be released, and returns the lock if it is
+    /// still held.
     pub(crate) async fn in_the_way(
         &self,
         file: &OpenFile,
@@ -177,7 +180,7 @@ impl Locks {
     }
 }
 
-/// Tells the node that the locks are in use, for as long as there is somebody to use them.
+/// Renews the lease periodically until the locks are dropped.
 async fn renew(locks: Weak<Locks>) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
@@ -189,22 +192,22 @@ async fn renew(locks: Weak<Locks>) {
         match tokio::time::timeout(RENEW_EVERY, known).await {
             Ok(Ok(true)) => {}
             Ok(Ok(false)) => locks.ended(locker),
-            failed => tracing::debug!(?failed, "the lease of the locks could not be renewed"),
+            failed => tracing::debug!(?failed, "cannot renew the lease on file locks"),
         }
     }
 }
 
-/// The locker that the node has forgotten, if that is the error.
+/// Returns the id of the expired locker, if the error reports one.
 pub(crate) fn ended(error: &Error) -> Option<u64> {
     let locker = error.fact("locker")?.parse().ok()?;
     (error.kind() == Kind::NotFound).then_some(locker)
 }
 
-/// What who had a lock is told, once.
+/// Returns the error for the owner of an expired lock.
 pub(crate) fn lost(ino: u64) -> Error {
     let error = Error::corrupt(
-        "the node was away for too long, and the lock on the file has ended; others may have \
-         changed the file since; open it again",
+        "the lock expired because the node restarted or was unreachable for too long; the \
+         file may have changed, so reopen it",
     );
     error.with("ino", ino)
 }

@@ -1,4 +1,5 @@
-//! Which files are open: the leases of their handles, and who has something to send.
+//! The table of open remote files, with background tasks that renew leases, close handles and flush
+//! old writes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -14,40 +15,40 @@ use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 use crate::file::OpenFile;
 
-/// How often the node is told that handles are in use; it waits for a minute.
+/// How often the leases of handles are renewed. The node expires them after a minute.
 const RENEW_EVERY: Duration = Duration::from_secs(10);
-/// How long a handle waits to be closed, for others to come with it.
+/// How long closing a handle is delayed, so that several handles are closed in one call.
 const GATHER_FOR: Duration = Duration::from_millis(5);
-/// Most handles named in one call.
+/// The maximum number of handles in one call.
 const NAMED_MAX: usize = 16_384;
 
-/// Above this in all journals, the fullest is flushed.
+/// When all write-ahead logs together reach this size, the largest is flushed.
 const JOURNALS_BYTES_MAX: usize = 256 << 20;
-/// What waits longer to be flushed, in a file that stays open, is flushed.
+/// Writes to a file that stays open are flushed after this time.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// So many such files at a time.
+/// The number of such files that are flushed concurrently.
 const AGING_MAX: usize = 16;
 
 type Writers = HashMap<u64, Weak<OpenFile>>;
 
 /// The open files of a volume.
 pub(crate) struct OpenFiles {
-    /// Those that are open for writing, by inode.
+    /// The files that are open for writing, by inode.
     writers: Mutex<Writers>,
     handles: Mutex<HashSet<u64>>,
-    /// Made and opened in one call, and not yet asked for.
+    /// The files that the node opened when it created them, and that the kernel has not opened yet.
     made: Mutex<HashMap<u64, Opened>>,
-    /// Bytes that the journals of all files hold.
+    /// The total size of all write-ahead logs.
     held: AtomicUsize,
-    /// Counts what is written to any file.
+    /// Counts writes to all files.
     writes: AtomicU64,
     closing: UnboundedSender<u64>,
 }
 
 impl OpenFiles {
-    /// With tasks that renew and close handles until it is dropped.
+    /// Creates the table and starts its background tasks, which run until it is dropped.
     pub(crate) fn start(inodes: Inodes) -> Arc<Self> {
-        // At most as many wait to be closed as were open.
+        // The queue is bounded by the number of handles that were open.
         let (closing, closed) = mpsc::unbounded_channel();
         let files = Arc::new(Self {
             writers: Mutex::default(),
@@ -67,20 +68,20 @@ impl OpenFiles {
         self.handles.lock().insert(handle);
     }
 
-    /// Has a handle closed; nobody waits for it.
+    /// Queues a handle to be closed in the background.
     pub(crate) fn close_handle(&self, handle: u64) {
         if self.forget_handle(handle) {
-            // An error says that the volume is being dropped; the lease ends by itself.
+            // Sending fails only while the volume is being dropped. The lease then expires.
             let _ = self.closing.send(handle);
         }
     }
 
-    /// The node does not know it any more.
+    /// Stops renewing a handle, and returns whether it was in the table.
     pub(crate) fn forget_handle(&self, handle: u64) -> bool {
         self.handles.lock().remove(&handle)
     }
 
-    /// Keeps a file that was made and opened, for the call that asks for it.
+    /// Stores a file that the node opened on creation, for the `open` call that follows.
     pub(crate) fn keep_made(&self, opened: Opened) {
         if let Some(handle) = opened.handle {
             self.add_handle(handle);
@@ -94,7 +95,7 @@ impl OpenFiles {
         opened.handle.is_some_and(known).then_some(opened)
     }
 
-    /// The open file of all who write to an inode; made if nobody does.
+    /// Returns the open file that all writers of an inode share, creating it for the first writer.
     pub(crate) fn join(&self, ino: u64, make: impl FnOnce() -> Arc<OpenFile>) -> Arc<OpenFile> {
         let mut writers = self.writers.lock();
         if let Some(file) = writers.get(&ino).and_then(Weak::upgrade) {
@@ -106,7 +107,7 @@ impl OpenFiles {
         file
     }
 
-    /// Somebody who wrote closes it; says whether that was the last.
+    /// Removes one writer of a file, and returns whether it was the last.
     pub(crate) fn leave(&self, file: &OpenFile) -> bool {
         let mut writers = self.writers.lock();
         let is_last = file.users.fetch_sub(1, Ordering::Relaxed) == 1;
@@ -116,12 +117,12 @@ impl OpenFiles {
         is_last
     }
 
-    /// Nobody joins it from now on.
+    /// Removes the file from the table, so that new writers do not share it.
     pub(crate) fn forget_writer(&self, file: &OpenFile) {
         forget(&mut self.writers.lock(), file);
     }
 
-    /// The file, if it is open for writing.
+    /// Returns the file if it is open for writing.
     pub(crate) fn writer(&self, ino: u64) -> Option<Arc<OpenFile>> {
         self.writers.lock().get(&ino).and_then(Weak::upgrade)
     }
@@ -131,7 +132,7 @@ impl OpenFiles {
         writers.values().filter_map(Weak::upgrade).collect()
     }
 
-    /// Flushes the fullest journals until there is room in all of them.
+    /// Flushes the largest write-ahead logs until their total size is below the limit.
     pub(crate) async fn make_room(&self) -> Result<()> {
         while self.held.load(Ordering::Relaxed) >= JOURNALS_BYTES_MAX {
             let fullest = self
@@ -143,7 +144,7 @@ impl OpenFiles {
             };
             let before = fullest.held();
             let flushed = fullest.flush().await;
-            // One that is given up makes room too.
+            // A failed flush that discarded the writes has also freed space.
             if fullest.held() >= before {
                 flushed?;
             }
@@ -151,7 +152,7 @@ impl OpenFiles {
         Ok(())
     }
 
-    /// Sends what has gathered for a file, so that the node answers for all of it.
+    /// Sends a file's buffered writes, so that the node's responses include them.
     pub(crate) async fn send(&self, ino: u64) -> Result<()> {
         match self.writer(ino) {
             Some(writer) => writer.send_gathered().await,
@@ -159,7 +160,8 @@ impl OpenFiles {
         }
     }
 
-    /// The same, and sees that the node still has what was sent and not flushed.
+    /// Sends a file's buffered writes, and checks that the node still has the earlier unflushed
+    /// ones.
     pub(crate) async fn settle(&self, ino: u64) -> Result<()> {
         match self.writer(ino) {
             Some(writer) => writer.settle().await,
@@ -167,34 +169,34 @@ impl OpenFiles {
         }
     }
 
-    /// Whether the node does not know, or may have lost, what was written to a file.
+    /// Returns whether a file has writes that the node has not received or may have lost.
     pub(crate) fn is_unsettled(&self, ino: u64) -> bool {
         self.writer(ino).is_some_and(|writer| writer.is_written())
     }
 
-    /// Notes that something is written.
+    /// Increments the write counter, which invalidates prefetched bytes.
     pub(crate) fn count_write(&self) {
         self.writes.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// How often something was written, so that who has read something knows whether it may be
-    /// another by now.
+    /// Returns the write counter. A reader compares it to find out whether its data may be stale.
     pub(crate) fn writes(&self) -> u64 {
         self.writes.load(Ordering::Acquire)
     }
 
-    /// Counts bytes that a journal holds.
+    /// Updates the total after the size of one write-ahead log has changed.
     pub(crate) fn count_held(&self, before: usize, now: usize) {
         self.held.fetch_add(now, Ordering::Relaxed);
         self.held.fetch_sub(before, Ordering::Relaxed);
     }
 
-    /// Whether something that was written is not flushed yet.
+    /// Returns whether any written bytes are unflushed.
     pub(crate) fn holds_any(&self) -> bool {
         self.held.load(Ordering::Relaxed) > 0
     }
 
-    /// Closes what was made and opened in one call, and never asked for.
+    /// Closes the files in `made_before` that the kernel never opened, and returns the inodes to
+    /// check next time.
     fn close_made(&self, made_before: &HashSet<u64>) -> HashSet<u64> {
         let mut made = self.made.lock();
         for ino in made_before {
@@ -213,7 +215,7 @@ fn forget(writers: &mut Writers, file: &OpenFile) {
     }
 }
 
-/// Flushes what waits for too long.
+/// Periodically flushes files whose writes are older than `AGE_MAX`.
 async fn age(files: Weak<OpenFiles>) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
@@ -225,7 +227,7 @@ async fn age(files: Weak<OpenFiles>) {
                 tracing::warn!(
                     ino = file.ino(),
                     ?error,
-                    "what is written to an open file waits"
+                    "cannot flush the writes to an open file"
                 );
             }
         };
@@ -235,7 +237,7 @@ async fn age(files: Weak<OpenFiles>) {
     }
 }
 
-/// Tells the node which handles are in use, for as long as there is somebody to use them.
+/// Renews the leases of open handles periodically until the table is dropped.
 async fn renew(inodes: Inodes, files: Weak<OpenFiles>) {
     let mut made = HashSet::new();
     loop {
@@ -249,13 +251,13 @@ async fn renew(inodes: Inodes, files: Weak<OpenFiles>) {
                 Ok(Ok(unknown)) => unknown.iter().for_each(|handle| {
                     files.forget_handle(*handle);
                 }),
-                failed => tracing::debug!(?failed, "leases could not be renewed"),
+                failed => tracing::debug!(?failed, "cannot renew the leases of open files"),
             }
         }
     }
 }
 
-/// Closes handles, those that come together in one call.
+/// Closes queued handles in batches.
 async fn close(inodes: Inodes, mut closed: UnboundedReceiver<u64>) {
     loop {
         let Some(first) = closed.recv().await else {
@@ -270,7 +272,7 @@ async fn close(inodes: Inodes, mut closed: UnboundedReceiver<u64>) {
         }
         let close = inodes.close(handles);
         if let Ok(Err(error)) = tokio::time::timeout(RENEW_EVERY, close).await {
-            tracing::debug!(?error, "handles end with their lease");
+            tracing::debug!(?error, "cannot close file handles; they will expire with their lease");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A past state of a zone elsewhere.
+//! Implements `PastState` for a zone on a remote node.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::convert;
 use crate::patience::patiently;
 use crate::shared::Shared;
 
-/// A past state of a zone elsewhere.
+/// A past state of a zone on a remote node.
 #[derive(Clone)]
 pub(crate) struct RemotePast {
     inodes: Inodes,
@@ -111,7 +111,7 @@ impl PastState for RemotePast {
     }
 
     async fn open(&self, ino: Ino) -> Result<PastFile> {
-        // Whether it may be read, and is a file.
+        // An empty read checks that the inode is a file and that the caller may read it.
         self.ask(|| self.inodes.read_past(ino.0, 0, 0, &self.at))
             .await?;
         Ok(PastFile {
@@ -122,7 +122,7 @@ impl PastState for RemotePast {
     }
 }
 
-/// A file as it was.
+/// An open file of a past state.
 pub(crate) struct PastFile {
     state: RemotePast,
     ino: Ino,

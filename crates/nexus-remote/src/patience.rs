@@ -1,4 +1,4 @@
-//! Calls that are made again until they are answered, and not for ever.
+//! Retries calls to the node with exponential backoff until a deadline.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long calls are made again, from now.
+/// The deadline and current backoff of a call that is being retried.
 pub(crate) struct Patience {
     end: Instant,
     pause: Duration,
@@ -23,14 +23,15 @@ impl Patience {
         }
     }
 
-    /// One try. A node that does not answer in time is as good as none.
+    /// Makes one attempt, which fails with `Unavailable` if the deadline passes.
     pub(crate) async fn once<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
         timeout_at(self.end, call)
             .await
             .unwrap_or_else(|_| Err(no_answer()))
     }
 
-    /// Rests before another try after `error`, if another try may help and there is time for it.
+    /// Sleeps before the next attempt. Returns `error` instead if it is not transient or the
+    /// deadline is too close.
     pub(crate) async fn rest(&mut self, error: Error) -> Result<()> {
         let wakes = Instant::now() + self.pause;
         let passes = error.kind() == Kind::Unavailable || error.fact(RETRY_AFTER_MS).is_some();
@@ -43,8 +44,8 @@ impl Patience {
     }
 }
 
-/// Calls until there is an answer; the call is told whether that of an earlier try was lost, so
-/// that what is asked for may have been done already.
+/// Retries a call until it succeeds, fails permanently or runs out of time. The argument of `call`
+/// is true if an earlier attempt had an unknown outcome and may already have taken effect.
 pub(crate) async fn patiently<T, F>(lasts: Duration, mut call: impl FnMut(bool) -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
@@ -63,7 +64,7 @@ where
 }
 
 fn no_answer() -> Error {
-    Error::unavailable("the node did not answer in time; check that nexus-node is running")
+    Error::unavailable("the node did not respond in time; check that nexus-node is running")
         .outcome_unknown()
 }
 

@@ -1,4 +1,4 @@
-//! A file as the kernel has it open.
+//! Implements `VolumeFile` for one open of a remote file by the kernel.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -14,10 +14,11 @@ use nexus_types::{FileLock, Ino};
 
 use crate::file::OpenFile;
 
-/// A file as the kernel has it open. Dropped without being closed, it closes itself.
+/// One open of a remote file. If it is dropped without being closed, it is closed in the
+/// background.
 pub(crate) struct RemoteFile {
     file: Arc<OpenFile>,
-    /// The file's when it was opened.
+    /// The file's version when it was opened.
     version: u64,
     closed: AtomicBool,
 }
@@ -84,13 +85,13 @@ impl VolumeFile for RemoteFile {
 
     /// # Cancel safety
     ///
-    /// Dropped, it goes on in the background.
+    /// If the future is dropped, closing continues in the background.
     async fn close(self: Arc<Self>) -> Result<()> {
         self.closed.store(true, Ordering::Release);
         let file = Arc::clone(&self.file);
         let closed = tokio::spawn(async move { file.close().await });
         closed.await.unwrap_or_else(|stopped| {
-            let error = Error::unavailable("the file was not closed to the end; look into the log");
+            let error = Error::unavailable("closing the file was interrupted; recent writes may be lost");
             Err(error.because(stopped))
         })
     }
@@ -104,7 +105,7 @@ impl Drop for RemoteFile {
             runtime.spawn(async move {
                 if let Err(error) = file.close().await {
                     let ino = file.ino();
-                    tracing::error!(ino, ?error, "what was written could not be kept");
+                    tracing::error!(ino, ?error, "cannot store the data written to a file");
                 }
             });
         }

@@ -1,4 +1,5 @@
-//! What a volume has in common with those that act for others.
+//! The state that a remote volume shares with the per-caller volumes that `acting_for` derives from
+//! it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +14,20 @@ use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::patience::patiently;
 
-/// What all who use a volume share.
+/// The state shared by all callers of a volume.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Shared {
     pub(crate) patience: Duration,
     pub(crate) durability: Durability,
     pub(crate) open: Arc<OpenFiles>,
     pub(crate) filling: Filling,
-    /// None where the kernel keeps them.
+    /// `None` if the kernel manages locks.
     pub(crate) locks: Option<Arc<Locks>>,
     pub(crate) clock: Arc<dyn Clock>,
-    /// The connection without anybody's name.
+    /// The client, without a caller's session or program name.
     pub(crate) client: Client,
     pub(crate) request_id: String,
-    /// As the operation log has it.
+    /// This mount's actor, as it appears in the operation log.
     pub(crate) actor: String,
 }
 
@@ -35,7 +36,7 @@ impl Shared {
         record.request_id.as_ref() == Some(&self.request_id) && record.actor == self.actor
     }
 
-    /// Makes everything durable that was done before.
+    /// Makes all earlier changes durable.
     pub(crate) async fn sync(&self) -> Result<()> {
         patiently(self.patience, |_| self.client.sync())
             .await

@@ -1,4 +1,4 @@
-//! A zone on a node elsewhere.
+//! [`RemoteVolume`]: the operations on names, attributes and metadata of a zone on a remote node.
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,20 +28,20 @@ use crate::patience::{Patience, patiently};
 use crate::remote_file::RemoteFile;
 use crate::shared::Shared;
 
-/// Commits looked through for a change whose answer was lost.
+/// The number of recent commits that are searched for a change whose response was lost.
 const LOOKED_THROUGH: u32 = 256;
 
-/// How a zone elsewhere is used.
+/// Options for accessing a zone on a remote node.
 #[derive(Clone)]
 pub struct Options {
-    /// How long a call is made again before it fails.
+    /// How long a call is retried before it fails.
     pub patience: Duration,
-    /// When a change is acknowledged, and what was written to a file, once it is flushed. What
-    /// is relaxed, a node that dies may forget, and nobody here hears of it.
+    /// The durability with which changes and flushed writes are acknowledged. With relaxed
+    /// durability, a node that crashes may lose them, and the volume does not detect the loss.
     pub durability: Durability,
-    /// Tells the time that a change made now gets.
+    /// The source of the current time.
     pub clock: Arc<dyn Clock>,
-    /// Names the volume's changes in the operation log; nobody else's may be called the same.
+    /// Identifies this volume's changes in the operation log. No other client may use the same id.
     pub request_id: String,
 }
 
@@ -55,7 +55,7 @@ impl fmt::Debug for Options {
     }
 }
 
-/// A zone on a node elsewhere.
+/// A volume for a zone on a remote node.
 pub struct RemoteVolume {
     client: Client,
     inodes: Inodes,
@@ -63,11 +63,13 @@ pub struct RemoteVolume {
 }
 
 impl RemoteVolume {
-    /// The zone of a client, which must send the same request id with every call.
+    /// Creates a volume for the client's zone. The client must send the same request id with every
+    /// call.
     ///
     /// # Errors
     ///
-    /// `Unauthenticated`, `Unavailable`.
+    /// Returns `Unauthenticated` if the node rejects the key, and `Unavailable` if the node cannot
+    /// be reached.
     pub async fn start(client: Client, options: Options) -> Result<Self> {
         let who = client.whoami().await?;
         let inodes = client.inodes(options.durability);
@@ -91,7 +93,7 @@ impl RemoteVolume {
         })
     }
 
-    /// Asks for something that may be asked twice.
+    /// Makes an idempotent call, with retries.
     async fn ask<T, F>(&self, call: impl Fn() -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -104,7 +106,7 @@ impl RemoteVolume {
         OpenFile::new(shared, inodes, opened, writes)
     }
 
-    /// A file that was just opened to be written, as all who write to it have it.
+    /// Wraps a file that was just opened for writing, sharing it with the inode's other writers.
     fn writer(&self, opened: &Opened) -> RemoteFile {
         let mut is_made = false;
         let file = self.shared.open.join(opened.stat.ino, || {
@@ -112,19 +114,19 @@ impl RemoteVolume {
             self.open_file(opened, true)
         });
         if let (false, Some(handle)) = (is_made, opened.handle) {
-            // Theirs will do.
+            // Use the existing writers' handle and close the new one.
             self.shared.open.add_handle(handle);
             self.shared.open.close_handle(handle);
         }
         RemoteFile::new(file, opened.stat.version)
     }
 
-    /// Opens a file to be read, of which something is read at once as a rule.
+    /// Opens a file for reading and prefetches its first bytes, which are usually read next.
     async fn open_to_read(&self, ino: Ino) -> Result<RemoteFile> {
         let writes = self.shared.open.writes();
         self.shared.open.send(ino.0).await?;
         let opened = self.ask(|| self.inodes.open(ino.0, false, HEAD_BYTES));
-        // A key that opens nothing any more reads nothing that came before either.
+        // The key may have lost access, so invalidate the bytes that were prefetched with it.
         let opened = opened
             .await
             .inspect_err(|_| self.shared.open.count_write())?;
@@ -133,7 +135,7 @@ impl RemoteVolume {
         Ok(RemoteFile::new(file, opened.stat.version))
     }
 
-    /// The attributes of an inode that was seen with what the node knew of it.
+    /// Returns `stat`, or fetches the attributes again if the file has unflushed writes.
     async fn settled(&self, stat: nexus_client::Stat) -> Result<Stat> {
         if self.shared.open.is_unsettled(stat.ino) {
             return self.getattr(Ino(stat.ino)).await;
@@ -141,7 +143,8 @@ impl RemoteVolume {
         Stat::try_from(stat)
     }
 
-    /// Whether a name that is taken was made by an earlier try of the same call.
+    /// Returns the attributes of an existing entry if an earlier attempt of the same call created
+    /// it.
     async fn is_made(&self, (parent, name): Name<'_>) -> Result<Option<nexus_client::Stat>> {
         let found = self.inodes.lookup(parent.0, name, &latest()).await?;
         let query = LogQuery {
@@ -178,7 +181,7 @@ impl RemoteVolume {
     async fn remove(&self, (parent, name): Name<'_>, directory: bool) -> Result<()> {
         let remove = |again| async move {
             match self.inodes.remove(parent.0, name, directory).await {
-                // An earlier try of the same call did it.
+                // An earlier attempt of this call removed the entry.
                 Err(error) if again && error.kind() == Kind::NotFound => Ok(()),
                 removed => removed,
             }
@@ -188,8 +191,8 @@ impl RemoteVolume {
         removed
     }
 
-    /// A file that takes the place of another comes with what has been written to it, and gets a later
-    /// version by that: none of it may be left to send on top of the one before.
+    /// Flushes a file before it is renamed. A file that replaces another gets a later version that
+    /// includes its writes, so no write may remain to be sent against the previous version.
     async fn flush_to_move(&self, (parent, name): Name<'_>) -> Result<()> {
         if !self.shared.open.holds_any() {
             return Ok(());
@@ -212,7 +215,7 @@ impl RemoteVolume {
         let (from, to) = ((from.0.0, from.1), (to.0.0, to.1));
         let renamed = self.inodes.rename(from, to, replace);
         match renamed.await {
-            // An earlier try of the same call did it.
+            // An earlier attempt of this call may have moved the entry.
             Err(error) if again && error.kind() == Kind::NotFound => {
                 let moved = self.inodes.lookup(to.0, to.1, &latest()).await;
                 moved.map(drop).map_err(|_| error)
@@ -253,7 +256,7 @@ impl Volume for RemoteVolume {
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
         if self.shared.filling.lacks((parent, name)) {
-            return Err(Error::not_found("there is no such name").with("name", name.escape_debug()));
+            return Err(Error::not_found("no such file or directory").with("name", name.escape_debug()));
         }
         let at = latest();
         let found = self.ask(|| self.inodes.lookup(parent.0, name, &at)).await?;
@@ -273,7 +276,7 @@ impl Volume for RemoteVolume {
 
     async fn setattr(&self, ino: Ino, mut set: SetAttributes) -> Result<Stat> {
         if let (Some(size), Some(writer)) = (set.size, self.shared.open.writer(ino.0)) {
-            // Among the writes, in their order.
+            // Apply the resize in order with the buffered writes.
             writer.resize(size).await?;
             set.size = None;
         }
@@ -308,7 +311,7 @@ impl Volume for RemoteVolume {
         let rename = |again| self.try_rename(from, to, replace, again);
         self.shared.filling.expect(to);
         let renamed = match replace {
-            // Twice would be as good as never.
+            // An exchange is not retried, because a second one would undo the first.
             Replace::Exchange => {
                 let patience = Patience::new(self.shared.patience);
                 patience.once(rename(false)).await
@@ -327,7 +330,7 @@ impl Volume for RemoteVolume {
             match self.inodes.link(ino.0, parent.0, name).await {
                 Err(error) if again && error.kind() == Kind::AlreadyExists => {
                     let found = self.inodes.lookup(parent.0, name, &latest()).await?;
-                    // An earlier try of the same call did it.
+                    // If the inode matches, an earlier attempt of this call created the link.
                     if found.ino == ino.0 {
                         Ok(found)
                     } else {
@@ -391,7 +394,7 @@ impl Volume for RemoteVolume {
         must: KeyPresence,
     ) -> Result<()> {
         let set = |again| {
-            // Of a call made again, an earlier try may have made it untrue.
+            // On a retry, an earlier attempt may already have made the precondition false.
             let must = if again { KeyPresence::Any } else { must };
             self.inodes
                 .set_metadata_value(ino.0, key, value.clone(), must)
@@ -432,8 +435,8 @@ impl Volume for RemoteVolume {
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
         let shared = Arc::clone(&self.shared);
-        // What came with a file when it was opened is old before the kernel hears of the change:
-        // it would read that again, and keep it.
+        // Invalidate prefetched bytes before the kernel is notified of the change. Otherwise the
+        // kernel would read the stale bytes again and cache them.
         let hear = move |record: &Result<Record>| match record {
             Ok(record) if shared.is_own(record) => {}
             Ok(record) => {

@@ -1,4 +1,4 @@
-//! Time, in nanoseconds since 1970.
+//! Timestamps in nanoseconds since the Unix epoch, and the machine's boot id.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -26,7 +26,7 @@ pub(crate) fn time(nanos: i64) -> SystemTime {
     }
 }
 
-/// What tells one start of the machine from the next.
+/// Returns the boot id, which changes each time the machine starts.
 pub(crate) fn boot() -> String {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     id.unwrap_or_default().trim().to_owned()

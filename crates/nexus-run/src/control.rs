@@ -1,4 +1,5 @@
-//! The socket of a run that a command works in: a request and its reply, a line of JSON each.
+//! The control socket of an active run. Each connection carries one request and one reply, as one
+//! line of JSON each.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -12,16 +13,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Context;
 
-/// Its name in the run's folder.
+/// The name of the socket in the run's folder.
 pub(crate) const SOCKET: &str = "control";
-/// Where the commands in a run have it.
+/// The path of the socket as seen by commands inside the run.
 pub(crate) const SOCKET_INSIDE: &str = "/dev/nexus/control";
 
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
-/// How long somebody who neither asks nor listens keeps the next one waiting.
+/// The read and write timeout, which limits how long a stalled client blocks the next one.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The kinds of error that are told apart by who asks.
+/// The error kinds that clients distinguish. Any other kind becomes `Unavailable`.
 const KINDS: [Kind; 4] = [
     Kind::NotFound,
     Kind::Conflict,
@@ -35,17 +36,18 @@ struct Failure {
     message: String,
 }
 
-/// The address of a socket has 107 bytes at most, so its folder is named by a descriptor.
+/// Calls `open` with a short path to the socket. A socket address is limited to 107 bytes, so the
+/// path names the folder by a descriptor.
 fn at<T>(folder: &Path, open: impl FnOnce(String) -> io::Result<T>) -> io::Result<T> {
     let folder = File::open(folder)?;
     open(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))
 }
 
-/// For who has taken the run.
+/// Creates the socket. The caller must hold the run's lock.
 pub(crate) fn listen(folder: &Path) -> Result<UnixListener> {
-    // That of the last command is still there, if there was one.
+    // Remove the socket that an earlier command may have left.
     let _ = fs::remove_file(folder.join(SOCKET));
-    at(folder, UnixListener::bind).could_not("make the run's socket", folder)
+    at(folder, UnixListener::bind).could_not("create the run's control socket", folder)
 }
 
 pub(crate) fn connect(folder: &Path) -> io::Result<UnixStream> {
@@ -53,7 +55,7 @@ pub(crate) fn connect(folder: &Path) -> io::Result<UnixStream> {
 }
 
 pub(crate) fn connect_inside() -> Result<UnixStream> {
-    UnixStream::connect(SOCKET_INSIDE).could_not("reach the run that this is in", SOCKET_INSIDE)
+    UnixStream::connect(SOCKET_INSIDE).could_not("connect to the enclosing run", SOCKET_INSIDE)
 }
 
 pub(crate) fn ask<R: for<'de> Deserialize<'de>>(
@@ -65,14 +67,14 @@ pub(crate) fn ask<R: for<'de> Deserialize<'de>>(
         Ok(serde_json::from_reader(BufReader::new(&stream))?)
     };
     exchange()
-        .could_not("ask the run", SOCKET)?
+        .could_not("send a request to the run", SOCKET)?
         .map_err(|failure| {
             let kind = KINDS.into_iter().find(|kind| kind.as_str() == failure.kind);
             Error::new(kind.unwrap_or(Kind::Unavailable), failure.message)
         })
 }
 
-/// Answers one connection.
+/// Serves one connection.
 pub(crate) fn answer<Q: for<'de> Deserialize<'de>, R: Serialize>(
     mut stream: UnixStream,
     answer: impl FnOnce(Q) -> Result<R>,

@@ -1,4 +1,4 @@
-//! What a run changed, line by line.
+//! Computes unified diffs of the changes that a run has staged.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,16 +14,17 @@ use crate::run::Run;
 use crate::stage::Change;
 use crate::thing::{Body, Thing};
 
-/// How one path was changed.
+/// The changes to one path.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct FileDiff {
-    /// From the project, or from `~`.
+    /// The path, relative to the project or starting with `~`.
     pub path: String,
-    /// As git has it: 0o100644, 0o100755, or 0o120000 for a link. None where there was neither.
+    /// The previous mode in git's notation: 0o100644, 0o100755, or 0o120000 for a symbolic link.
+    /// `None` if there was no file or link.
     pub old_mode: Option<u32>,
-    /// The same now.
+    /// The new mode, in the same notation.
     pub new_mode: Option<u32>,
-    /// The hunks of a unified diff; none unless both sides are texts that can be compared.
+    /// The hunks of a unified diff, or `None` unless both sides are text that can be compared.
     pub hunks: Option<String>,
 }
 
@@ -101,7 +102,7 @@ pub(crate) fn compare(contents: &Contents, change: &Change) -> io::Result<Option
         removed: lines()
             .filter(|line| matches!(line, diffy::Line::Delete(_)))
             .count(),
-        // Without the two lines that name the files.
+        // Skip the two header lines that name the files.
         hunks: patch.to_string().split_inclusive('\n').skip(2).collect(),
     }))
 }

@@ -1,4 +1,4 @@
-//! What the system said, as an error for people.
+//! Converts I/O errors to Nexus errors that name the failed action and its path.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use nexus_kernel::{Error, Result};
 
 pub(crate) trait Context<T> {
-    /// Says what could not be done, as in "could not `verb`", and to which path.
+    /// Converts the error to one that reads "could not `verb`" and includes the path.
     fn could_not(self, verb: &str, path: impl AsRef<Path>) -> Result<T>;
 }
 
@@ -16,7 +16,7 @@ impl<T, E: Into<io::Error>> Context<T> for Result<T, E> {
             let error = error.into();
             let failure = match error.kind() {
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Error::limit(format!(
-                    "could not {verb}: the disk is full; make room, and do it again"
+                    "could not {verb}: the disk is full; free some space and try again"
                 )),
                 _ => Error::unavailable(format!("could not {verb}")),
             };

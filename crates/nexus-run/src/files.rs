@@ -1,4 +1,5 @@
-//! Where the bytes of a thing are: in the real files, or among the run's contents.
+//! Reads and compares file contents, whether they are in the real filesystem or in the run's
+//! content store.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -15,11 +16,12 @@ pub(crate) mod real;
 
 use contents::Contents;
 
-/// A larger index of git is compared byte by byte.
+/// A git index larger than this is compared byte by byte.
 const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 impl Contents {
-    /// The bytes of a file that is or was at `path`; none if it was real, and is no longer.
+    /// Opens the content of a file that is or was at `path`. Returns `None` if the content was only
+    /// in the real file and that file has changed.
     pub(crate) fn bytes_of(&self, path: &Path, file: &Thing) -> io::Result<Option<File>> {
         if let Some(content) = file.content() {
             return self.open(content).map(Some);
@@ -30,7 +32,7 @@ impl Contents {
         Ok((Some(Stamp::of(&real.metadata()?)) == file.stamp()).then_some(real))
     }
 
-    /// The same, if it is a text whose lines can be compared.
+    /// Returns the content of a file if it is text that can be compared line by line.
     pub(crate) fn text_of(&self, path: &Path, file: &Thing) -> io::Result<Option<String>> {
         if !file.is_file() || self.size_of(file)? > TEXT_BYTES_MAX {
             return Ok(None);
@@ -46,7 +48,7 @@ impl Contents {
         })
     }
 
-    /// Whether two things differ in no more than times.
+    /// Returns whether two entries are equal apart from their timestamps.
     pub(crate) fn are_same(
         &self,
         path: &Path,
@@ -90,9 +92,10 @@ impl Contents {
         Ok(git::staged(&bytes))
     }
 
-    /// A copy of a real file, if a keep could tell by it what others have changed since.
+    /// Saves a copy of a real file if `keep` could use it as a merge base, that is, if the file is
+    /// text or a git index.
     pub(crate) fn save(&self, path: &Path, file: &Thing) -> io::Result<Option<Content>> {
-        // One that cannot be read is known by its stamp alone.
+        // An unreadable file is identified by its stamp alone.
         if git::is_index(path) {
             return self
                 .bytes_of(path, file)
@@ -106,8 +109,8 @@ impl Contents {
             .transpose()
     }
 
-    /// Whether a change leaves something other than it found. Sockets mean nothing without their
-    /// process, and do not count.
+    /// Returns whether a change has any net effect. Sockets are ignored, because they are useless
+    /// without their process.
     pub(crate) fn matters(&self, Change { path, from, to }: &Change) -> io::Result<bool> {
         let is_socket = |thing: &Thing| thing.body == Body::Socket;
         if from.iter().chain(to).all(is_socket) {
@@ -119,7 +122,7 @@ impl Contents {
 
 fn read_text(file: File) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
-    // Most that is no text says so at its beginning.
+    // Most binary files have a NUL byte near the start.
     (&file).take(4096).read_to_end(&mut bytes)?;
     if bytes.contains(&0) {
         return Ok(None);

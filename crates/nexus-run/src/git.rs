@@ -1,13 +1,15 @@
-//! What has to be known of git, whose files every project has and every command touches.
+//! Recognises git's directories, objects and index, which need special handling when changes are
+//! compared, kept or undone.
 
 use std::path::Path;
 
-/// The directory of the repository that a path is of.
+/// Returns the `.git` directory that contains a path, if any.
 pub(crate) fn directory_of(path: &Path) -> Option<&Path> {
     path.ancestors().find(|above| above.ends_with(".git"))
 }
 
-/// An object is named by what it holds, and does no harm by being there.
+/// Returns whether a path is a git object. Objects are content-addressed, so an extra one is
+/// harmless.
 pub(crate) fn is_object(path: &Path) -> bool {
     path.ancestors()
         .skip(1)
@@ -19,8 +21,9 @@ pub(crate) fn is_index(path: &Path) -> bool {
     path.ends_with("index") && directory_of(path).is_some()
 }
 
-/// What an index stages, without the times and inode numbers that even `git status` writes anew.
-/// None for one that is split, of version 4, or of a repository with SHA-256 (gitformat-index(5)).
+/// Returns the entries of a git index without their timestamps and inode numbers, which even
+/// `git status` rewrites. Returns `None` for a split index, version 4, or a SHA-256 repository
+/// (gitformat-index(5)).
 pub(crate) fn staged(index: &[u8]) -> Option<Vec<u8>> {
     const MODE: std::ops::Range<usize> = 24..28;
     const HASH_AT: usize = 40;
@@ -39,7 +42,7 @@ pub(crate) fn staged(index: &[u8]) -> Option<Vec<u8>> {
         staged.extend([&rest[MODE], &rest[HASH_AT..=end]].concat());
         rest = rest.get((end + 1).next_multiple_of(8)..)?;
     }
-    // Extensions whose names begin with a capital can be done without.
+    // Extensions whose names start with a capital letter are optional and can be skipped.
     while rest.len() > HASH_BYTES {
         let (&[name, _, _, _, length @ ..], after) = rest.split_first_chunk::<8>()?;
         rest = after

@@ -1,4 +1,5 @@
-//! What a run stores: a file of JSON lines that only grows. A line is all or nothing.
+//! The journal of a run: an append-only file of JSON lines that records every change, and the steps
+//! of each keep and undo. A line takes effect completely or not at all.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, BufRead, BufReader};
@@ -13,7 +14,7 @@ use crate::paths::{self, AnyPath};
 use crate::rules::Rule;
 use crate::stage::{Change, Set};
 
-/// Raised when a journal holds what earlier versions would misread.
+/// The format version. Increase it when earlier releases would misread the journal.
 pub(crate) const FORMAT: u32 = 1;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -26,16 +27,17 @@ pub(crate) enum Record {
         project: PathBuf,
         fork: Option<Fork>,
     },
-    /// A command starts.
+    /// A command is starting.
     Entered {
         command: String,
         boot: String,
     },
-    /// It has ended, and all that it wrote is durable; without a status it could not be started.
+    /// The command has ended and its writes are durable. The status is `None` if it could not be
+    /// started.
     Left {
         status: Option<u8>,
     },
-    /// A rule for the rest of the run: a flag, or the answer to a question.
+    /// A rule for the rest of the run, from a flag or from the user's answer to a prompt.
     Ruled {
         rule: Rule,
         asked: bool,
@@ -61,40 +63,40 @@ pub(crate) enum Record {
         point: usize,
         sets: Vec<Set>,
     },
-    /// These steps are about to be taken in the real files.
+    /// A keep is about to apply these steps to the real files.
     Keeping {
         steps: Vec<Change>,
     },
-    /// They were, and these paths leave the stage.
+    /// The keep has finished, and these paths are no longer staged.
     Kept {
         paths: Vec<AnyPath>,
     },
-    /// The same for taking the last keep back.
+    /// An undo of the last keep is about to apply these steps to the real files.
     Undoing {
         steps: Vec<Change>,
     },
     Undone,
 }
 
-/// The directory of a node that a run works in, in place of a local folder.
+/// The fork on a node that a run uses instead of a local folder.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Fork {
-    /// The node.
+    /// The URL of the node.
     pub url: String,
-    /// The directory that was named.
+    /// The directory that was forked.
     pub origin: String,
-    /// The run's fork of it.
+    /// The path of the fork.
     pub path: String,
-    /// The revision that made the fork.
+    /// The revision at which the fork was created.
     pub revision: u64,
 }
 
-/// Who did something.
+/// The process that performed an action.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Process {
-    /// Its number outside of the run; 0 for the kernel, which writes mapped files back.
+    /// The process id outside the run, or 0 for the kernel, which writes back mapped files.
     pub pid: u32,
-    /// The name of its program.
+    /// The name of the program.
     pub name: String,
 }
 
@@ -113,24 +115,24 @@ pub(crate) enum Action {
     Remove,
 }
 
-/// A record, and when it was made.
+/// A timestamp and a record.
 pub(crate) type Line = (i64, Record);
 
 pub(crate) struct Journal {
     path: PathBuf,
     file: File,
-    /// Where the last whole line ends.
+    /// The offset after the last complete line.
     end: u64,
 }
 
 impl Journal {
-    /// To be read, whoever else writes it.
+    /// Opens the journal for reading, without locking it.
     pub(crate) fn look(path: PathBuf) -> Result<Self> {
-        let file = File::open(&path).could_not("read the run", &path)?;
+        let file = File::open(&path).could_not("read the run's journal", &path)?;
         Ok(Self { path, file, end: 0 })
     }
 
-    /// To be written, by one process at a time.
+    /// Opens the journal for writing and locks it exclusively.
     pub(crate) fn take(path: PathBuf) -> Result<Self> {
         let file = File::options()
             .read(true)
@@ -138,11 +140,11 @@ impl Journal {
             .create(true)
             .truncate(false)
             .open(&path);
-        let file = file.could_not("open the run", &path)?;
+        let file = file.could_not("open the run's journal", &path)?;
         match file.try_lock() {
             Ok(()) => Ok(Self { path, file, end: 0 }),
             Err(TryLockError::WouldBlock) => Err(Error::conflict(
-                "a command still works in this run; wait for it, or end it",
+                "a command is still running in this run; wait for it to finish, or stop it",
             )),
             Err(TryLockError::Error(error)) => Err(error).could_not("lock the run", &path),
         }
@@ -152,18 +154,19 @@ impl Journal {
         &self.path
     }
 
-    /// Reads every line. Has to come before the first `append`.
+    /// Reads every line. Must be called before the first `append`.
     pub(crate) fn replay(&mut self, each: impl FnMut(Line) -> bool) -> Result<()> {
         self.end = read(&self.path, each)?;
         Ok(())
     }
 
-    /// Cuts off what a crash left behind the last whole line.
+    /// Removes any partial line that a crash left at the end.
     pub(crate) fn trim(&self) -> io::Result<()> {
         self.file.set_len(self.end)
     }
 
-    /// What of a line fits a full disk has no line end, and the next one is written over it.
+    /// Appends a line. If the disk fills up, the partial line has no newline and the next append
+    /// overwrites it.
     pub(crate) fn append(&mut self, line: &Line) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
@@ -181,21 +184,23 @@ impl Journal {
     }
 }
 
-/// Hands out lines while `each` wants more; answers where the last of them ends.
+/// Calls `each` for every line until it returns false. Returns the offset after the last line that
+/// was read.
 pub(crate) fn read(path: &Path, mut each: impl FnMut(Line) -> bool) -> Result<u64> {
-    let mut file = BufReader::new(File::open(path).could_not("read the run", path)?);
+    let mut file = BufReader::new(File::open(path).could_not("read the run's journal", path)?);
     let (mut bytes, mut end) = (Vec::new(), 0);
     for number in 1_u64.. {
         bytes.clear();
         file.read_until(b'\n', &mut bytes)
-            .could_not("read the run", path)?;
-        // After a loss of power, what was never flushed is missing or reads as zeros.
+            .could_not("read the run's journal", path)?;
+        // After a power failure, unflushed data is missing or reads as zeros.
         if !bytes.ends_with(b"\n") || bytes.contains(&0) {
             break;
         }
         let line = serde_json::from_slice(&bytes).map_err(|error| {
             Error::unsupported(
-                "the run is damaged, or a later version of Nexus made it; use that, or drop the run",
+                "the run's journal is damaged or was written by a later version of Nexus; \
+                 use that version, or drop the run",
             )
             .with("file", path.display())
             .with("line", number)

@@ -1,7 +1,9 @@
-//! Keeping: the changes of a run go into the real files. Undoing is keeping their opposites.
+//! Implements `nexus run keep`, which writes a run's changes to the real files, and
+//! `nexus run undo`, which applies the inverse changes.
 //!
-//! First all is decided, and what is about to be replaced is saved. Then the steps are written to
-//! the journal, and only then taken. Whoever keeps again after a crash finds some of them done.
+//! A keep first plans all steps and saves the files that it will replace. It then records the steps
+//! in the journal, and only then applies them. A keep that is repeated after a crash skips the
+//! steps that are already done.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -24,48 +26,50 @@ mod wholes;
 
 use plan::{Plan, Wish};
 
-/// What to do where others have changed what the run changed, and lines cannot be merged.
+/// What to do if a path changed both in the run and outside it, and the changes cannot be merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnConflict {
-    /// Change nothing at all.
+    /// Change nothing.
     Stop,
-    /// Leave those paths, and do the rest.
+    /// Leave the conflicting paths unchanged and apply the rest.
     Skip,
-    /// Replace what others made; an undo brings it back.
+    /// Overwrite the changes made outside the run. An undo restores them.
     Overwrite,
 }
 
-/// A path that was left as it is.
+/// A path that was left unchanged because of a conflict.
 #[derive(Debug, Serialize)]
 pub struct Conflict {
-    /// From the project, or from `~`.
+    /// The path, relative to the project or starting with `~`.
     pub path: String,
-    /// Why.
+    /// A description of the conflict.
     pub reason: &'static str,
 }
 
-/// What a keep or an undo did.
+/// The result of a keep or an undo.
 #[derive(Debug, Serialize)]
 pub struct Outcome {
-    /// False if conflicts stopped it.
+    /// False if conflicts prevented the operation.
     pub applied: bool,
-    /// How many files were written or removed.
+    /// The number of files that were written or removed.
     pub files: u64,
-    /// Those whose lines were merged with what others had changed.
+    /// The files that were merged line by line with changes made outside the run.
     pub merged: Vec<String>,
-    /// Directories that stay, as they hold what the run did not see.
+    /// The directories that were not removed because they contain files that the run did not see.
     pub not_empty: Vec<String>,
-    /// What could not be done.
+    /// The paths that could not be changed.
     pub conflicts: Vec<Conflict>,
 }
 
 impl Run {
-    /// Writes what was changed at these paths, or everywhere, into the real files.
+    /// Writes the changes at or below `paths` to the real files, or all changes if `paths` is
+    /// empty.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a path that was not changed, or a project that is gone. After any other,
-    /// each file is old or new, and keeping again goes on.
+    /// Returns `NotFound` if a path has no changes or the project folder is missing. After any
+    /// other error, each file is in either its old or its new state, and calling `keep` again
+    /// resumes.
     pub fn keep(&mut self, paths: &[PathBuf], on_conflict: OnConflict) -> Result<Outcome> {
         let selection = self.selection(paths)?.widened(wholes::whole_of);
         let mut wishes = Vec::new();
@@ -105,14 +109,14 @@ impl Run {
         Ok(outcome)
     }
 
-    /// Takes the last keep back. Its changes are the run's again.
+    /// Reverts the last keep. Its changes become staged in the run again.
     ///
     /// # Errors
     ///
-    /// `NotFound` if nothing was kept. After any other, undoing again goes on.
+    /// Returns `NotFound` if nothing was kept. After any other error, calling `undo` again resumes.
     pub fn undo(&mut self, skip_conflicts: bool) -> Result<Outcome> {
         let Some(keep) = self.state.keeps.last() else {
-            let message = "nothing of this run is kept, so the real files are as they were";
+            let message = "there is nothing to undo: no changes of this run are kept";
             return Err(Error::not_found(message).with("run", &self.name));
         };
         let opposite = |step: &Change| Wish {
@@ -128,7 +132,8 @@ impl Run {
         } else {
             OnConflict::Stop
         };
-        // Commits that were made since may stand on the objects, unless their repository goes too.
+        // Later commits may refer to new git objects, so those stay unless the whole repository is
+        // removed.
         let is_new = |path: &Path| keep.steps.get(path).is_some_and(|step| step.from.is_none());
         let stays = |path: &Path| {
             git::is_object(path) && is_new(path) && !git::directory_of(path).is_some_and(is_new)
@@ -155,12 +160,13 @@ impl Run {
         {
             return Ok(());
         }
-        let message = "the run's folder is gone; put it back, or make an empty one in its place";
+        let message = "the run's project folder no longer exists; restore it, or create an empty folder \
+             in its place";
         Err(Error::not_found(message).with("folder", project.display()))
     }
 
     fn plan(&self, mut wishes: Vec<Wish>, on_conflict: OnConflict) -> Result<Plan> {
-        // A directory that was made before a crash may not have its mode yet.
+        // A directory that was created just before a crash may not have its final mode yet.
         let unfinished: HashSet<_> = self
             .state
             .unfinished
@@ -173,7 +179,7 @@ impl Run {
                 && real::is_directory(&change.path)
             {
                 change.from =
-                    real::thing(&change.path).could_not("look at a directory", &change.path)?;
+                    real::thing(&change.path).could_not("inspect a directory", &change.path)?;
             }
         }
         steps::clear_drafts(&self.name, &self.state.unfinished);
@@ -216,7 +222,7 @@ impl Run {
         record: impl FnOnce(Vec<Change>) -> Record,
     ) -> Result<()> {
         let merged = steps.iter().filter_map(|step| step.to.as_ref()?.content());
-        // What a command wrote is durable since it was left.
+        // A command's writes were made durable when it ended.
         let is_flushed = self.state.entered.is_none();
         let first = merged
             .filter(|content| !is_flushed || self.state.stage.names(*content).is_empty())
@@ -228,12 +234,12 @@ impl Run {
             {
                 let saved =
                     real::open(&step.path).and_then(|file| self.contents.rescue(&step.path, &file));
-                *copy = Some(saved.could_not("save a file for an undo", &step.path)?);
+                *copy = Some(saved.could_not("back up a file for undo", &step.path)?);
             }
         }
         self.contents
             .flush_from(first)
-            .could_not("save files for an undo", self.contents.folder())?;
+            .could_not("flush the backups for undo", self.contents.folder())?;
         self.record_durably(record(steps))?;
         let steps = &self.state.unfinished;
         steps::take(&self.name, &self.contents, steps)
@@ -241,7 +247,8 @@ impl Run {
     }
 }
 
-/// A file that a command made does not get to run with the rights of who keeps it.
+/// Clears the set-id bits, so that a file created by a command cannot run with the privileges of
+/// the user who keeps it.
 fn harmless(mut change: Change) -> Change {
     if let Some(file) = change.to.as_mut().filter(|to| to.is_file()) {
         file.mode &= 0o1777;

@@ -1,23 +1,24 @@
-//! A command in a private view of the machine, whose changes are kept or dropped afterwards.
-//! This crate is internal to Nexus.
+//! Implements `nexus run`: runs a command in a private view of the machine and stages its changes,
+//! which the user then keeps or drops. This crate is internal to Nexus.
 //!
-//! The command's root directory is a FUSE filesystem, the *view*. It shows the real files, and over
-//! them the *stage*: a map from each path that was changed to what was there and what is there now.
-//! The stage is what a journal says, so a run outlives its processes.
+//! The command's root directory is a FUSE filesystem, the *view*. It shows the *real files*, which
+//! are the files outside the run, overlaid with the *stage*: a map from each changed path to its
+//! original and current state. The stage is rebuilt from the run's journal, so a run outlives its
+//! processes. A *point* is a checkpoint of the stage that the run can go back to.
 //!
-//! | file | what |
+//! | module | purpose |
 //! | --- | --- |
-//! | `runs`, `run`, `journal` | the runs of a user; one of them; what it stores |
-//! | `stage`, `thing`, `files` | what was changed; what can be at a path; the bytes of both sides |
-//! | `rules` | what may be done where, also under the other paths of a file |
-//! | `session` | one command in a run, from start to end |
-//! | `sandbox` | its namespaces and mounts |
-//! | `view` | the filesystem that it sees |
-//! | `terminal` | its terminal, and questions on the real one |
-//! | `requests`, `control` | what is asked of a run, also while a command works in it |
-//! | `summary`, `diff`, `log` | what was changed, for people |
-//! | `keep` | changes go into the real files, and out again |
-//! | `git` | what has to be known of repositories |
+//! | `runs`, `run`, `journal` | a user's runs; one run; its stored records |
+//! | `stage`, `file_state`, `files` | staged changes; the state of one path; real and staged contents |
+//! | `rules` | access rules, including other paths that lead to the same file |
+//! | `session` | running one command from start to end |
+//! | `sandbox` | the command's namespaces and mounts |
+//! | `view` | the filesystem that the command sees |
+//! | `terminal` | the command's pseudo-terminal, and permission prompts |
+//! | `requests`, `control` | requests to a run, also while a command is running in it |
+//! | `summary`, `diff`, `log` | reports of the changes |
+//! | `keep` | writing changes to the real files, and undoing that |
+//! | `git` | special handling of git repositories |
 #![deny(missing_docs)]
 
 mod clock;
@@ -55,5 +56,5 @@ pub use sandbox::become_sandbox;
 pub use session::{Ended, Session, pass_on_interrupt};
 pub use summary::{Line, Mark, Summary};
 
-/// The variable that names the run to the commands in it.
+/// The environment variable that gives the commands in a run the run's name.
 pub const RUN_VARIABLE: &str = "NEXUS_RUN";

@@ -1,4 +1,4 @@
-//! All that happened in a run, in its order.
+//! Converts a run's journal into the events that `nexus run log` prints.
 
 use nexus_kernel::Result;
 use serde::Serialize;
@@ -6,27 +6,27 @@ use serde::Serialize;
 use crate::journal::{self, Process, Record};
 use crate::run::Run;
 
-/// Something that happened.
+/// One event in the history of a run.
 #[derive(Debug, Serialize)]
 pub struct Event {
-    /// In nanoseconds since 1970.
+    /// The time of the event, in nanoseconds since the Unix epoch.
     pub time: i64,
-    /// One word: `write`, `remove`, `refused`, `point`, `keep`, ...
+    /// The kind of event, as one word such as `write`, `remove`, `refused`, `point` or `keep`.
     pub kind: String,
-    /// The path, the command, or whatever else it is about.
+    /// The path, command or other subject of the event.
     pub subject: String,
-    /// Of a rename or a link: the new name.
+    /// The new name, for a rename or a link.
     pub to: Option<String>,
-    /// Who did it, of the processes in the run.
+    /// The process in the run that caused the event, if any.
     pub process: Option<Process>,
 }
 
 impl Run {
-    /// Tells each event, the oldest first.
+    /// Calls `each` for every event, oldest first.
     ///
     /// # Errors
     ///
-    /// The first of `each`.
+    /// Returns the first error from `each`, or an error if the journal cannot be read.
     pub fn log(&self, mut each: impl FnMut(Event) -> Result<()>) -> Result<()> {
         let (mut points, mut told) = (0, Ok(()));
         journal::read(self.journal().path(), |(time, record)| {

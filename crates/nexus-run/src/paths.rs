@@ -1,4 +1,5 @@
-//! Paths: as they are stored, as they are shown, and the folders of the user.
+//! Resolves, displays and serialises paths, and locates the user's home, configuration and data
+//! folders.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,22 +12,22 @@ use std::path::{Component, Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 
-/// The folders of a user.
+/// A user's home folder, and the folders in which Nexus stores that user's rules and runs.
 #[derive(Clone, Debug)]
 pub struct Places {
     pub(crate) home: PathBuf,
-    /// Where the rules are.
+    /// The folder that contains the rule files.
     pub(crate) config: PathBuf,
-    /// Where the runs are.
+    /// The folder that contains the runs.
     pub(crate) runs: PathBuf,
 }
 
 impl Places {
-    /// By `HOME`, `XDG_CONFIG_HOME` and `XDG_DATA_HOME`.
+    /// Locates the current user's folders from `HOME`, `XDG_CONFIG_HOME` and `XDG_DATA_HOME`.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` without a home folder.
+    /// Returns `InvalidArgument` if the user has no home folder.
     pub fn of_user() -> Result<Self> {
         let named = |name| {
             std::env::var_os(name)
@@ -45,8 +46,8 @@ impl Places {
         })
     }
 
-    /// The project of a folder: the git repository that it is in, or else itself. One that holds the
-    /// whole home folder is no project.
+    /// Returns the project of a folder: the user's own git repository that contains it, or else the
+    /// folder itself. A repository that contains the whole home folder does not count.
     #[must_use]
     pub fn project_of<'a>(&self, folder: &'a Path) -> &'a Path {
         let mut above = folder
@@ -58,7 +59,7 @@ impl Places {
             .unwrap_or(folder)
     }
 
-    /// A path as short as it can be named from `project`.
+    /// Formats a path for display, relative to `project` or to `~` where possible.
     pub(crate) fn shown(&self, project: &Path, path: &Path) -> String {
         match (path.strip_prefix(project), path.strip_prefix(&self.home)) {
             (Ok(rest), _) if rest.as_os_str().is_empty() => ".".to_owned(),
@@ -74,7 +75,7 @@ impl Places {
     pub(crate) fn expand(&self, path: &str) -> Result<PathBuf> {
         let variable = |name: &str| match name {
             "HOME" => Some(self.home.clone().into()),
-            // The command must not learn the key from what a project's rule hides.
+            // Expanding the key would let a command infer it from what a project's rule hides.
             "NEXUS_API_KEY" => None,
             _ => std::env::var_os(name),
         };
@@ -84,7 +85,8 @@ impl Places {
             .map_err(|why| Error::invalid(why.to_string()).with("rule", path.escape_debug()))
     }
 
-    /// What [`shown`](Self::shown) shows, as a whole path. Its last name is not followed.
+    /// Converts a path in the form of [`shown`](Self::shown) to an absolute path. A symbolic link
+    /// in the last component is not followed.
     pub(crate) fn whole(&self, project: &Path, typed: &Path) -> PathBuf {
         let path = match typed.strip_prefix("~") {
             Ok(rest) => self.home.join(rest),
@@ -97,7 +99,7 @@ impl Places {
     }
 }
 
-/// A whole path without symbolic links, as far as it exists.
+/// Resolves the symbolic links in the part of an absolute path that exists.
 pub(crate) fn resolved(path: &Path) -> PathBuf {
     let mut whole = PathBuf::new();
     for component in path.components() {
@@ -110,7 +112,8 @@ pub(crate) fn resolved(path: &Path) -> PathBuf {
     whole
 }
 
-/// What a map has at a path and below it. Paths sort by their components, so that is one range.
+/// Returns a map's entries at and below a path. Paths sort by component, so the entries form one
+/// range.
 pub(crate) fn subtree<'a, K: Ord + std::borrow::Borrow<Path>, V>(
     map: &'a BTreeMap<K, V>,
     top: &'a Path,
@@ -119,18 +122,19 @@ pub(crate) fn subtree<'a, K: Ord + std::borrow::Borrow<Path>, V>(
     from.take_while(move |(path, _)| (*path).borrow().starts_with(top))
 }
 
-/// Where `path` is when `from`, which is above it or it, has become `to`.
+/// Returns the new location of `path` after `from`, which is the path itself or an ancestor, has
+/// moved to `to`.
 pub(crate) fn moved(path: &Path, from: &Path, to: &Path) -> PathBuf {
     let rest = path.components().skip(from.components().count());
     to.components().chain(rest).collect()
 }
 
-/// The directory of a path; the root is its own.
+/// Returns the parent of a path. The root is its own parent.
 pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-/// With `\xff` for what is not UTF-8, and escapes for what would steer a terminal.
+/// Formats a path for a terminal, escaping control characters and writing invalid UTF-8 as `\xff`.
 pub(crate) fn readable(path: &Path) -> String {
     let mut text = String::new();
     for chunk in path.as_os_str().as_bytes().utf8_chunks() {
@@ -145,7 +149,8 @@ pub(crate) fn readable(path: &Path) -> String {
     text
 }
 
-/// For `#[serde(with)]`: a path as text, with `%FF` for `%` and for bytes that are not UTF-8.
+/// Serialises a path as text for `#[serde(with)]`, percent-encoding `%` and bytes that are not
+/// UTF-8.
 pub(crate) mod escaped {
     use serde::{Deserialize, Deserializer, Serializer};
 
@@ -176,6 +181,6 @@ pub(crate) mod escaped {
     }
 }
 
-/// A path in a list or an option that is stored or sent.
+/// A path that can be serialised even if it is not valid UTF-8.
 #[derive(Clone, Debug, serde::Deserialize, serde::Serialize)]
 pub struct AnyPath(#[serde(with = "escaped")] pub PathBuf);

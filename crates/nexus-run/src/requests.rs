@@ -1,5 +1,5 @@
-//! What can be asked of a run at any time, also by the commands in it. So nothing here changes a
-//! real file or a rule.
+//! The requests that a run serves at any time. The commands inside the run can send them too, so no
+//! request changes a real file or a rule.
 
 use nexus_kernel::Result;
 use serde::{Deserialize, Serialize};
@@ -12,43 +12,43 @@ use crate::run::{Point, Run};
 use crate::stage::Set;
 use crate::summary::Summary;
 
-/// Most characters of the label of a point.
+/// The maximum number of characters in the label of a point.
 const LABEL_MAX: usize = 200;
 
-/// A question to a run, or a step in its history.
+/// A request to inspect a run, or to create or restore one of its points.
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Request {
-    /// All that it has changed.
+    /// Returns a summary of all staged changes.
     Summary,
-    /// The same line by line, of these paths or of all.
+    /// Returns the diffs of these paths, or of all paths if the list is empty.
     Diff(Vec<AnyPath>),
-    /// Its points.
+    /// Returns the run's points.
     Points,
-    /// Makes a point with this label, and tells what was changed since the last one.
+    /// Creates a point with this label, and returns the changes since the previous point.
     Mark(String),
-    /// Goes back or forward to a point, and tells what that changed.
+    /// Goes back or forward to a point, and returns the resulting changes.
     Back(usize),
 }
 
-/// The answer to a [`Request`].
+/// The reply to a [`Request`].
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Reply {
-    /// What was changed.
+    /// A summary of changes.
     Summary(Summary),
-    /// How.
+    /// The diff of each changed path.
     Diff(Vec<FileDiff>),
-    /// The oldest first.
+    /// The run's points, oldest first.
     Points(Vec<Point>),
 }
 
-/// A run, and whoever has to know when its stage is set from outside.
+/// Serves requests for a run, and is notified when a request changes the stage.
 pub(crate) trait Answering {
     fn run(&mut self) -> &mut Run;
 
-    /// The stage is about to be set so.
+    /// Called just before these updates are applied to the stage.
     fn will_set(&mut self, _sets: &[Set]) {}
 
-    /// No content that there is may be written any more.
+    /// Makes all existing contents immutable, so that later writes go to copies.
     fn freeze(&mut self) {}
 }
 
@@ -59,11 +59,11 @@ impl Answering for Run {
 }
 
 impl Request {
-    /// Asks the run that this process is in.
+    /// Sends the request to the run that this process is running in.
     ///
     /// # Errors
     ///
-    /// `Unavailable` outside of a run.
+    /// Returns `Unavailable` if this process is not in a run.
     pub fn ask_own_run(&self) -> Result<Reply> {
         control::ask(control::connect_inside()?, self)
     }

@@ -1,4 +1,5 @@
-//! What may be done where. Of the rules on the way to a path the last one counts.
+//! The access rules of a run, which decide what a command may do with each path. The most specific
+//! rule applies.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -23,20 +24,20 @@ use windows::IgnoredCase;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Access {
-    /// Read it and change it, in the run.
+    /// The command may read and change the path. Changes are staged in the run.
     Allow,
-    /// Read it.
+    /// The command may only read the path.
     ReadOnly,
-    /// What the person at the terminal says.
+    /// The user is prompted on the terminal.
     Ask,
-    /// See that it is there.
+    /// The command can see that the path exists, but cannot open it.
     Deny,
-    /// Nothing: it is not there.
+    /// The path appears not to exist.
     Hidden,
 }
 
 impl Access {
-    /// Whether it allows nothing without a question that the other does not.
+    /// Returns whether this access is at least as strict as `other`.
     fn is_within(self, other: Self) -> bool {
         self as u8 >= other as u8
     }
@@ -54,17 +55,18 @@ impl fmt::Display for Access {
     }
 }
 
-/// For a path and all below it.
+/// An access rule for a path and everything below it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Rule {
-    /// What may be done.
+    /// The access that the rule grants.
     pub access: Access,
-    /// From the project, from `~` or whole. `DIRECTORY/**/GLOB` is every such name below a directory.
+    /// The path: absolute, relative to the project, or starting with `~`. `DIRECTORY/**/GLOB`
+    /// matches names at any depth below a directory.
     #[serde(with = "paths::escaped")]
     pub path: PathBuf,
 }
 
-/// A rule for names at any depth. It can only take away.
+/// A rule for matching names at any depth. It can only restrict access.
 #[derive(Clone)]
 struct Pattern {
     base: PathBuf,
@@ -80,10 +82,10 @@ pub(crate) struct Rules {
     ignored_case: IgnoredCase,
 }
 
-/// What holds for a path.
+/// The access that applies to a path.
 pub(crate) struct Verdict<'a> {
     pub(crate) access: Access,
-    /// Where the rule that says so begins.
+    /// The path at which the deciding rule starts to apply.
     pub(crate) from: &'a Path,
 }
 
@@ -98,12 +100,12 @@ impl Rules {
         }
     }
 
-    /// Takes the place of an earlier rule for the same whole path.
+    /// Sets the rule for an absolute path, replacing any earlier rule for that path.
     pub(crate) fn set(&mut self, path: PathBuf, access: Access) {
         self.paths.insert(path, access);
     }
 
-    /// Adds a rule whose path is whole.
+    /// Adds a rule whose path is absolute.
     fn add(&mut self, Rule { access, path }: &Rule) -> Result<()> {
         let wrong = |why: &str| {
             Error::invalid(why.to_owned()).with("rule", format!("{access} {}", path.display()))
@@ -116,18 +118,19 @@ impl Rules {
         };
         if base.as_os_str().as_bytes().contains(&b'*') && !base.exists() {
             return Err(wrong(
-                "a rule names a path, or names at any depth as in DIRECTORY/**/*.pem",
+                "a rule must name a path, or match names at any depth as in \
+                 DIRECTORY/**/*.pem",
             ));
         }
         if !is_pattern {
-            // A symbolic link, and what it leads to.
+            // The rule applies both to a symbolic link and to its target.
             self.set(base.to_owned(), *access);
             self.set(resolved(base), *access);
             return Ok(());
         }
         if *access == Access::Allow {
             return Err(wrong(
-                "a pattern can only take rights away; name the paths to allow",
+                "a pattern can only restrict access; list the paths to allow individually",
             ));
         }
         let name = Glob::new(&path.file_name().unwrap_or_default().to_string_lossy());
@@ -156,8 +159,9 @@ impl Rules {
         self.ignored_case = IgnoredCase::new(drives, self.paths());
     }
 
-    /// `is_real` says whether a directory is among the real files. Patterns do not hold in others:
-    /// a package that is unpacked may have a `.env`.
+    /// Returns the access for a path. `is_real` reports whether a directory exists in the real
+    /// files. Patterns apply only in such directories, because an unpacked package may contain a
+    /// `.env`, for example.
     pub(crate) fn verdict<'a>(
         &self,
         path: &'a Path,
@@ -195,26 +199,28 @@ impl Rules {
         verdict
     }
 
-    /// A pattern that begins outside of the project does not reach into it.
+    /// Returns whether a pattern applies in a directory. A pattern based outside the project does
+    /// not apply inside it.
     fn reaches(&self, pattern: &Pattern, directory: &Path) -> bool {
         self.ignored_case.is_below(directory, &pattern.base)
             && (pattern.base.starts_with(&self.project) || !directory.starts_with(&self.project))
     }
 
-    /// Whether something below a hidden directory is not hidden, so that the way there is seen.
+    /// Returns whether a hidden directory contains a visible path, in which case the directory must
+    /// be shown too.
     pub(crate) fn shows_below(&self, directory: &Path) -> bool {
         self.paths()
             .any(|(path, access)| access != Access::Hidden && path.starts_with(directory))
     }
 
-    /// The rules for single paths.
+    /// Returns the rules for individual paths.
     pub(crate) fn paths(&self) -> impl Iterator<Item = (&Path, Access)> {
         self.paths
             .iter()
             .map(|(path, access)| (path.as_path(), *access))
     }
 
-    /// Those, and the patterns by where they begin.
+    /// Returns the rules for individual paths, and the patterns with their base directories.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&Path, Access)> {
         self.paths().chain(
             self.patterns
@@ -223,7 +229,7 @@ impl Rules {
         )
     }
 
-    /// As they could be written, by path.
+    /// Returns all rules in the form in which a user would write them, sorted by path.
     pub(crate) fn written(&self) -> Vec<Rule> {
         let paths = self.paths().map(|(path, access)| Rule {
             access,

@@ -1,4 +1,4 @@
-//! One run: its journal, and what that says.
+//! [`Run`]: one run, with the state that is rebuilt by replaying its journal.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +19,7 @@ use crate::thing::Thing;
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const CONTENTS: &str = "contents";
 
-/// A run, as it was when it was opened.
+/// A run, in the state that its journal had when it was opened.
 pub struct Run {
     pub(crate) name: String,
     pub(crate) folder: PathBuf,
@@ -29,56 +29,57 @@ pub struct Run {
     journal: Journal,
 }
 
-/// A state of a run that it can go back to. Point 0 is the beginning.
+/// A checkpoint that a run can go back to. Point 0 is the start of the run.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Point {
-    /// From 1.
+    /// The number of the point, starting from 1.
     pub number: usize,
-    /// In nanoseconds since 1970.
+    /// When the point was created, in nanoseconds since the Unix epoch.
     pub time: i64,
-    /// The command that it comes after.
+    /// The label, usually the command after which the point was created.
     pub label: String,
 }
 
-/// What the records add up to.
+/// The state that results from applying the journal's records.
 #[derive(Default)]
 pub(crate) struct State {
     format: u32,
     pub(crate) project: PathBuf,
     pub(crate) fork: Option<Fork>,
     pub(crate) begun: i64,
-    /// How many commands were entered, and the first.
+    /// The number of commands that were launched. `command` is the first of them.
     pub(crate) commands: usize,
     pub(crate) command: String,
     not_started: usize,
-    /// The start of the machine in which a command was entered and not left.
+    /// The boot id of a command that has started but has no recorded end.
     pub(crate) entered: Option<String>,
-    /// Whether the machine went down under a command.
+    /// Whether the machine stopped while a command was running.
     lost_power: bool,
     pub(crate) rules: Vec<Rule>,
     pub(crate) refused: Vec<PathBuf>,
     pub(crate) stage: Stage,
     pub(crate) points: Vec<Point>,
-    /// The keeps that can be undone, the last one last.
+    /// The keeps that can be undone, oldest first.
     pub(crate) keeps: Vec<Keep>,
-    /// Steps in the real files that were begun and not finished.
+    /// The steps of a keep or an undo that has started but not finished.
     pub(crate) unfinished: Vec<Change>,
-    /// Since when the run may have missed changes of the real files.
+    /// The time since which changes to the real files may have gone unnoticed by the run.
     pub(crate) looking_since: i64,
 }
 
-/// What a keep did, or was about to do.
+/// The steps that a keep applied, or was about to apply.
 #[derive(Default)]
 pub(crate) struct Keep {
     pub(crate) steps: BTreeMap<PathBuf, Change>,
-    /// What left the stage; none while it is not finished.
+    /// The entries that the keep removed from the stage, or `None` until it has finished.
     released: Option<Vec<(PathBuf, Entry)>>,
-    /// How many points there were.
+    /// The number of points at the time of the keep.
     points: usize,
 }
 
 impl Keep {
-    /// A step that is taken again may begin halfway: with room made for it, or with its directory.
+    /// Adds a step. A repeated step may start from an intermediate state, with the old entry
+    /// removed or the directory created, so it retains the first attempt's original state.
     fn add(&mut self, mut step: Change) {
         let is_halfway = step.from.as_ref().is_none_or(Thing::is_directory);
         if let Some(earlier) = self.steps.remove(&step.path).filter(|_| is_halfway) {
@@ -155,13 +156,14 @@ impl State {
         self.settle(at);
     }
 
-    /// What the last keep took from the stage is there again, below what was changed since.
+    /// Stages the entries of the last keep again. Changes made since the keep take precedence.
     fn take_back(&mut self, at: i64) {
         let Keep {
             steps, released, ..
         } = self.keeps.pop().unwrap_or_default();
         for (path, mut entry) in released.into_iter().flatten() {
-            // The real file is a new one, so it is known by the bytes that the keep saved.
+            // The undo wrote a new real file with a new stamp, so identify it by the copy that the
+            // keep saved.
             let stamp = |thing: &Option<Thing>| thing.as_ref()?.stamp();
             if let Some(step) = steps
                 .get(&path)
@@ -199,7 +201,7 @@ impl Run {
             state.format <= FORMAT
         })?;
         if state.format > FORMAT {
-            let message = "a later version of Nexus made this run; use that one for it";
+            let message = "this run was created by a later version of Nexus; use that version";
             return Err(Error::unsupported(message).with("run", name));
         }
         Ok(Self {
@@ -212,25 +214,26 @@ impl Run {
         })
     }
 
-    /// What it is called.
+    /// Returns the name of the run.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The directory of a node that it works in, if it does.
+    /// Returns the fork on a node that the run uses, if any.
     #[must_use]
     pub fn fork(&self) -> Option<&Fork> {
         self.state.fork.as_ref()
     }
 
-    /// Whether a command was ever started in it.
+    /// Returns whether a command has ever been started in the run.
     #[must_use]
     pub fn was_entered(&self) -> bool {
         self.state.commands > self.state.not_started
     }
 
-    /// Whether the machine went down under a command, so that files may lack what was written last.
+    /// Returns whether the machine stopped while a command was running, so that files may lack
+    /// their last writes.
     #[must_use]
     pub fn may_be_torn(&self) -> bool {
         let state = &self.state;
@@ -258,17 +261,17 @@ impl Run {
 
     pub(crate) fn record(&mut self, record: Record) -> Result<()> {
         self.append(record)
-            .could_not("write the run", self.journal.path())
+            .could_not("write the run's journal", self.journal.path())
     }
 
     pub(crate) fn record_durably(&mut self, record: Record) -> Result<()> {
         self.record(record)?;
         self.journal
             .flush()
-            .could_not("write the run", self.journal.path())
+            .could_not("write the run's journal", self.journal.path())
     }
 
-    /// Makes a point, unless nothing was changed since the last one.
+    /// Creates a point, unless nothing has changed since the last one.
     pub(crate) fn mark(&mut self, label: &str) -> Result<()> {
         match self.state.stage.has_moved_since_point() {
             true => self.record(Record::Point {
@@ -278,11 +281,11 @@ impl Run {
         }
     }
 
-    /// What makes the stage what it was at a point.
+    /// Returns the updates that restore the stage to a point.
     pub(crate) fn way_back(&self, point: usize) -> Result<Vec<Set>> {
         let last = self.state.points.len();
         if point > last {
-            let message = format!("there is no point {point}; those of this run are 0 to {last}");
+            let message = format!("there is no point {point}; this run has points 0 to {last}");
             return Err(Error::not_found(message));
         }
         if self
@@ -293,7 +296,8 @@ impl Run {
         {
             let name = &self.name;
             return Err(Error::conflict(format!(
-                "changes were kept since point {point}; take that back first: nexus run undo {name}"
+                "changes were kept since point {point}; undo that keep first: nexus run \
+                 undo {name}"
             )));
         }
         Ok(self
@@ -302,7 +306,7 @@ impl Run {
             .sets_to(&self.stage_when(|then| then.points.len() == point)?))
     }
 
-    /// The stage at the first moment at which something was so.
+    /// Replays the journal until `was_so` first holds, and returns the stage at that moment.
     pub(crate) fn stage_when(&self, was_so: impl Fn(&State) -> bool) -> Result<Stage> {
         let mut then = State::default();
         journal::read(self.journal.path(), |line| {
@@ -312,7 +316,7 @@ impl Run {
         Ok(then.stage)
     }
 
-    /// The whole paths that somebody means by what they typed, which must be changed ones.
+    /// Converts paths that the user typed to absolute paths. Each must contain a change.
     pub(crate) fn selection(&self, typed: &[PathBuf]) -> Result<Selection> {
         let mut tops = Vec::new();
         for typed in typed {
@@ -323,7 +327,8 @@ impl Run {
                 .entries()
                 .any(|(path, _)| path.starts_with(&top))
             {
-                let message = "the run has changed nothing there; name a path as its summary does";
+                let message = "the run has no changes at this path; give a path as `nexus run show` \
+                     prints it";
                 return Err(Error::not_found(message).with("path", typed.display()));
             }
             tops.push(top);
@@ -332,7 +337,7 @@ impl Run {
     }
 }
 
-/// Paths with what is below them; everything, if there are none.
+/// A set of subtrees. An empty selection matches every path.
 pub(crate) struct Selection(Vec<PathBuf>);
 
 impl Selection {

@@ -1,4 +1,5 @@
-//! The runs of a user, a folder each.
+//! [`Runs`]: creates, opens, lists and drops a user's runs, each of which is stored in its own
+//! folder.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -26,49 +27,49 @@ pub struct Runs {
     places: Places,
 }
 
-/// A run in a list.
+/// The description of a run that [`Runs::list`] returns.
 #[derive(Debug, Serialize)]
 pub struct Listed {
-    /// What it is called.
+    /// The name of the run.
     pub name: String,
-    /// How far it is.
+    /// The status of the run.
     pub state: State,
-    /// Its folder, or its directory on a node.
+    /// The project folder, or the directory on a node.
     pub project: String,
-    /// The first command in it.
+    /// The run's first command.
     pub command: String,
-    /// When it was begun, in nanoseconds since 1970.
+    /// When the run was created, in nanoseconds since the Unix epoch.
     pub begun: i64,
-    /// How many files it has changed that are not kept.
+    /// The number of changed files that have not been kept.
     pub files: u64,
 }
 
-/// How far a run is.
+/// The status of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// A command works in it.
+    /// A command is running in the run.
     Running,
-    /// Its last command has ended.
+    /// The last command has ended.
     Ended,
-    /// Its last command was cut off, with `nexus run` itself.
+    /// The last command was interrupted, together with `nexus run` itself.
     Interrupted,
-    /// A keep or its undo was cut off, and waits to be done again.
+    /// A keep or an undo was interrupted and must be repeated.
     HalfKept,
-    /// All that it changed is in the real files.
+    /// All changes have been written to the real files.
     Kept,
-    /// It cannot be read, only dropped.
+    /// The run cannot be read and can only be dropped.
     Unreadable,
 }
 
 impl Runs {
-    /// Those of the user who has these folders.
+    /// Returns the runs that are stored in these folders.
     #[must_use]
     pub fn new(places: Places) -> Self {
         Self { places }
     }
 
-    /// A name that no run has.
+    /// Generates an unused run name.
     #[must_use]
     pub fn free_name(&self) -> String {
         let start = clock::now().unsigned_abs() as usize / 1000 % (WORDS.len() * 99);
@@ -79,39 +80,40 @@ impl Runs {
         free.unwrap_or_default()
     }
 
-    /// Whether there is a run of this name.
+    /// Returns whether a run with this name exists.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         check_name(name).is_ok() && self.places.runs.join(name).is_dir()
     }
 
-    /// Whether a new run may be called so.
+    /// Checks that a name is valid and unused.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, `AlreadyExists`.
+    /// Returns `InvalidArgument` for an invalid name, and `AlreadyExists` for a name in use.
     pub fn check_free(&self, name: &str) -> Result<()> {
         if !self.has(name) {
             return check_name(name);
         }
         Err(Error::already_exists(format!(
-            "there is a run of this name; go on in it by `nexus run exec {name}`, or drop it"
+            "a run with this name already exists; continue it with `nexus run exec \
+             {name}`, or drop it"
         )))
     }
 
-    /// Where the node is mounted for a run that works on one. No command sees it, and it is not in
-    /// the run's folder: removing that must never reach into a mount.
+    /// Returns the mount point for a run that uses a fork on a node. It is hidden from commands,
+    /// and lies outside the run's folder so that removing that folder never descends into a mount.
     #[must_use]
     pub fn mount_place(&self, name: &str) -> PathBuf {
         self.places.runs.join(".mounts").join(name)
     }
 
-    /// Begins a run on the project of a folder, which is named without symbolic links; with a fork,
-    /// on that very folder.
+    /// Creates a run for the project that contains `here`, which must be free of symbolic links.
+    /// With a fork, `here` itself is the project.
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` for a name that is taken.
+    /// Returns `AlreadyExists` if the name is in use.
     pub fn begin(&self, name: &str, here: &Path, fork: Option<Fork>) -> Result<Run> {
         let project = if fork.is_some() {
             here
@@ -120,7 +122,7 @@ impl Runs {
         };
         self.check_free(name)?;
         let (runs, folder) = (&self.places.runs, self.places.runs.join(name));
-        let verb = "make the run's folder (XDG_DATA_HOME names another place for it)";
+        let verb = "create the run's folder (set XDG_DATA_HOME to store runs elsewhere)";
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -148,11 +150,11 @@ impl Runs {
         begin().inspect_err(|_| drop(remove_tree(&folder)))
     }
 
-    /// The directory of a node that a run works in, if it does.
+    /// Returns the fork on a node that a run uses, if any.
     ///
     /// # Errors
     ///
-    /// `NotFound`.
+    /// Returns `NotFound` if the run does not exist.
     pub fn fork(&self, name: &str) -> Result<Option<Fork>> {
         let mut found = None;
         journal::read(&self.journal(name)?, |(_, first)| {
@@ -164,43 +166,45 @@ impl Runs {
         Ok(found)
     }
 
-    /// Opens a run to be read, whoever works in it.
+    /// Opens a run for reading, even while a command is running in it.
     ///
     /// # Errors
     ///
-    /// `NotFound`.
+    /// Returns `NotFound` if the run does not exist.
     pub fn look(&self, name: &str) -> Result<Run> {
         Run::replay(name, &self.places, Journal::look(self.journal(name)?)?)
     }
 
-    /// Opens a run to be changed, by nobody else meanwhile.
+    /// Opens a run for writing and locks it exclusively.
     ///
     /// # Errors
     ///
-    /// `NotFound`; `Conflict` while a command works in it.
+    /// Returns `NotFound` if the run does not exist, and `Conflict` while a command is running in
+    /// it.
     pub fn take(&self, name: &str) -> Result<Run> {
         let journal =
             Journal::take(self.journal(name)?).map_err(|error| error.with("run", name))?;
         let run = Run::replay(name, &self.places, journal)?;
         run.journal()
             .trim()
-            .could_not("write the run", run.journal().path())?;
+            .could_not("write the run's journal", run.journal().path())?;
         Ok(run)
     }
 
     fn journal(&self, name: &str) -> Result<PathBuf> {
         if !self.has(name) {
-            let message = "there is no such run; `nexus run list` shows those there are";
+            let message = "there is no such run; `nexus run list` lists the runs";
             return Err(Error::not_found(message).with("run", name.escape_debug()));
         }
         Ok(self.places.runs.join(name).join(JOURNAL))
     }
 
-    /// Asks a run, through the process that serves it if a command works in it.
+    /// Sends a request to a run. If a command is running in it, the request goes through the
+    /// control socket.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a run, a path or a point that there is not.
+    /// Returns `NotFound` if the run, path or point does not exist.
     pub fn ask(&self, name: &str, request: &Request) -> Result<Reply> {
         self.journal(name)?;
         match control::connect(&self.places.runs.join(name)) {
@@ -210,11 +214,11 @@ impl Runs {
         }
     }
 
-    /// The oldest first.
+    /// Lists the runs, oldest first.
     ///
     /// # Errors
     ///
-    /// Where their folder cannot be read.
+    /// Fails if the folder that contains the runs cannot be read.
     pub fn list(&self) -> Result<Vec<Listed>> {
         let runs = &self.places.runs;
         let names = crate::files::real::names(runs).could_not("list the runs", runs)?;
@@ -242,7 +246,7 @@ impl Runs {
         let run = self.look(name)?;
         let is_running = control::connect(&run.folder).is_ok();
         let (files, state) = (run.summary().map(|summary| summary.files), &run.state);
-        // What a command works on may go while it is counted.
+        // A running command may remove files while they are being counted.
         let files = if is_running {
             files.unwrap_or(0)
         } else {
@@ -267,16 +271,17 @@ impl Runs {
         })
     }
 
-    /// Forgets a run. What was kept of it stays, and can no longer be undone.
+    /// Deletes a run. Changes that were kept remain, and can no longer be undone.
     ///
     /// # Errors
     ///
-    /// `NotFound`; `Conflict` while a command works in it, and unless by force where it has the only copies of
-    /// files that a keep did not finish with.
+    /// Returns `NotFound` if the run does not exist, and `Conflict` while a command is running in
+    /// it. Without `force`, also returns `Conflict` after an interrupted keep, when the run may
+    /// hold the only copies of some files.
     pub fn drop(&self, name: &str, force: bool) -> Result<()> {
         let journal =
             Journal::take(self.journal(name)?).map_err(|error| error.with("run", name))?;
-        // One that cannot be read is dropped all the same.
+        // An unreadable run can still be dropped.
         let run = Run::replay(name, &self.places, journal).ok();
         if !force
             && run
@@ -284,11 +289,13 @@ impl Runs {
                 .is_some_and(|run| !run.state.unfinished.is_empty())
         {
             return Err(Error::conflict(format!(
-                "the run is half kept; finish that by `nexus run keep {name}`, take it back by \
-                 `nexus run undo {name}`, or leave the files as they are by --force"
+                "the run is half kept because a keep or undo was interrupted; finish with \
+                 `nexus run keep {name}`, revert with `nexus run undo {name}`, or use \
+                 --force to leave the files as they are"
             )));
         }
-        // Under a name that no run has, so that half a run is never listed.
+        // First rename the folder to an invalid run name, so that a partly deleted run is never
+        // listed.
         let (folder, going) = (
             self.places.runs.join(name),
             self.places.runs.join(format!(".going-{name}")),
@@ -308,12 +315,12 @@ fn check_name(name: &str) -> Result<()> {
     {
         return Ok(());
     }
-    let message = "the name of a run has up to 64 letters, digits, `-`, `_` and `.`, and begins \
-                   with a letter or a digit";
+    let message = "a run name must have at most 64 letters, digits, `-`, `_` and `.`, and start with a \
+         letter or a digit";
     Err(Error::invalid(message).with("name", name.escape_debug()))
 }
 
-/// Also where a command left directories in its `/tmp` that may not be written.
+/// Removes a directory tree, including any read-only directories that a command left in its `/tmp`.
 fn remove_tree(top: &Path) -> io::Result<()> {
     match fs::remove_dir_all(top) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -1,10 +1,12 @@
-//! The namespaces of a command: users, mounts, processes and IPC of its own, with the view for its root.
+//! Starts a command in new user, mount, PID and IPC namespaces, with the view as its root
+//! directory.
 //!
-//! Three processes take part. This one stays outside and serves the view. It starts its own program
-//! again as the *maker*, which has one thread and so may enter a new user namespace, and mounts the
-//! view there. The maker's child is *process 1* of the sandbox: it puts the mounts together, gives up
-//! its rights and starts the command. It ends when the command does, or when the channel to the
-//! outside closes; the kernel then ends all others, and the mounts go with them.
+//! Three processes take part. This process stays outside and serves the view. It executes its own
+//! program again as the *launcher*, which is single-threaded and can therefore enter a new user
+//! namespace, where it mounts the view. The launcher's child is *process 1* of the sandbox: it
+//! assembles the mounts, drops its capabilities and starts the command. Process 1 exits when the
+//! command does or when the channel to the outside closes. The kernel then kills the remaining
+//! processes and removes the mounts.
 
 use std::ffi::OsString;
 use std::fs;
@@ -27,7 +29,7 @@ pub use inside::become_sandbox;
 use layout::Layout;
 pub(crate) use mounts::PROGRAM_INSIDE;
 
-/// The name that the maker is started under.
+/// The program name (`argv[0]`) under which the launcher is started.
 const MAKER: &str = "nexus-run-sandbox";
 
 pub(crate) struct Sandbox {
@@ -35,12 +37,12 @@ pub(crate) struct Sandbox {
     channel: Channel,
 }
 
-/// Passes signals on to all in a sandbox.
+/// Forwards signals to all processes in a sandbox.
 pub(crate) struct Signaller(Channel);
 
 impl Sandbox {
-    /// Makes the namespaces and mounts the view. The command starts once the device that this
-    /// answers is served.
+    /// Creates the namespaces and mounts the view. Returns the FUSE device; the command starts once
+    /// that device is being served.
     pub(crate) fn make(
         layout: Layout,
         command: &[OsString],
@@ -48,7 +50,7 @@ impl Sandbox {
         streams: [OwnedFd; 3],
     ) -> Result<(Self, OwnedFd)> {
         let (channel, theirs) = Channel::pair().could_not("start the sandbox", MAKER)?;
-        // With the user's key a command would change a node's files for real.
+        // Withhold the API key, with which a command could change a node's files directly.
         let maker = Command::new("/proc/self/exe")
             .arg0(MAKER)
             .args(command)
@@ -75,15 +77,15 @@ impl Sandbox {
     fn send(&self, message: &Message, files: &[std::os::fd::BorrowedFd<'_>]) -> Result<()> {
         self.channel
             .send(message, files)
-            .could_not("talk to the sandbox", MAKER)
+            .could_not("communicate with the sandbox", MAKER)
     }
 
-    /// Waits until its next step is done.
+    /// Waits until the sandbox has completed its next step.
     fn receive(&self) -> Result<Vec<OwnedFd>> {
         match self
             .channel
             .receive()
-            .could_not("talk to the sandbox", MAKER)?
+            .could_not("communicate with the sandbox", MAKER)?
         {
             Some((Message::Done, files)) => Ok(files),
             Some((Message::Failed(why), _)) => Err(Error::unavailable(why)),
@@ -96,10 +98,10 @@ impl Sandbox {
         self.channel
             .try_clone()
             .map(Signaller)
-            .could_not("talk to the sandbox", MAKER)
+            .could_not("communicate with the sandbox", MAKER)
     }
 
-    /// Waits for the command's status, as a shell has it.
+    /// Waits for the command and returns its exit status, as a shell would report it.
     pub(crate) fn wait(mut self) -> Result<u8> {
         self.receive()?;
         let status = self.maker.wait().could_not("wait for the command", MAKER)?;
@@ -116,16 +118,17 @@ impl Drop for Sandbox {
 
 impl Signaller {
     pub(crate) fn send(&self, signal: i32) {
-        // Fails when all have ended.
+        // Sending fails if all processes have exited.
         let _ = self.0.send(&Message::Signal(signal), &[]);
     }
 }
 
 fn ended_early() -> Error {
-    Error::unavailable("the sandbox ended before its command began; was it killed?")
+    Error::unavailable("the sandbox exited before its command started; it may have been killed")
 }
 
-/// Everybody is inside who they are outside. Root may say so of all, another user of themselves.
+/// Maps user and group ids to themselves in the sandbox. Root maps all ids; any other user can map
+/// only their own.
 fn map_owners(maker: u32) -> io::Result<()> {
     let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
     if !uid.is_root() {

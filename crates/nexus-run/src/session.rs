@@ -1,4 +1,5 @@
-//! One command in a run, from its start to its end.
+//! [`Session`]: runs one command in a run, serving its view, terminal and control socket until it
+//! exits.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -32,37 +33,37 @@ use crate::view::watcher::{self, Watches};
 use crate::view::{Served, View};
 use crate::{RUN_VARIABLE, clock, control};
 
-/// So many requests of the kernel are served at once; each open question takes one.
+/// The number of threads that serve FUSE requests. Each pending prompt occupies one.
 const THREADS: usize = 4;
 
-/// A command to be run in a run.
+/// A command to execute in a run, with its options.
 pub struct Session {
     /// The program and its arguments.
     pub command: Vec<OsString>,
-    /// Hold from now on in the run, over those of the files.
+    /// Rules that apply for the rest of the run and override the rule files.
     pub rules: Vec<Rule>,
-    /// How long a question waits for its answer.
+    /// How long a prompt waits for the user's answer.
     pub patience: Duration,
-    /// A directory that is shown in place of the project, and is written for real.
+    /// A folder that is shown instead of the project and is written directly, without staging.
     pub passage: Option<PathBuf>,
 }
 
-/// How a command has ended.
+/// The result of a command.
 pub struct Ended {
-    /// As a shell has it.
+    /// The exit status, as a shell would report it.
     pub status: u8,
-    /// From its start.
+    /// How long the command ran.
     pub took: Duration,
-    /// What it changed.
+    /// The changes that the command made.
     pub summary: Summary,
-    /// Still taken.
+    /// The run, which is still locked.
     pub run: Run,
 }
 
 type Shared = Arc<Mutex<Option<View>>>;
 
-/// A shell leaves a loop only if its command was ended by Ctrl-C's signal, not by that status. So if
-/// this is that status, the process ends by the signal.
+/// Terminates this process with `SIGINT` if `status` shows that Ctrl-C ended the command. A shell
+/// leaves a loop only if the signal killed its command; the exit status alone is not enough.
 pub fn pass_on_interrupt(status: u8) {
     if i32::from(status) == 128 + SIGINT {
         let _ = signal_hook::low_level::emulate_default_handler(SIGINT);
@@ -70,11 +71,12 @@ pub fn pass_on_interrupt(status: u8) {
 }
 
 impl Rule {
-    /// All that hold for a new run in a folder with these flags, their paths as short as they can be.
+    /// Returns all rules that would apply to a new run in this folder with these flags, with paths
+    /// shortened for display.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for rules that cannot be read.
+    /// Returns `InvalidArgument` if a rule or rule file is invalid.
     pub fn all(places: &Places, here: &Path, flags: &[Self]) -> Result<Vec<Self>> {
         let project = places.project_of(here);
         let rules = rules::load(places, project, &whole(places, here, flags)?)?.written();
@@ -88,7 +90,7 @@ impl Rule {
     }
 }
 
-/// The rules of flags, with absolute paths.
+/// Converts the paths of rules given as flags to absolute paths.
 fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Result<Vec<Rule>> {
     let whole = |rule: &Rule| {
         let path = match rule.path.to_str() {
@@ -104,13 +106,13 @@ fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Result<Vec<Rule>>
 }
 
 impl Session {
-    /// Runs the command to its end, with this process's terminal and standard streams. What it left
-    /// running is ended with it. See [`become_sandbox`](crate::become_sandbox).
+    /// Runs the command to completion, using this process's terminal and standard streams. Any
+    /// processes that it leaves running are killed. See [`become_sandbox`](crate::become_sandbox).
     ///
     /// # Errors
     ///
-    /// `Unavailable` where the system allows no sandbox, `NotFound` for a program that there is
-    /// not, `InvalidArgument` for rules that cannot be read.
+    /// Returns `Unavailable` if the system does not allow a sandbox, `NotFound` if the program does
+    /// not exist, and `InvalidArgument` if a rule or rule file is invalid.
     pub fn run(self, mut run: Run) -> Result<Ended> {
         let project = run.state.project.clone();
         let here = std::env::current_dir().map_or_else(|_| project.clone(), |here| resolved(&here));
@@ -131,7 +133,8 @@ impl Session {
             .map(|word| word.to_string_lossy())
             .collect();
         let command = words.join(" ");
-        // What a command left that was cut off is not this one's.
+        // Changes left by an interrupted command get their own point, so that they are not
+        // attributed to this command.
         run.mark("interrupted")?;
         let since = run.state.points.len();
         let first_content = if run.state.entered.is_some() {
@@ -152,7 +155,7 @@ impl Session {
         let view = Arc::new(Mutex::new(Some(View::new(run, rules, watches))));
         let started = Instant::now();
         let terminal = Terminal::open(self.patience)
-            .could_not("make a terminal for the command", "/dev/ptmx")?;
+            .could_not("create a terminal for the command", "/dev/ptmx")?;
         let (terminal, slave) = terminal
             .map(|(terminal, slave)| (Arc::new(terminal), slave))
             .unzip();
@@ -170,7 +173,7 @@ impl Session {
             .lock()
             .take()
             .map(|view| view.run)
-            .ok_or_else(|| Error::unavailable("the view has gone"))?;
+            .ok_or_else(|| Error::unavailable("the run's filesystem stopped unexpectedly"))?;
         let summary = run.summary_since(since)?;
         run.mark(&command)?;
         run.contents
@@ -193,7 +196,8 @@ impl Session {
         if !run.state.unfinished.is_empty() {
             let name = &run.name;
             return Err(Error::conflict(format!(
-                "the run is half kept; finish that first: nexus run keep {name}"
+                "the run is half kept because a keep or undo was interrupted; finish it \
+                 first: nexus run keep {name}"
             )));
         }
         if project.parent().is_none()
@@ -201,18 +205,18 @@ impl Session {
                 .iter()
                 .any(|own| project.starts_with(own))
         {
-            return unfit("a run cannot be on this folder; go to the project first");
+            return unfit("cannot start a run in this folder; change to the project's folder first");
         }
         if real::handle(&project).is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
             return Err(Error::unsupported(
-                "a run takes Linux 5.12 or later; this kernel has no openat2",
+                "`nexus run` needs Linux 5.12 or later; this kernel has no openat2",
             ));
         }
         if !real::metadata(&project)
-            .could_not("look at the run's folder", &project)?
+            .could_not("inspect the run's project folder", &project)?
             .is_some_and(|found| found.is_dir())
         {
-            return unfit("the run's folder is gone; put it back, or drop the run");
+            return unfit("the run's project folder no longer exists; restore it, or drop the run");
         }
         let flags = whole(&run.places, here, &self.rules)?;
         let rules = rules::load(
@@ -222,14 +226,16 @@ impl Session {
         )?;
         if rules.verdict(&project, &real::is_directory).access == Access::Hidden {
             return unfit(
-                "a rule hides this folder; `nexus run rules` shows them, and `--allow .` overrules it",
+                "a rule hides this folder; list the rules with `nexus run rules`, or \
+                 override it with `--allow .`",
             );
         }
         let limits_project =
             |(path, access): (&Path, Access)| access != Access::Allow && path.starts_with(&project);
         if self.passage.is_some() && rules.all().any(limits_project) {
             return Err(Error::unsupported(
-                "in a node's directory the rights of the key hold, and no rules; start from a folder that no rule is about",
+                "rules cannot be enforced in a node's directory, where only the key's \
+                 permissions apply; start from a folder that no rule restricts",
             ));
         }
         flags
@@ -240,7 +246,7 @@ impl Session {
 }
 
 impl Run {
-    /// What the last command changed, which was entered after this point.
+    /// Summarises the changes of the last command, which started after this point.
     fn summary_since(&self, point: usize) -> Result<Summary> {
         let stage = &self.state.stage;
         let mut summary = match point == self.state.points.len() {
@@ -260,7 +266,7 @@ impl Run {
     }
 }
 
-/// What is done beside a command.
+/// The services that run alongside a command.
 struct Serving<'a> {
     view: &'a Shared,
     terminal: Option<&'a Arc<Terminal>>,
@@ -296,7 +302,7 @@ impl Serving<'_> {
         config.n_threads = Some(THREADS);
         let kernel = fuser::Session::from_fd(served, device, SessionACL::All, config)
             .and_then(fuser::Session::spawn);
-        let kernel = kernel.could_not("serve the view", "/dev/fuse")?.notifier();
+        let kernel = kernel.could_not("serve the run's filesystem", "/dev/fuse")?.notifier();
         let (signaller, last_signal) = (sandbox.signaller()?, signals.handle());
         let (ended, ending) = io::pipe().could_not(start, run)?;
         let (ended, kernel) = (ended.as_fd(), &kernel);
@@ -336,7 +342,7 @@ impl Serving<'_> {
         })
     }
 
-    /// The kernel knows what this has outdated before it returns.
+    /// Runs `work` on the view, and invalidates the affected kernel caches before returning.
     fn with_view<T>(&self, kernel: &Notifier, work: impl FnOnce(&mut View) -> T) -> Option<T> {
         let (done, outdated) = self
             .view
@@ -348,12 +354,12 @@ impl Serving<'_> {
     }
 
     fn answer(&self, kernel: &Notifier) -> bool {
-        // What goes wrong with a connection is for who made it to tell.
+        // The client reports any failure of its connection.
         let _ = self.listener.accept().and_then(|(stream, _)| {
             control::answer(stream, |request: Request| {
                 let reply = self.with_view(kernel, |view| request.answer(view));
                 reply.unwrap_or_else(|| {
-                    Err(Error::unavailable("the command has just ended; ask again"))
+                    Err(Error::unavailable("the command has just ended; try again"))
                 })
             })
         });
@@ -361,7 +367,7 @@ impl Serving<'_> {
     }
 }
 
-/// Calls `read` each time, until that says false or `ended` is closed.
+/// Calls `read` whenever `file` is readable, until `read` returns false or `ended` is closed.
 fn whenever_readable(file: BorrowedFd<'_>, ended: BorrowedFd<'_>, mut read: impl FnMut() -> bool) {
     loop {
         let mut both = [file, ended].map(|file| PollFd::from_borrowed_fd(file, PollFlags::IN));
@@ -380,7 +386,7 @@ fn environment(run: &str, has_terminal: bool) -> Vec<(&'static str, OsString)> {
     let mut variables = vec![(RUN_VARIABLE, run.into()), ("PATH", path)];
     variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR", "/tmp".into())));
     if has_terminal {
-        // What bash runs before each prompt.
+        // Bash runs this before each prompt, which creates a point after every command.
         let point = format!(
             r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; {PROGRAM_INSIDE} run point -- "$typed"; }}"#
         );
@@ -389,7 +395,7 @@ fn environment(run: &str, has_terminal: bool) -> Vec<(&'static str, OsString)> {
     variables
 }
 
-/// The command's standard input, output and error.
+/// Returns the command's standard input, output and error.
 fn streams(slave: Option<Slave>) -> io::Result<[OwnedFd; 3]> {
     let errors = stderr().as_fd().try_clone_to_owned()?;
     if let Some(Slave { file, .. }) = slave {
@@ -405,7 +411,8 @@ fn streams(slave: Option<Slave>) -> io::Result<[OwnedFd; 3]> {
     let input = if input.is_terminal() && !terminal::is_in_foreground() {
         File::open("/dev/null")?.into()
     } else if kind.is_file() || kind.is_dir() || kind.is_block_device() {
-        // Through `/proc/self/fd` the command could open the real thing again, to write.
+        // Use a pipe, because the command could reopen the real file for writing through
+        // `/proc/self/fd`.
         let (piped, mut pipe) = io::pipe()?;
         std::thread::spawn(move || io::copy(&mut input, &mut pipe));
         piped.into()

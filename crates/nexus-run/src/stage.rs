@@ -1,4 +1,5 @@
-//! What a run has changed. A path without an entry shows what the real files have.
+//! The stage: the changes of a run, as a map from paths to entries. A path without an entry shows
+//! the real file.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
@@ -10,13 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::paths::{self, parent};
 use crate::thing::{Content, Thing};
 
-/// A path that was changed. None is nothing at that path.
+/// A changed path. `None` means that nothing exists at the path.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Entry {
-    /// What the real files had at the first change.
+    /// The state of the real file when the run first changed the path.
     pub(crate) before: Option<Thing>,
     pub(crate) now: Option<Thing>,
-    /// Others had changed it by then, and the run went by what it had been earlier.
+    /// Whether the real file had changed outside the run by then, without the run seeing that
+    /// change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stale: bool,
 }
@@ -31,7 +33,7 @@ impl Entry {
     }
 }
 
-/// An entry is set, or taken away.
+/// An update that sets or removes the entry for a path.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Set(
     #[serde(with = "paths::escaped")] pub(crate) PathBuf,
@@ -39,14 +41,14 @@ pub(crate) struct Set(
 );
 
 impl Set {
-    /// What came and went again leaves no entry.
+    /// Creates an update. A path that was created and then removed leaves no entry.
     pub(crate) fn new(path: &Path, entry: Entry) -> Self {
         let is_something = entry.before.is_some() || entry.now.is_some();
         Self(path.to_owned(), is_something.then_some(entry))
     }
 }
 
-/// What is at a path becomes something else.
+/// The transition of a path from one state to another.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Change {
     #[serde(with = "paths::escaped")]
@@ -59,9 +61,9 @@ pub(crate) struct Change {
 pub(crate) struct Stage {
     entries: BTreeMap<PathBuf, Entry>,
     names: HashMap<Content, Vec<PathBuf>>,
-    /// When names last came or went in a directory.
+    /// When an entry was last added to or removed from each directory.
     touched: HashMap<PathBuf, i64>,
-    /// The entries at the last point, of the paths that were set since.
+    /// For each path updated since the last point, its entry at that point.
     at_point: BTreeMap<PathBuf, Option<Entry>>,
 }
 
@@ -74,7 +76,7 @@ impl Stage {
         self.entries.iter()
     }
 
-    /// The entries of one directory, by their names.
+    /// Returns the entries directly in a directory, with their names.
     pub(crate) fn children<'a>(
         &'a self,
         directory: &'a Path,
@@ -85,7 +87,8 @@ impl Stage {
                 let range = (Bound::Excluded(after.as_path()), Bound::Unbounded);
                 let (path, entry) = self.entries.range::<Path, _>(range).next()?;
                 let name = path.strip_prefix(directory).ok()?.iter().next()?;
-                // No name has a NUL, so this sorts between all below `name` and its next sibling.
+                // No name contains a NUL, so this sorts after all descendants of `name` and before
+                // its next sibling.
                 let mut past = name.to_owned();
                 past.push("\0");
                 after = directory.join(past);
@@ -96,7 +99,7 @@ impl Stage {
         })
     }
 
-    /// The names of a staged file.
+    /// Returns all paths of a staged content.
     pub(crate) fn names(&self, content: Content) -> &[PathBuf] {
         self.names.get(&content).map_or(&[], Vec::as_slice)
     }
@@ -127,7 +130,7 @@ impl Stage {
         if let Some(content) = named {
             self.names.entry(content).or_default().push(path.clone());
         }
-        // The thing that is set has its own time.
+        // The new entry carries its own modification time.
         self.touched.remove(&path);
         if is_there != Some(old.as_ref().map_or(came_with_real, |old| old.now.is_some())) {
             self.touched.insert(parent(&path).to_owned(), at);
@@ -135,20 +138,20 @@ impl Stage {
         self.at_point.entry(path).or_insert(old);
     }
 
-    /// What differs from the real files as the run found them, in the order of the paths. Some
-    /// changes may leave all as it was.
+    /// Returns the changes relative to the real files as the run found them, sorted by path. Some
+    /// changes may have no net effect.
     pub(crate) fn changes(&self) -> impl Iterator<Item = Change> {
         self.entries().map(|(path, entry)| entry.change_at(path))
     }
 
-    /// The same since the last point.
+    /// Returns the changes since the last point.
     pub(crate) fn changes_since_point(&self) -> impl Iterator<Item = Change> {
         self.at_point
             .iter()
             .filter_map(|(path, then)| self.change_from(path, then.as_ref()))
     }
 
-    /// From what a path showed when it had that entry, to what it shows now.
+    /// Returns the change from a path's state under the entry `then` to its current state.
     pub(crate) fn change_from(&self, path: &Path, then: Option<&Entry>) -> Option<Change> {
         let (from, to) = match (then, self.get(path)) {
             (Some(then), Some(now)) => (&then.now, &now.now),
@@ -171,7 +174,7 @@ impl Stage {
         self.at_point.clear();
     }
 
-    /// What makes this stage the other one, in the order of the paths.
+    /// Returns the updates that turn this stage into `other`, sorted by path.
     pub(crate) fn sets_to(&self, other: &Self) -> Vec<Set> {
         let gone = self.entries().filter(|(path, _)| other.get(path).is_none());
         let differ = other

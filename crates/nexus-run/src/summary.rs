@@ -1,4 +1,5 @@
-//! What a run changed, in as few lines as leave nothing out that a person would look for.
+//! Summarises a run's changes in a few lines, grouping them by directory without hiding the
+//! important ones.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,60 +14,63 @@ use crate::run::Run;
 use crate::stage::Change;
 use crate::thing::{Body, Thing, is_directory};
 
-/// A directory with more lines than these has one for each kind of change instead.
+/// A directory that needs more lines than its limit is collapsed to one line for each kind of
+/// change.
 const LINES_AT_THE_TOP: usize = 40;
 const LINES_IN_THE_PROJECT: usize = 8;
 const LINES_ELSEWHERE: usize = 3;
 
-/// What was changed.
+/// A summary of the changes in a run.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Summary {
     /// The name of the run.
     pub run: String,
-    /// The point that this is counted from.
+    /// The point from which the changes are counted.
     pub since: usize,
-    /// The last point.
+    /// The latest point.
     pub point: usize,
-    /// How many files, links and empty directories.
+    /// The number of changed files, links and empty directories.
     pub files: u64,
-    /// By directory; those of the project first.
+    /// The changes grouped by directory, with those in the project first.
     pub lines: Vec<Line>,
-    /// Every path by itself.
+    /// Every changed path.
     pub changes: Vec<(Mark, String)>,
-    /// Paths that a rule kept commands from.
+    /// The paths to which a rule denied access.
     pub refused: Vec<String>,
-    /// The machine went down under a command: files may lack what was written last.
+    /// Whether the machine stopped while a command was running, so that files may lack their last
+    /// writes.
     pub may_be_torn: bool,
 }
 
-/// What became of a path.
+/// The kind of change to a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mark {
-    /// It is new.
+    /// The path was created.
     Added,
-    /// It is something else.
+    /// The path's content, type, mode or owner changed.
     Modified,
-    /// It is gone.
+    /// The path was removed.
     Deleted,
 }
 
-/// A file, a whole directory (`src/`), or some of what is in one (`src/**`).
+/// One line of a summary: a file, a whole directory (`src/`), or several entries of a directory
+/// (`src/**`).
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Line {
-    /// What became of it.
+    /// The kind of change.
     pub mark: Mark,
-    /// From the project, or from `~`.
+    /// The path, relative to the project or starting with `~`.
     pub path: String,
-    /// How many files.
+    /// The number of files.
     pub files: u64,
-    /// What they hold now.
+    /// The current total size of the files.
     pub bytes: u64,
-    /// Of a text: how many lines came, and how many went.
+    /// For a text file, the numbers of added and removed lines.
     pub lines: Option<(usize, usize)>,
-    /// Another kind, mode or owner, or where a link leads.
+    /// A note on a changed type, mode or owner, or the target of a link.
     pub remark: Option<String>,
-    /// Whether it is outside of the project.
+    /// Whether the path is outside the project.
     pub outside: bool,
 }
 
@@ -79,7 +83,7 @@ impl Change {
         }
     }
 
-    /// What was changed beside the bytes, in words.
+    /// Describes any change other than to the file's content.
     fn remark(&self) -> Option<String> {
         match (self.from.as_ref(), self.to.as_ref()?) {
             (Some(from), to) if from.kind() != to.kind() => {
@@ -107,7 +111,7 @@ impl Change {
     }
 }
 
-/// Changes that share a line.
+/// The changes that share one line of the summary.
 struct Group<'a> {
     mark: Mark,
     path: PathBuf,
@@ -116,11 +120,11 @@ struct Group<'a> {
 }
 
 impl Run {
-    /// All that it has changed and that is not kept.
+    /// Summarises all changes that have not been kept.
     ///
     /// # Errors
     ///
-    /// Where its contents cannot be read.
+    /// Fails if the contents of a changed file cannot be read.
     pub fn summary(&self) -> Result<Summary> {
         self.summarize(self.state.stage.changes())
     }
@@ -166,7 +170,7 @@ impl Run {
         })
     }
 
-    /// Of the changes at `top` and below it, which are in the order of their paths.
+    /// Groups the changes at and below `top`, which must be sorted by path.
     fn groups<'a>(&self, top: &Path, changes: &'a [Change]) -> Vec<Group<'a>> {
         let (own, below) = changes.split_at(usize::from(
             changes.first().is_some_and(|first| first.path == top),
@@ -178,7 +182,7 @@ impl Run {
         let mut groups = Vec::new();
         if let Some(own) = own.first() {
             let is_whole = own.mark() != Mark::Modified;
-            // A new directory with one thing in it is told by that thing.
+            // A new directory with a single child is represented by that child.
             let only_leads_on = own.mark() == Mark::Added && children.len() == 1;
             if !only_leads_on {
                 groups.push(Group {
@@ -246,7 +250,8 @@ impl Run {
     }
 }
 
-/// A group for each kind of change. What makes git run programs keeps its line.
+/// Collapses groups into one for each kind of change. Git hooks and git's configuration keep their
+/// own lines, because they can make git run programs.
 fn fold<'a>(top: &Path, groups: Vec<Group<'a>>) -> Vec<Group<'a>> {
     let runs_programs = |group: &Group<'_>| {
         let mut above = group.path.ancestors();

@@ -1,5 +1,6 @@
-//! A terminal of its own for the command, relayed to the real one. So the command cannot type into
-//! the user's shell, and neither sees nor gives the answer to a question.
+//! Gives the command a pseudo-terminal that is relayed to the user's terminal. The command
+//! therefore cannot inject input into the user's shell, and can neither see nor answer a permission
+//! prompt.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write, stdin, stdout};
@@ -17,15 +18,15 @@ use crate::rules::Access;
 
 pub(crate) struct Terminal {
     master: File,
-    /// How the real one was set.
+    /// The original settings of the user's terminal.
     found: Termios,
-    /// Who has this talks to the person.
+    /// Grants exclusive use of the user's terminal.
     floor: Mutex<()>,
-    /// How long a question waits.
+    /// How long a prompt waits for an answer.
     patience: Duration,
 }
 
-/// The command's side.
+/// The command's side of the pseudo-terminal.
 pub(crate) struct Slave {
     pub(crate) file: OwnedFd,
     pub(crate) path: PathBuf,
@@ -33,17 +34,18 @@ pub(crate) struct Slave {
 
 pub(crate) struct Answer {
     pub(crate) access: Access,
-    /// Also for later runs in the project.
+    /// Whether the answer also applies to later runs in the project.
     pub(crate) is_for_good: bool,
 }
 
-/// Whether standard input is a terminal that this process may read now.
+/// Returns whether standard input is a terminal and this process is in its foreground group.
 pub(crate) fn is_in_foreground() -> bool {
     termios::tcgetpgrp(stdin()) == Ok(rustix::process::getpgrp())
 }
 
 impl Terminal {
-    /// None unless a person is at both ends. The real terminal is raw until [`restore`](Self::restore).
+    /// Opens a pseudo-terminal, or returns `None` unless both input and output are interactive. The
+    /// user's terminal stays in raw mode until [`restore`](Self::restore).
     pub(crate) fn open(patience: Duration) -> io::Result<Option<(Self, Slave)>> {
         if !is_in_foreground() || !stdout().is_terminal() {
             return Ok(None);
@@ -72,7 +74,7 @@ impl Terminal {
     }
 
     pub(crate) fn restore(&self) {
-        // A terminal that is gone needs nothing.
+        // Ignore errors, because the terminal may have been closed.
         let _ = termios::tcsetattr(stdin(), OptionalActions::Drain, &self.found);
     }
 
@@ -81,11 +83,11 @@ impl Terminal {
             .and_then(|size| termios::tcsetwinsize(&self.master, size));
     }
 
-    /// Passes on what was typed, once there is something; false if there will be no more.
+    /// Forwards the available input to the command. Returns false at the end of the input.
     pub(crate) fn relay_input(&self) -> bool {
         let mut typed = [0; 1024];
         let floor = self.floor.lock();
-        // A question may have taken it.
+        // A prompt may have consumed the input.
         let length = read_within(Duration::ZERO, &mut typed);
         drop(floor);
         match length {
@@ -94,7 +96,7 @@ impl Terminal {
         }
     }
 
-    /// Passes on what the command writes, until nobody has its terminal open.
+    /// Forwards the command's output until no process has its terminal open.
     pub(crate) fn relay_output(&self) {
         let mut written = [0; 16 << 10];
         loop {
@@ -113,10 +115,10 @@ impl Terminal {
         show(format!("\r\nnexus: {text}\r\n").as_bytes());
     }
 
-    /// None if no answer came in time.
+    /// Prompts the user. Returns `None` if no answer arrives in time.
     pub(crate) fn ask(&self, question: &str) -> Option<Answer> {
         let _floor = self.floor.lock();
-        // What was typed before is no answer.
+        // Discard earlier input, so that it is not taken as the answer.
         let _ = termios::tcflush(stdin(), QueueSelector::IFlush);
         self.say(question);
         let deadline = Instant::now() + self.patience;
@@ -125,7 +127,7 @@ impl Terminal {
                 b"  y: in this run   a: always for this project   n: no   v: never   then Enter: ",
             );
             let Some(line) = read_line(deadline) else {
-                self.say("no answer, so no");
+                self.say("no answer; access is denied");
                 return None;
             };
             let (access, is_for_good) = match line.trim().to_lowercase().as_str() {
@@ -145,11 +147,11 @@ impl Terminal {
 
 fn show(bytes: &[u8]) {
     let mut out = stdout().lock();
-    // Without a terminal to show it on, the command goes on all the same.
+    // The command continues even if its output cannot be shown.
     let _ = out.write_all(bytes).and_then(|()| out.flush());
 }
 
-/// None if nothing came; 0 if nothing will.
+/// Reads input. Returns `None` on a timeout and 0 at the end of the input.
 fn read_within(wait: Duration, into: &mut [u8]) -> Option<usize> {
     let (input, wait) = (stdin(), Timespec::try_from(wait).ok()?);
     let mut ready = [PollFd::from_borrowed_fd(input.as_fd(), PollFlags::IN)];
@@ -157,7 +159,8 @@ fn read_within(wait: Duration, into: &mut [u8]) -> Option<usize> {
     is_ready.then(|| rustix::io::read(&input, into).unwrap_or(0))
 }
 
-/// With an echo and a backspace, which a raw terminal does not have. Ctrl-C is no answer.
+/// Reads a line with echo and backspace, which a raw terminal lacks. Returns `None` on Ctrl-C or a
+/// timeout.
 fn read_line(deadline: Instant) -> Option<String> {
     let (mut line, mut key) = (String::new(), [0]);
     loop {

@@ -1,4 +1,5 @@
-//! What can be at a path, in the real files or in a run.
+//! Describes the state of one path, in the real files or in a run: its type, content, mode and
+//! owners.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{clock, paths};
 
-/// The number of a file in the run's own folder.
+/// The number of a file in the run's content store.
 pub(crate) type Content = u64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -18,16 +19,16 @@ pub(crate) struct Thing {
     pub(crate) mode: u32,
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    /// Of a staged file that of its content counts instead.
+    /// The modification time. A staged file uses the time of its content file instead.
     pub(crate) modified: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Body {
-    /// A file of the run. Names with the same content are hard links.
+    /// A file in the run's content store. Paths with the same content are hard links.
     Staged(Content),
-    /// A real file, and a copy of it if one was taken.
+    /// A real file, and its saved copy if there is one.
     Real {
         stamp: Stamp,
         copy: Option<Content>,
@@ -39,8 +40,8 @@ pub(crate) enum Body {
     Device,
 }
 
-/// What tells a real file from what it was. The time of its inode is left out: that moves when
-/// another name of it comes or goes.
+/// A fingerprint that detects changes to a real file. It omits the ctime, which also changes when a
+/// hard link is added or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Stamp {
     ino: u64,
@@ -86,7 +87,7 @@ impl Thing {
         }
     }
 
-    /// Where the run has its bytes, if it has.
+    /// Returns the content in the run's store, if there is one.
     pub(crate) fn content(&self) -> Option<Content> {
         match self.body {
             Body::Staged(content) => Some(content),

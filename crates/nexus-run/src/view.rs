@@ -1,8 +1,9 @@
-//! The filesystem that a command sees: the stage over the real files, as the rules allow.
+//! The view: the FUSE filesystem that a command sees. It overlays the stage on the real files and
+//! enforces the rules.
 //!
-//! It holds no open files for the kernel. Every request names an inode, so that the kernel need
-//! not ask at all to open and close, and what it has read once costs what it does on a disk. It
-//! keeps what it was told until the `watcher` says otherwise.
+//! The view has no per-open state. Every request names an inode, so the kernel can skip `open` and
+//! `release` requests, and cached reads are as fast as on a disk. The kernel keeps its caches until
+//! the `watcher` invalidates them.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -38,7 +39,7 @@ use callers::Callers;
 use nodes::{Ino, Nodes};
 use watcher::{Outdated, Watches};
 
-/// How long the kernel keeps what it will be told the changes of, and what it will not.
+/// How long the kernel may cache entries of watched directories, and of unwatched ones.
 const WATCHED: Duration = Duration::from_secs(3600);
 const UNWATCHED: Duration = Duration::from_secs(1);
 
@@ -46,7 +47,8 @@ const OPEN_FILES_MAX: usize = 256;
 const REFUSALS_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 255;
 
-/// What the sandbox has its own of. The real ones would show the process that serves the view.
+/// The directories that the sandbox mounts itself. The real ones would expose the process that
+/// serves the view.
 pub(crate) const NEVER_SHOWN: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 pub(crate) struct View {
@@ -56,27 +58,27 @@ pub(crate) struct View {
     watches: Watches,
     owners: Owners,
     callers: Callers,
-    /// The contents that no point has, which are written in place.
+    /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
-    /// The files that were used last.
+    /// A cache of recently used open files.
     open: HashMap<Ino, Arc<File>>,
-    /// Directories that are being read.
+    /// The directories that are being listed.
     listings: HashMap<Ino, listing::Listing>,
     refused: HashSet<PathBuf>,
-    /// What the kernel has yet to be told.
+    /// The invalidations that have not been sent to the kernel yet.
     outdated: Vec<Outdated>,
 }
 
-/// Why a request is not done.
+/// The reason why a request did not complete.
 enum Stop {
     Failed(Errno),
-    /// It is tried again when the person has answered.
+    /// The user must be prompted, after which the request is retried.
     Ask(Question),
 }
 
 struct Question {
     path: PathBuf,
-    /// What the answer will hold for.
+    /// The subtree to which the answer will apply.
     subtree: PathBuf,
     need: Need,
 }
@@ -101,7 +103,7 @@ impl From<io::Error> for Stop {
 
 type Done<T> = Result<T, Stop>;
 
-/// What a path or an inode shows.
+/// The real or staged entry that a path or an inode shows.
 enum Shown {
     Real(Metadata),
     Staged(Thing),
@@ -116,7 +118,7 @@ impl Shown {
     }
 }
 
-/// An answer, and how long the kernel may keep it.
+/// A result, and how long the kernel may cache it.
 type ForAWhile<T> = (T, Duration);
 
 impl View {
@@ -148,7 +150,7 @@ impl View {
         let Verdict { access, from } = self.verdict(path);
         let errno = match (access, need) {
             (Access::Allow, _) | (Access::ReadOnly, Need::Read) => return Ok(()),
-            // It lists what is not hidden in it.
+            // The directory can be listed, and shows only its visible entries.
             (Access::Hidden, Need::Read) if self.rules.shows_below(path) => return Ok(()),
             (Access::Ask, _) => {
                 let is_top = from == path || real::is_directory(path);
@@ -171,7 +173,7 @@ impl View {
         Err(errno.into())
     }
 
-    /// Whether the real names in a directory show: not in one that the run has made.
+    /// Returns whether a directory shows real entries. A directory that the run created does not.
     fn shows_real(&self, directory: &Path) -> bool {
         let entry = self.run.state.stage.get(directory);
         entry.is_none_or(|entry| is_directory(entry.before.as_ref()))
@@ -185,7 +187,7 @@ impl View {
         }
     }
 
-    /// Whatever the rules say.
+    /// Returns the entry at a path, ignoring the rules.
     fn at(&self, path: &Path) -> io::Result<Option<Shown>> {
         Ok(match self.run.state.stage.get(path) {
             Some(entry) => entry.now.clone().map(Shown::Staged),
@@ -197,7 +199,8 @@ impl View {
         self.at(path)?.map(|shown| shown.thing(path)).transpose()
     }
 
-    /// An inode, by one of its names or by the last that it had.
+    /// Returns an inode's entry with one of its paths, or with its last path if it has been
+    /// unlinked.
     fn of(&self, ino: Ino) -> Done<(Arc<Path>, Shown)> {
         let node = self.nodes.get(ino)?;
         let path = node.path();
@@ -221,7 +224,7 @@ impl View {
         }
     }
 
-    /// The kernel holds on to an inode that is found until it says that it forgets it.
+    /// Looks up a name. The kernel references the inode until it sends `forget`.
     fn look_up(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<Option<FileAttr>>> {
         let path = self.child(directory, name)?;
         let lasts = self.watch(directory)?;
@@ -300,7 +303,8 @@ impl View {
                 node.read = Some(Stamp::of(&found));
                 let file = real::open(&path)?;
                 if node.lasts != WATCHED {
-                    // Nobody would say when another file has its name.
+                    // Do not cache the descriptor, because a replacement of an unwatched file would
+                    // go unnoticed.
                     return Ok(Arc::new(file));
                 }
                 file
@@ -319,7 +323,7 @@ impl View {
         file
     }
 
-    /// The names in a directory that are not hidden, in no order.
+    /// Returns the visible names in a directory, unsorted.
     fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
         let staged: HashMap<_, _> = self.run.state.stage.children(directory).collect();
         let mut names = if self.shows_real(directory) {
@@ -334,7 +338,7 @@ impl View {
         Ok(names)
     }
 
-    /// What has to be flushed for an inode to be durable in the run.
+    /// Returns the files that must be flushed to make an inode durable in the run.
     fn to_flush(&self, ino: Ino) -> Done<Vec<File>> {
         let mut files = Vec::new();
         if let (
@@ -360,7 +364,8 @@ impl Answering for View {
         &mut self.run
     }
 
-    /// Who has such a file open goes on with what it was; its name leads to another inode.
+    /// Detaches the affected inodes from their paths. Open files keep their old content, and each
+    /// path resolves to a new inode.
     fn will_set(&mut self, sets: &[Set]) {
         for Set(path, entry) in sets {
             let old = self.thing_at(path).ok().flatten();

@@ -1,8 +1,8 @@
-//! Files that the kernel reads by itself, past the mount.
+//! FUSE passthrough: the kernel reads a file directly from its backing file on disk, bypassing the
+//! mount.
 //!
-//! Of what never changes, the kernel can be given the file in which it lies on a disk. It wants
-//! all who have an inode open at a time to read it the same way, and then from the same file: the
-//! first decides for those who come after.
+//! Only immutable files use passthrough. The kernel requires all concurrent opens of an inode to
+//! use the same mode and the same backing file, so the first open decides for the later ones.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -17,33 +17,33 @@ use crate::history;
 use crate::mounted::Core;
 use crate::volume::VolumeFile;
 
-/// Which files the kernel reads by itself.
+/// Tracks which inodes use passthrough.
 #[derive(Default)]
 pub(crate) struct Passthrough {
-    /// Whether it can, and this process may have it do so.
+    /// Whether the kernel supports passthrough and this process is permitted to use it.
     possible: AtomicBool,
     inodes: Mutex<HashMap<Ino, Users>>,
 }
 
-/// Those who have an inode open, from before the kernel knows of it until it has told of the end.
+/// The opens of one inode, each counted from before the reply to `open` until its `release`.
 struct Users {
     count: usize,
     backing: Option<Arc<BackingId>>,
 }
 
-/// A file that never changes, being opened.
+/// An immutable file that is being opened.
 pub(super) struct Past {
     ino: Ino,
     backing: Option<File>,
 }
 
 impl Passthrough {
-    /// The kernel can.
+    /// Records that the kernel supports passthrough.
     pub(crate) fn allow(&self) {
         self.possible.store(true, Ordering::Relaxed);
     }
 
-    /// Counts one more who has a file open, and says what the kernel is to read it from.
+    /// Counts an open of the file and returns the backing file that the kernel should read, if any.
     pub(super) fn opened(&self, past: Past, reply: &ReplyOpen) -> Option<Arc<BackingId>> {
         let mut inodes = self.inodes.lock();
         let users = inodes.entry(past.ino).or_insert_with(|| Users {
@@ -54,7 +54,7 @@ impl Passthrough {
         users.backing.clone()
     }
 
-    /// One who had a file open is done.
+    /// Counts a close of the file.
     pub(super) fn closed(&self, ino: Ino) {
         let mut inodes = self.inodes.lock();
         let Some(users) = inodes.get_mut(&ino) else {
@@ -70,10 +70,10 @@ impl Passthrough {
         match reply.open_backing(file) {
             Ok(backing) => Some(Arc::new(backing)),
             Err(error) => {
-                // It takes the right to administrate the machine, and a disk that is none of several
-                // layers: neither comes while it is mounted.
+                // Passthrough needs `CAP_SYS_ADMIN` and a backing filesystem that is not layered.
+                // Neither changes while the zone is mounted, so do not try again.
                 self.possible.store(false, Ordering::Relaxed);
-                tracing::debug!(%error, "the kernel reads no files by itself; the mount does");
+                tracing::debug!(%error, "FUSE passthrough is unavailable; reads go through the mount");
                 None
             }
         }
@@ -81,8 +81,8 @@ impl Passthrough {
 }
 
 impl Core {
-    /// Whether a file is the same as long as it is known: who has another one open must see what
-    /// others write to it.
+    /// Returns whether an inode is immutable. Other files cannot use passthrough, because readers
+    /// must see concurrent writes.
     pub(super) fn never_changes(&self, ino: Ino) -> bool {
         self.volume.is_past() || history::is_past(ino)
     }
@@ -99,7 +99,7 @@ impl Core {
             Ok(None)
         };
         let backing = backing.unwrap_or_else(|error| {
-            tracing::debug!(%ino, ?error, "whether a file is on this machine could not be found out");
+            tracing::debug!(%ino, ?error, "cannot determine whether the file has a local backing file");
             None
         });
         Some(Past { ino, backing })

@@ -1,4 +1,5 @@
-//! Requests for locks, which may wait for other programs.
+//! Dispatches lock and unlock requests. A blocking lock request may wait for other programs without
+//! a deadline.
 
 use fuser::{FileHandle, ReplyEmpty, Request};
 use nexus_types::FileLock;

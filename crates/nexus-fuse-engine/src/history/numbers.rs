@@ -1,36 +1,38 @@
-//! The numbers that the kernel knows past inodes by.
+//! Encodes the inode numbers that the kernel sees for past states and virtual directories.
 //!
-//! | bits | what |
+//! | bits | meaning |
 //! | --- | --- |
-//! | 63 | set: not of the present |
-//! | 40 to 62 | which state, and which part of it; 0 for the directories that lead to states, and for `/__sys__` |
-//! | 0 to 39 | these bits of the inode's number in that state |
+//! | 63 | set if the inode is not part of the current state |
+//! | 40 to 62 | the number of the state and part; 0 for `.nexus`, `.nexus/at` and `/__sys__` |
+//! | 0 to 39 | the low 40 bits of the inode's number in that state |
 //!
-//! What is in a fork has a number with higher bits too. They name the part, and each part of a
-//! state that is looked at has a number here of its own.
+//! Inodes in a fork also use the bits above the low 40. Those bits identify a *part* of the state,
+//! and each part that is accessed gets a separate state number.
 
 use nexus_types::Ino;
 
 const PAST: u64 = 1 << 63;
 const INO_BITS: u32 = 40;
 const INO_MAX: u64 = (1 << INO_BITS) - 1;
-/// The lower bits of the first number in `/__sys__`; the doors have those before it.
+/// The low bits of the first inode number in `/__sys__`. `.nexus` and `.nexus/at` use the numbers
+/// below it.
 const FIRST_SYSTEM: u64 = 3;
-/// The largest number of a part of a state.
+/// The largest state number.
 pub(super) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
 
-/// What a number stands for.
+/// The meaning of an inode number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Node {
     Present,
-    /// A directory on the way to past states.
+    /// A virtual directory that leads to past states.
     Door(Door),
     Past(StateNumber, Ino),
-    /// `/__sys__` or something below it, by its index among the paths that were looked up.
+    /// `/__sys__` or an entry below it, identified by its index among the paths that were looked
+    /// up.
     System(usize),
 }
 
-/// From 1 to [`STATE_MAX`].
+/// Identifies one part of a past state. Ranges from 1 to [`STATE_MAX`].
 pub(super) type StateNumber = u32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,22 +68,22 @@ impl Door {
     }
 }
 
-/// The higher bits of an inode's number.
+/// Returns the high bits of an inode number, which identify its part.
 pub(super) fn part_of(ino: Ino) -> u32 {
-    u32::try_from(ino.0 >> INO_BITS).expect("a number of 64 bits has 24 above 40")
+    u32::try_from(ino.0 >> INO_BITS).expect("the high 24 bits fit in a u32")
 }
 
-/// The number that an inode of a state has, of which the lower bits are told.
+/// Combines a part with the low bits of `ino` to give the inode's number within its state.
 pub(super) fn in_part(part: u32, ino: Ino) -> Ino {
     Ino((u64::from(part) << INO_BITS) | (ino.0 & INO_MAX))
 }
 
-/// The number that the kernel knows an inode by, of the part of a state with this number.
+/// Returns the inode number that the kernel sees for an inode of the given state.
 pub(super) fn ino_of(state: StateNumber, ino: Ino) -> Ino {
     Ino(PAST | in_part(state, ino).0)
 }
 
-/// The number that the kernel knows [`Node::System`] by.
+/// Returns the inode number that the kernel sees for a [`Node::System`].
 pub(super) const fn system_ino(index: usize) -> Ino {
     Ino(PAST | (FIRST_SYSTEM + index as u64))
 }

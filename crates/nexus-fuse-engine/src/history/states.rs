@@ -1,4 +1,4 @@
-//! The past states that the kernel knows inodes of.
+//! The table of past states that are in use, with the kernel's lookup count for each.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,11 +10,12 @@ use parking_lot::Mutex;
 use super::numbers::{Node, STATE_MAX, StateNumber, in_part, ino_of, part_of};
 use crate::volume::Volume;
 
-/// Parts of states held; of those that the kernel knows nothing of any more, the ones last used.
+/// The maximum number of entries. When the table is full, the least recently used entry that the
+/// kernel no longer references is evicted.
 const STATES_MAX: usize = 4096;
 
-/// Past states by number, each part with one of its own. One is held for as long as the kernel may
-/// ask for an inode of it.
+/// Past states by state number, with one entry for each part. An entry is kept while the kernel
+/// references any of its inodes.
 pub(crate) struct States<V = Arc<dyn Volume>> {
     table: Mutex<Table<V>>,
     since: Timestamp,
@@ -27,8 +28,8 @@ struct Table<V> {
     uses: u64,
 }
 
-/// A part of a state: by the name of the point, so that no directory has two names, by what it
-/// means, and by the higher bits of its inodes' numbers.
+/// Identifies a part of a state. The key includes the point's name, so that no directory appears
+/// under two names, the revision that it resolved to, and the high bits of the inode numbers.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Key {
     point: String,
@@ -39,9 +40,9 @@ struct Key {
 struct State<V> {
     volume: V,
     key: Key,
-    /// How often the kernel was told of an inode of it that it has not forgotten.
+    /// The kernel's lookup count, summed over the inodes of this entry.
     known: u64,
-    /// When it was last looked up, in uses.
+    /// The value of the table's use counter at the last lookup.
     used: u64,
 }
 
@@ -58,19 +59,20 @@ impl<V: Clone> States<V> {
         }
     }
 
-    /// When there began to be any.
+    /// Returns the time at which the table was created.
     pub(super) fn since(&self) -> Timestamp {
         self.since
     }
 
-    /// A state, and an inode's number in it.
+    /// Returns a state's volume and the number that `ino` has within it.
     pub(super) fn get(&self, number: StateNumber, ino: Ino) -> Result<(V, Ino)> {
         let table = self.table.lock();
         let state = table.state(number)?;
         Ok((state.volume.clone(), in_part(state.key.part, ino)))
     }
 
-    /// The number that the kernel knows the root of a state by, the same for as long as it is held.
+    /// Adds a state and returns the kernel's inode number for its root. The number is stable while
+    /// the state is in the table.
     pub(super) fn insert(&self, point: &str, revision: Revision, volume: V) -> Result<Ino> {
         let key = Key {
             point: point.to_owned(),
@@ -81,7 +83,7 @@ impl<V: Clone> States<V> {
         Ok(ino_of(number, Ino::ROOT))
     }
 
-    /// The number that the kernel knows an inode by which was found in a state.
+    /// Returns the kernel's inode number for an inode that was found in a state.
     pub(super) fn shown(&self, number: StateNumber, ino: Ino) -> Result<Ino> {
         let mut table = self.table.lock();
         let state = table.state(number)?;
@@ -109,7 +111,7 @@ impl<V: Clone> States<V> {
         Ok(entry)
     }
 
-    /// Notes that the kernel was told of an inode.
+    /// Increments the lookup count after an inode was returned to the kernel.
     pub(crate) fn told(&self, ino: Ino) {
         if let Node::Past(number, _) = Node::of(ino)
             && let Some(state) = self.table.lock().states.get_mut(&number)
@@ -118,7 +120,7 @@ impl<V: Clone> States<V> {
         }
     }
 
-    /// Notes that the kernel has forgotten what it was told of an inode so many times.
+    /// Decrements the lookup count when the kernel forgets an inode.
     pub(crate) fn forgotten(&self, ino: Ino, times: u64) {
         if let Node::Past(number, _) = Node::of(ino)
             && let Some(state) = self.table.lock().states.get_mut(&number)
@@ -131,7 +133,7 @@ impl<V: Clone> States<V> {
 impl<V> Table<V> {
     fn state(&self, number: StateNumber) -> Result<&State<V>> {
         self.states.get(&number).ok_or_else(|| {
-            Error::conflict("this past state was forgotten; look it up again").with("state", number)
+            Error::conflict("this past state is no longer cached; look up its path again").with("state", number)
         })
     }
 
@@ -165,7 +167,8 @@ impl<V> Table<V> {
         let oldest = idle.min_by_key(|(_, state)| state.used);
         let Some((number, _)) = oldest else {
             return Err(Error::limit(
-                "programs use too many past states at a time; let some of them end",
+                "too many past states are in use; close some files or directories under \
+                 .nexus/at",
             )
             .with("states_max", STATES_MAX));
         };
@@ -176,7 +179,8 @@ impl<V> Table<V> {
         Ok(())
     }
 
-    /// There is one: fewer are held than there are.
+    /// Returns an unused state number. One always exists, because the table is smaller than the
+    /// range of numbers.
     fn free_number(&mut self) -> StateNumber {
         loop {
             self.last = self.last % STATE_MAX + 1;

@@ -1,6 +1,7 @@
-//! `/__sys__` in a mount: a read-only subtree that is reached by path and numbered here.
+//! Shows the node's read-only `/__sys__` subtree in a mount. The subtree is addressed by path, so
+//! this module assigns its inode numbers.
 //!
-//! Like `.nexus` it is not listed in the root. A stored entry of that name hides it.
+//! Like `.nexus`, it is not listed in the root. A stored entry with the same name hides it.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -16,12 +17,12 @@ use crate::volume::{ReadOnlyFile, VolumeFile};
 
 /// The name of the subtree in the root.
 pub(super) const NAME: &str = "__sys__";
-/// Most paths that get a number. A node has a few hundred.
+/// The maximum number of paths that get an inode number. A node has a few hundred.
 const PATHS_MAX: usize = 4096;
 /// The files are for administrators, so other users of the machine get no access to them.
 const OWNER_READS: u32 = 0o500;
 
-/// The subtree, and the numbers that the kernel knows its paths by.
+/// The subtree and the inode numbers assigned to its paths.
 pub(crate) struct System {
     files: Arc<dyn SystemFiles>,
     /// A path keeps its index for as long as the zone is mounted.
@@ -34,7 +35,7 @@ impl System {
         Self { files, paths }
     }
 
-    /// The path that has this index.
+    /// Returns the path that has this index.
     pub(super) fn path(&self, index: usize) -> Result<String> {
         let path = self.paths.lock().get(index).cloned();
         path.ok_or_else(|| Error::not_found("no such inode").with("ino", system_ino(index)))
@@ -86,7 +87,8 @@ impl System {
     }
 }
 
-/// The attributes that the kernel gets: the files belong to the user who has mounted the zone.
+/// Returns the attributes for the kernel, in which the files belong to the user who mounted the
+/// zone.
 fn shown(stat: Stat, ino: Ino) -> Stat {
     Stat {
         ino,
@@ -106,8 +108,8 @@ impl PastContent for Opened {
         self.0
     }
 
-    /// The kernel keeps its pages while this stays the same. A restarted node counts versions from
-    /// 1 again, so this is a part of the content's hash.
+    /// Returns a prefix of the content hash. The kernel keeps its cached pages while this value is
+    /// unchanged, and real versions would repeat because they restart from 1 with the node.
     fn version(&self) -> u64 {
         let start = self
             .1

@@ -1,19 +1,20 @@
-//! Where a reader of a directory has been.
+//! Maps the `readdir` offsets of an open directory to entry names, so that a listing can resume at
+//! any offset.
 
 use std::collections::VecDeque;
 
-/// Offsets of `.` and `..`, before those of names.
+/// The number of offsets taken by `.` and `..`, which come first.
 pub(crate) const DOTS: u64 = 2;
-/// So many of the last names are known exactly.
+/// The number of most recent names that are all remembered.
 const RECENT_MAX: usize = 4096;
-/// Of those before, every so many-th.
+/// Of the older names, one in this many is remembered.
 const STRIDE: u64 = 1024;
 
-/// Which name an offset stands behind. Offsets count the names that were told; so that one
-/// can go on at any of them, names are remembered, the last ones all.
+/// Maps offsets to names. An offset is a count of the names returned so far. All recent names and a
+/// sample of the older ones are remembered.
 #[derive(Default)]
 pub(crate) struct Positions {
-    /// How many names have been told.
+    /// The number of names returned so far.
     told: u64,
     recent: VecDeque<String>,
     /// The names at multiples of [`STRIDE`].
@@ -21,7 +22,7 @@ pub(crate) struct Positions {
 }
 
 impl Positions {
-    /// The offset of the next name.
+    /// Returns the offset of the next name.
     pub(crate) fn next_offset(&self) -> u64 {
         DOTS + self.told + 1
     }
@@ -37,8 +38,8 @@ impl Positions {
         self.recent.push_back(name);
     }
 
-    /// Goes back to an offset. The nearest name known at or before it, and how many names lie
-    /// between the two.
+    /// Seeks back to an offset. Returns the nearest remembered name at or before it, and the number
+    /// of names between the two.
     pub(crate) fn go_to(&mut self, offset: u64) -> (Option<String>, u64) {
         let wanted = offset.saturating_sub(DOTS).min(self.told);
         let forgotten = self.told - self.recent.len() as u64;

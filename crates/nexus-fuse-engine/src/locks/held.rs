@@ -1,4 +1,4 @@
-//! Who has taken locks through a mount, and what is on its way back.
+//! Tracks the owners that hold locks through this mount, and the releases that are in progress.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -9,38 +9,37 @@ use nexus_types::{FileLockKind, Ino};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Within what time the kernel tells of a file that was closed.
+/// How long to wait for the kernel's `release` request after a file was closed.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
-/// Owners of the same remainder have their turns in common.
+/// The number of mutexes that owners are hashed to.
 const TURNS: usize = 64;
 
-/// What programs have locked through this mount.
+/// The locks that programs have taken through this mount.
 pub(crate) struct Locks {
-    /// Owners who may hold a lock.
+    /// The owners that may hold a lock.
     owners: Mutex<HashMap<Owner, Holding>>,
-    /// For one owner the volume is asked one thing at a time, so that what is noted of it is what
-    /// the volume has.
+    /// Serialises each owner's calls to the volume, so that `owners` agrees with the volume.
     turns: [tokio::sync::Mutex<()>; TURNS],
-    /// Those with a `flock` on an open file that somebody has closed a descriptor of. If it was the
-    /// last, the kernel tells of that too, but whoever closed it does not wait for it.
+    /// The `flock` owners whose open file has had a descriptor closed. If it was the last
+    /// descriptor, a `release` request follows, but `close` does not wait for it.
     left: Mutex<HashSet<Owner>>,
-    /// Files that were closed, and whose locks are on their way back.
+    /// The closed files whose locks are being released, counted by inode.
     closed: Mutex<HashMap<Ino, usize>>,
     news_of_closed: Notify,
-    /// Requests that wait for a lock.
+    /// The requests that are waiting for a lock.
     waiting: Mutex<HashMap<RequestId, Arc<Notify>>>,
 }
 
-/// Whoever closes a file may be followed by another that the kernel calls the same. So the owner of
-/// a `flock` is the open file, by its number here, which is never given twice.
+/// Identifies the owner of a lock. The kernel reuses its owner ids after a close, so the owner of a
+/// `flock` is this mount's file handle, which is never reused.
 pub(super) type Owner = (Ino, FileLockKind, u64);
 
-/// How somebody came by locks on a file.
+/// How an owner acquired its locks on a file.
 #[derive(Clone, Copy)]
 struct Holding {
-    /// The open file that the last one was taken through.
+    /// The open file through which the latest lock was taken.
     through: FileHandle,
-    /// Whether one of them was exclusive.
+    /// Whether any of the locks was exclusive.
     exclusive: bool,
 }
 
@@ -57,7 +56,7 @@ impl Default for Locks {
     }
 }
 
-/// Hears when a request is interrupted.
+/// Receives a notification when a request is interrupted.
 pub(crate) struct Interrupted {
     request: RequestId,
     pub(super) told: Arc<Notify>,
@@ -87,7 +86,7 @@ impl Locks {
         }
     }
 
-    /// Nobody is there to wait any more.
+    /// Interrupts all waiting requests, when the FUSE connection ends.
     pub(crate) fn interrupt_all(&self) {
         self.waiting
             .lock()
@@ -100,26 +99,27 @@ impl Locks {
         self.turns[turn as usize].lock().await
     }
 
-    /// Waits for locks on a file that are on their way back.
+    /// Waits for the releases that are in progress on a file.
     pub(super) async fn until_given_back(&self, ino: Ino) {
         let is_given_back = || !self.closed.lock().contains_key(&ino);
         self.until(is_given_back).await;
     }
 
-    /// Those with a `flock` on an inode whose file may be closed already.
+    /// Returns the `flock` owners of an inode whose file may already be closed.
     pub(super) fn left(&self, ino: Ino) -> Vec<Owner> {
         let left = self.left.lock();
         let of_it = left.iter().filter(|(of, ..)| *of == ino);
         of_it.copied().collect()
     }
 
-    /// Waits for what the kernel may have yet to tell of files that were left; says whether all of
-    /// them are closed.
+    /// Waits briefly for the kernel to release the files of these owners, and returns whether all
+    /// of them were released.
     pub(super) async fn until_told(&self, ino: Ino, left: &[Owner]) -> bool {
         let are_closed = || !left.iter().any(|owner| self.holds(owner));
         let told = self.until(|| self.closed.lock().contains_key(&ino) || are_closed());
         if tokio::time::timeout(TOLD_WITHIN, told).await.is_err() {
-            // They are open elsewhere, and nobody is to wait for them again.
+            // The files are still open through other descriptors, so later requests should not wait
+            // for them.
             self.left.lock().retain(|owner| !left.contains(owner));
             return false;
         }
@@ -127,7 +127,7 @@ impl Locks {
         are_closed()
     }
 
-    /// Waits until something is so that comes of files being closed.
+    /// Waits until a condition holds, checking it whenever a release begins or ends.
     async fn until(&self, is_so: impl Fn() -> bool) {
         loop {
             let closed = self.news_of_closed.notified();
@@ -142,13 +142,13 @@ impl Locks {
         self.owners.lock().contains_key(owner)
     }
 
-    /// Whether somebody may have an exclusive lock.
+    /// Returns whether the owner may hold an exclusive lock.
     pub(super) fn has_alone(&self, owner: &Owner) -> bool {
         let owners = self.owners.lock();
         owners.get(owner).is_some_and(|holding| holding.exclusive)
     }
 
-    /// Notes that somebody may have a lock from now on; says whether that was so before.
+    /// Records that the owner may hold a lock, and returns whether that was already recorded.
     pub(super) fn note(&self, owner: Owner, through: FileHandle, exclusive: bool) -> bool {
         let mut owners = self.owners.lock();
         let had = owners.get(&owner).copied();
@@ -162,14 +162,14 @@ impl Locks {
         self.left.lock().remove(owner);
     }
 
-    /// Somebody closes a descriptor of the open file that may have a `flock`.
+    /// Records that a descriptor was closed of an open file that may hold a `flock`.
     pub(super) fn leave(&self, flock: Owner) {
         if self.holds(&flock) {
             self.left.lock().insert(flock);
         }
     }
 
-    /// Those who took their last lock through an open file.
+    /// Returns the owners that took their latest lock through this open file.
     pub(super) fn through(&self, file: FileHandle) -> Vec<Owner> {
         let owners = self.owners.lock();
         let through = owners.iter().filter(|(_, holding)| holding.through == file);
@@ -177,7 +177,7 @@ impl Locks {
     }
 }
 
-/// Locks on a file that are on their way back.
+/// A guard that marks the locks on a file as being released.
 pub(super) struct GivingBack<'a>(&'a Locks, Ino);
 
 impl<'a> GivingBack<'a> {

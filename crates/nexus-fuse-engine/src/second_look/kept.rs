@@ -1,4 +1,5 @@
-//! Who looks a second time, and what is kept for them.
+//! Tracks the threads that are retrying a path after `ESTALE`, and the inodes that are pinned for
+//! them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,26 +12,26 @@ use tokio::time::Instant;
 
 use crate::volume::VolumeFile;
 
-/// How long a thread may take to walk a path, and then to ask for what it found.
+/// How long a thread may take to resolve a path and then use the result.
 const A_MOMENT: Duration = Duration::from_secs(1);
-/// Threads and files that are kept track of at a time.
+/// The maximum number of tracked threads, and of pinned inodes.
 const KEPT_MAX: usize = 1024;
 
-/// Threads that walk a path for the second time, and what is kept for them.
+/// The threads that are retrying a path, and the inodes that are pinned for them.
 #[derive(Default)]
 pub(crate) struct SecondLooks {
-    /// Those who were sent back, with when.
+    /// The threads that received `ESTALE`, and when.
     sent_back: Mutex<HashMap<u32, Instant>>,
-    /// Whether there may be any, for who looks without a lock.
+    /// Whether any thread may be retrying. It can be read without the mutex.
     any: AtomicBool,
     kept: Mutex<HashMap<Ino, Kept>>,
 }
 
-/// What a name led to, as it was then.
+/// A pinned inode, with its attributes at the time of the lookup.
 struct Kept {
     since: Instant,
     stat: Stat,
-    /// A file lives for as long as it is open.
+    /// Holding the file open keeps its inode alive.
     file: Option<Arc<dyn VolumeFile>>,
 }
 
@@ -56,7 +57,7 @@ impl SecondLooks {
         sent_back.contains_key(&thread)
     }
 
-    /// Keeps what a name led to for a moment.
+    /// Pins an inode for a short time.
     pub(super) fn keep(self: &Arc<Self>, stat: &Stat, file: Option<Arc<dyn VolumeFile>>) {
         let mut kept = self.kept.lock();
         if kept.len() < KEPT_MAX {
@@ -71,19 +72,19 @@ impl SecondLooks {
         }
     }
 
-    /// The attributes of something that is kept.
+    /// Returns the attributes of a pinned inode.
     pub(crate) fn kept(&self, ino: Ino) -> Option<Stat> {
         self.kept.lock().get(&ino).map(|kept| kept.stat.clone())
     }
 
-    /// Gives up what has been kept for so long.
+    /// Unpins the inodes that have been pinned for at least `age`.
     pub(crate) async fn give_up(&self, age: Duration) {
         let is_old = |_: &Ino, kept: &mut Kept| kept.since.elapsed() >= age;
         let old: Vec<_> = self.kept.lock().extract_if(is_old).collect();
         for file in old.into_iter().filter_map(|(_, kept)| kept.file) {
             let ino = file.ino();
             if let Err(error) = file.close().await {
-                tracing::debug!(%ino, ?error, "a file that was kept for a moment is not closed");
+                tracing::debug!(%ino, ?error, "cannot close a file that was pinned for a retried lookup");
             }
         }
     }

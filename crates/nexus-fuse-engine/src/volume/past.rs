@@ -1,4 +1,4 @@
-//! Past states: what never changes refuses to be changed, wherever the zone is.
+//! Adapts a past state of a local or remote zone to a read-only [`Volume`].
 
 use std::fs::File;
 use std::sync::Arc;
@@ -16,29 +16,29 @@ use nexus_types::{
 
 use super::{Caller, Name, Volume, VolumeFile, read_only};
 
-/// What a past state can be asked; [`PastVolume`] makes a volume of it. Each call answers as
-/// that of [`Volume`] by the same name.
+/// Read access to a past state, which [`PastVolume`] turns into a volume. Each method behaves like
+/// the [`Volume`] method of the same name.
 #[async_trait]
 pub trait PastState: Clone + Send + Sync + 'static {
-    /// Its files.
+    /// The type of an open file.
     type File: PastContent;
 
-    /// The zone at another point.
+    /// Returns the zone at another point in time.
     async fn as_of(&self, at: At) -> Result<Self>;
 
-    /// The revision of the state.
+    /// Returns the revision of the state.
     fn revision(&self) -> Revision;
 
-    /// The present time.
+    /// Returns the current time.
     fn now(&self) -> Timestamp;
 
-    /// The entry of that name.
+    /// Looks up a directory entry.
     async fn lookup(&self, name: Name<'_>) -> Result<Stat>;
 
-    /// The attributes of an inode.
+    /// Returns the attributes of an inode.
     async fn getattr(&self, ino: Ino) -> Result<Stat>;
 
-    /// A page of a directory.
+    /// Returns one page of a directory listing.
     async fn readdir(
         &self,
         directory: Ino,
@@ -47,29 +47,29 @@ pub trait PastState: Clone + Send + Sync + 'static {
         details: bool,
     ) -> Result<Vec<DirEntry>>;
 
-    /// The directory that holds an inode's first name.
+    /// Returns the directory that contains an inode's first name.
     async fn parent_of(&self, ino: Ino) -> Result<Ino>;
 
-    /// A custom metadata value.
+    /// Returns a custom metadata value.
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;
 
-    /// The custom metadata keys.
+    /// Returns the custom metadata keys.
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>>;
 
-    /// The versions of a file.
+    /// Returns the versions of a file.
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>>;
 
-    /// Opens a file to be read.
+    /// Opens a file for reading.
     async fn open(&self, ino: Ino) -> Result<Self::File>;
 }
 
-/// A past state as a volume.
+/// A read-only [`Volume`] that shows a past state.
 #[derive(Clone)]
 pub struct PastVolume<S>(pub S);
 
 #[async_trait]
 impl<S: PastState> Volume for PastVolume<S> {
-    /// Nothing of it gets on record.
+    /// Ignores the caller, because a past state writes nothing to the operation log.
     fn acting_for(&self, _: &Caller) -> Arc<dyn Volume> {
         Arc::new(self.clone())
     }
@@ -178,7 +178,7 @@ impl<S: PastState> Volume for PastVolume<S> {
     }
 }
 
-/// A file that never changes, as one of a volume.
+/// Adapts an immutable file to `VolumeFile`.
 pub(crate) struct ReadOnlyFile<F>(pub(crate) F);
 
 #[async_trait]
@@ -215,7 +215,7 @@ impl<F: PastContent> VolumeFile for ReadOnlyFile<F> {
         Ok(())
     }
 
-    /// What never changes has nobody to be kept from it.
+    /// Always succeeds, because an immutable file has no writers to exclude.
     async fn lock(&self, _: &FileLock) -> Result<Revision> {
         Ok(Revision::ZERO)
     }

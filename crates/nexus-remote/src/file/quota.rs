@@ -1,6 +1,7 @@
-//! Refuses a write that the zone's quota has no room for, while its program still listens.
+//! Checks the zone's quota at each write, so that the program gets the error from `write`.
 //!
-//! The node decides at the flush, since others may take the room meanwhile. Few programs look at what `close` answers.
+//! The node enforces the quota at the flush, because other clients may use up the space meanwhile.
+//! The early check is needed because few programs check the result of `close`.
 
 use nexus_client::{Finish, Opened};
 use nexus_kernel::{Error, Result};
@@ -8,7 +9,8 @@ use nexus_kernel::{Error, Result};
 use super::{OpenFile, Piece, State};
 use crate::patience::patiently;
 
-/// How large a file is with what was written here, and how large it could be when the node was asked.
+/// The size of a file including local writes, and the largest size that the quota allowed when the
+/// node was last queried.
 pub(super) struct Extent {
     size: u64,
     size_max: Option<u64>,
@@ -30,7 +32,8 @@ impl Extent {
         };
         if let Some(most) = self.size_max.filter(|most| size > self.size.max(*most)) {
             return Err(Error::limit(
-                "the zone's quota has no room for this; remove files, or ask the node's administrator for more",
+                "the write would exceed the zone's quota; remove files, or ask the node's \
+                 administrator to raise the quota",
             )
             .with("needed_size", size)
             .with("quota_size_max", most));
@@ -41,7 +44,8 @@ impl Extent {
 }
 
 impl OpenFile {
-    /// Before a refusal the node is asked again: there may be more room by now.
+    /// Checks a write against the quota. Before refusing it, queries the node again, because space
+    /// may have been freed.
     pub(super) async fn admit(&self, state: &mut State, write: &Piece) -> Result<()> {
         if state.extent.take(write).is_ok() {
             return Ok(());

@@ -1,12 +1,12 @@
-//! Ranges of a file, taken together.
+//! A set of byte ranges, used to find the parts of a write that later writes have not overwritten.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Ranges of a file; those that touch are one.
+/// A set of byte ranges in which adjacent and overlapping ranges are merged.
 #[derive(Default)]
 pub(super) struct Covered {
-    /// Ends by starts.
+    /// Maps the start of each range to its end.
     ranges: BTreeMap<u64, u64>,
 }
 
@@ -21,7 +21,7 @@ impl Covered {
         self.ranges.insert(start, end);
     }
 
-    /// What of a range is not covered.
+    /// Returns the parts of a range that are not in the set.
     pub(super) fn gaps(&self, range: &Range<u64>) -> Vec<Range<u64>> {
         let mut gaps = Vec::new();
         let mut at = range.start;

@@ -1,5 +1,5 @@
-//! The contents of a run: plain files under numbers, so that writing to one costs what it does on
-//! the disk, and a copy shares its blocks where the filesystem can.
+//! The content store of a run. Each content is a plain numbered file, so that writes cost the same
+//! as on the disk and copies share blocks where the filesystem supports it.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read, Write};
@@ -12,8 +12,8 @@ use rustix::io::Errno;
 
 use crate::thing::Content;
 
-/// Up to so many files are flushed one by one. For more it is quicker to flush their filesystem,
-/// though that waits for what others wrote too.
+/// The largest number of files that are flushed individually. For more files, `syncfs` is faster,
+/// although it also waits for other programs' writes.
 pub(crate) const SINGLE_FLUSHES_MAX: usize = 64;
 
 pub(crate) struct Contents {
@@ -33,12 +33,12 @@ impl Contents {
         &self.folder
     }
 
-    /// This number is not given out, though its file may be gone.
+    /// Marks a number as used, even if its file no longer exists.
     pub(crate) fn reserve(&mut self, content: Content) {
         *self.next.get_mut() = (content + 1).max(*self.next.get_mut());
     }
 
-    /// Numbers from here on have not been given out.
+    /// Returns the first number that has not been allocated.
     pub(crate) fn next(&self) -> Content {
         self.next.load(Ordering::Relaxed)
     }
@@ -47,7 +47,8 @@ impl Contents {
         self.folder.join(content.to_string())
     }
 
-    /// Passes over what a crash left before the journal knew of it.
+    /// Creates a content under the next free number, skipping files that a crash left before the
+    /// journal recorded them.
     fn make<T>(&self, make: impl Fn(&Path) -> io::Result<T>) -> io::Result<(Content, T)> {
         loop {
             let content = self.next.fetch_add(1, Ordering::Relaxed);
@@ -83,8 +84,8 @@ impl Contents {
         self.create_by(|to| copy(from, to))
     }
 
-    /// Holds on to a real file whose name is about to go: by a second name where it has no other
-    /// and is on the same filesystem, else by a copy.
+    /// Preserves a real file that is about to be replaced or removed. Uses a hard link if the file
+    /// has no other links and is on the same filesystem, and a copy otherwise.
     pub(crate) fn rescue(&self, path: &Path, file: &File) -> io::Result<Content> {
         let is_alone = file.metadata()?.nlink() == 1;
         match is_alone.then(|| self.make(|second| fs::hard_link(path, second))) {
@@ -109,11 +110,11 @@ impl Contents {
     }
 
     pub(crate) fn remove(&self, content: Content) {
-        // What stays takes room until the run is dropped, and no more.
+        // If removal fails, the file only occupies space until the run is dropped.
         let _ = fs::remove_file(self.path(content));
     }
 
-    /// Makes the contents from this number on durable.
+    /// Makes all contents numbered `first` or higher durable.
     pub(crate) fn flush_from(&self, first: Content) -> io::Result<()> {
         let (folder, all) = (File::open(&self.folder)?, first..self.next());
         if all.clone().nth(SINGLE_FLUSHES_MAX).is_some() {
@@ -128,14 +129,15 @@ impl Contents {
     }
 }
 
-/// Copies the bytes, the holes, the time and the user's extended attributes of a file that was just opened.
+/// Copies the data, holes, modification time and `user.*` extended attributes of a newly opened
+/// file.
 pub(crate) fn copy(mut from: &File, to: &mut File) -> io::Result<()> {
     let found = from.metadata()?;
     if found.blocks() * 512 < found.len() {
         copy_around_holes(from, to)?;
         to.set_len(found.len())?;
     } else {
-        // Between files this is `copy_file_range`.
+        // For two files, `io::copy` uses `copy_file_range`.
         io::copy(&mut from, to)?;
     }
     copy_extended_attributes(from, to, |name| name.starts_with(b"user."));
@@ -156,7 +158,8 @@ fn copy_around_holes(from: &File, to: &mut File) -> io::Result<()> {
     }
 }
 
-/// As far as the filesystem has them, and this user may set them.
+/// Copies the selected extended attributes, skipping those that the filesystem or this user cannot
+/// set.
 pub(crate) fn copy_extended_attributes(from: &File, to: &File, is_wanted: impl Fn(&[u8]) -> bool) {
     let mut names = [0; 4096];
     let length = flistxattr(from, &mut names).unwrap_or(0);

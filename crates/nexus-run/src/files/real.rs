@@ -1,5 +1,6 @@
-//! The real files. No symbolic link is ever followed to them: a run may have a directory where
-//! they have a link, and what lies behind that link is under other rules.
+//! Access to the real files, which are the files as they are outside the run. Symbolic links are
+//! never followed: a run may have a directory where the real filesystem has a link, and other rules
+//! apply to the link's target.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata};
@@ -18,17 +19,17 @@ fn open_with(path: &Path, flags: OFlags) -> io::Result<File> {
     Ok(openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?.into())
 }
 
-/// To be read. Should it have become a pipe, nobody waits for its writer.
+/// Opens a file for reading, without blocking if it has been replaced by a pipe.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     open_with(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)
 }
 
-/// For calls that take a directory and a name.
+/// Opens an `O_PATH` descriptor, for system calls that take a directory and a name.
 pub(crate) fn handle(path: &Path) -> io::Result<File> {
     open_with(path, OFlags::PATH)
 }
 
-/// None where the error says that nothing is at a path.
+/// Converts the errors that mean that a path does not exist to `None`.
 pub(crate) fn present<T>(found: io::Result<T>) -> io::Result<Option<T>> {
     match found.as_ref().err().and_then(Errno::from_io_error) {
         Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
@@ -76,7 +77,7 @@ pub(crate) fn thing_of(path: &Path, found: &Metadata) -> io::Result<Thing> {
     })
 }
 
-/// The names in a directory; none if there is no directory.
+/// Returns the names in a directory, or an empty list if the directory does not exist.
 pub(crate) fn names(directory: &Path) -> io::Result<Vec<OsString>> {
     let Some(opened) = present(open_with(directory, OFlags::RDONLY | OFlags::DIRECTORY))? else {
         return Ok(Vec::new());

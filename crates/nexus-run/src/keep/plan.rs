@@ -1,4 +1,5 @@
-//! Which steps make the real files what a run wishes, as they are now.
+//! Plans a keep or an undo: compares the requested changes with the current real files, and
+//! produces steps, merges and conflicts.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
@@ -16,15 +17,15 @@ use crate::paths::parent;
 use crate::stage::Change;
 use crate::thing::{Body, Thing, is_directory};
 
-const CHANGED: &str = "it was changed here too, and is no text that can be merged";
-const SAME_LINES: &str = "the same or neighbouring lines were changed here too";
-const IN_USE: &str = "it is of a database that is open here, or was written here since";
-const STALE: &str = "it was changed here, and the run replaced it without having read that";
-const CAME: &str = "something else of this name was made here";
-const WENT: &str = "it was removed here";
-const CHANGED_AND_REMOVED: &str = "it was changed here, and would be removed";
+const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
+const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
+const IN_USE: &str = "it belongs to a database that is open or has been written outside the run";
+const STALE: &str = "it was changed outside the run, and the run replaced it without reading that change";
+const CAME: &str = "something else with this name was created outside the run";
+const WENT: &str = "it was removed outside the run";
+const CHANGED_AND_REMOVED: &str = "it was changed outside the run, and would be removed";
 const NOT_EMPTY: &str = "it is a directory with files that the run did not see";
-const NO_DIRECTORY: &str = "what it is in is no directory here";
+const NO_DIRECTORY: &str = "its parent is not a directory outside the run";
 
 pub(super) struct Wish {
     pub(super) change: Change,
@@ -32,7 +33,7 @@ pub(super) struct Wish {
 }
 
 pub(super) struct Plan {
-    /// From what is there now, in the order of the paths.
+    /// The steps, sorted by path. Each starts from the current state of the real file.
     pub(super) steps: Vec<Change>,
     pub(super) merged: Vec<PathBuf>,
     pub(super) not_empty: Vec<PathBuf>,
@@ -49,7 +50,7 @@ enum Decision {
 type Steps = BTreeMap<PathBuf, Change>;
 
 impl Plan {
-    /// The wishes go by the real files as they were at `since`.
+    /// Plans the requested changes, which are based on the real files as they were at `since`.
     pub(super) fn new(
         contents: &Contents,
         wishes: Vec<Wish>,
@@ -66,8 +67,9 @@ impl Plan {
         let wished: HashSet<_> = wishes.iter().map(|wish| wish.change.path.clone()).collect();
         for wish in wishes {
             let path = &wish.change.path;
-            let found = real::thing(path).could_not("look at a file", path)?;
-            // Not even by force: a log on another database than its own destroys that.
+            let found = real::thing(path).could_not("inspect a file", path)?;
+            // This conflict cannot be forced, because a log that belongs to a different database
+            // corrupts it.
             if is_of_database_in_use(path, since, |other| wished.contains(other)) {
                 plan.conflicts.push((wish.change.path, IN_USE));
                 continue;
@@ -108,12 +110,12 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The wholes that stay as they are, for a conflict in them.
+    /// Returns the file groups that stay unchanged because they contain a conflict.
     pub(super) fn left(&self) -> impl Iterator<Item = &Path> {
         self.conflicts.iter().map(|(path, _)| whole_of(path))
     }
 
-    /// A directory goes only when all in it does.
+    /// Cancels the removal of any directory that would not be empty.
     fn spare_full_directories(&mut self, steps: &mut Steps) -> Result<()> {
         let goes =
             |step: &&Change| is_directory(step.from.as_ref()) && !is_directory(step.to.as_ref());
@@ -140,7 +142,7 @@ impl Plan {
         Ok(())
     }
 
-    /// What is made needs its directory: one that others removed is made again.
+    /// Adds steps that recreate the parents of new entries, if they were removed outside the run.
     fn provide_directories(&mut self, steps: &mut Steps) -> Result<()> {
         let is_new = |step: &&Change| step.from.is_none();
         let made: Vec<_> = steps
@@ -154,7 +156,7 @@ impl Plan {
                 continue;
             }
             if provide(steps, parent(&path))
-                .could_not("look at a directory", parent(&path))?
+                .could_not("inspect a directory", parent(&path))?
                 .is_some()
             {
                 provided = parent(&path).to_owned();
@@ -167,12 +169,13 @@ impl Plan {
     }
 }
 
-/// The run may have made a directory writable for a moment. A step that leaves it as it is does the same.
+/// Adds a no-op step for each read-only parent directory, so that it is made writable temporarily,
+/// as the run may have done.
 fn open_directories(steps: &mut Steps) -> Result<()> {
     let above: BTreeSet<_> = steps.keys().map(|path| parent(path).to_owned()).collect();
     let me = rustix::process::geteuid().as_raw();
     for path in above {
-        let found = real::thing(&path).could_not("look at a directory", &path)?;
+        let found = real::thing(&path).could_not("inspect a directory", &path)?;
         if let Some(closed) =
             found.filter(|found| found.is_directory() && found.uid == me && found.mode & 0o200 == 0)
         {
@@ -186,7 +189,8 @@ fn open_directories(steps: &mut Steps) -> Result<()> {
     Ok(())
 }
 
-/// The directory that will be at a path; none if something else is in the way.
+/// Ensures that a directory will exist at `path` and returns it. Returns `None` if a non-directory
+/// is in the way.
 fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<Thing>> {
     if let Some(step) = steps.get(path) {
         return Ok(step.to.clone().filter(Thing::is_directory));
@@ -227,7 +231,7 @@ fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result
         return Ok(Decision::Take(to.clone()));
     }
     Ok(match (from, found, to) {
-        // A keep that was cut off may have made room for it already.
+        // An interrupted keep may already have removed the old entry.
         (Some(from), None, Some(to)) if from.is_directory() != to.is_directory() => {
             Decision::Take(Some(to.clone()))
         }
@@ -244,7 +248,8 @@ fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result
     })
 }
 
-/// Of the body, the mode and the owners, each is that of the side that changed it.
+/// Performs a three-way merge. The content, mode and owners each come from the side that changed
+/// them.
 fn merge(contents: &Contents, path: &Path, [from, found, to]: [&Thing; 3]) -> io::Result<Decision> {
     let pick = |of: fn(&Thing) -> u32| {
         if of(to) == of(from) {

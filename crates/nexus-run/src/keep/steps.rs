@@ -1,7 +1,9 @@
-//! Taking steps in the real files, so that each is old or new whenever the machine stops.
+//! Applies planned steps to the real files, so that after a crash each file is in either its old or
+//! its new state.
 //!
-//! What takes room comes first: every new file is written as a draft beside its place, and flushed.
-//! Then names change, and what is only removed goes last, so that a file that moves is never nowhere.
+//! The work that needs disk space comes first: every new file is written to a temporary file (a
+//! *draft*) near its destination and flushed. The drafts are then renamed into place. Plain
+//! removals come last, so that a moved file always exists under at least one name.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::OsStr;
@@ -26,11 +28,11 @@ fn draft_name(run: &str, step: usize) -> String {
     format!(".nexus-keep-{run}-{step}")
 }
 
-/// Removes the drafts that were left when these steps were cut off.
+/// Removes the temporary files left by an interrupted attempt at these steps.
 pub(super) fn clear_drafts(run: &str, steps: &[Change]) {
     for (number, step) in steps.iter().enumerate() {
         for directory in step.path.ancestors().skip(1).flat_map(real::handle) {
-            // Nearly always there is none.
+            // The file almost never exists.
             let _ = fs::unlinkat(directory, draft_name(run, number), AtFlags::empty());
         }
     }
@@ -44,7 +46,7 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
         drafted: HashMap::new(),
     };
     for step in steps.iter().filter(|step| is_directory(step.from.as_ref())) {
-        open_up(step).could_not("change a directory", &step.path)?;
+        open_up(step).could_not("change a directory's permissions", &step.path)?;
     }
     let mut drafts = Vec::new();
     for (number, step) in steps.iter().enumerate() {
@@ -82,11 +84,12 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
     {
         writer.remove(step)?;
     }
-    // Opened while they can be, and flushed with their modes.
+    // Open the directories before their final modes may forbid it, and flush them after the modes
+    // are set.
     let changed = writer.to_flush(steps.iter().map(|step| parent(&step.path)))?;
     for step in steps.iter().rev() {
         if let Some(to) = step.to.as_ref().filter(|to| to.is_directory()) {
-            close(step, to).could_not("change a directory", &step.path)?;
+            close(step, to).could_not("change a directory's permissions", &step.path)?;
         }
     }
     writer.flush(changed)
@@ -95,9 +98,9 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
 struct Writer<'a> {
     contents: &'a Contents,
     flushes_singly: bool,
-    /// Those that were used last.
+    /// A cache of recently used directory descriptors.
     directories: HashMap<PathBuf, File>,
-    /// The first draft of each content, which its other names are links to.
+    /// The first draft of each content. Its other names become hard links to that draft.
     drafted: HashMap<Content, PathBuf>,
 }
 
@@ -106,7 +109,7 @@ fn name(path: &Path) -> &OsStr {
 }
 
 impl Writer<'_> {
-    /// Opens the directories of two paths.
+    /// Opens the parent directories of two paths.
     fn beside(&mut self, paths: [&Path; 2]) -> io::Result<[&File; 2]> {
         if self.directories.len() > 64 {
             self.directories.clear();
@@ -123,7 +126,8 @@ impl Writer<'_> {
         Ok(paths.map(|path| &self.directories[parent(path)]))
     }
 
-    /// Writes what a step brings, unless that is a directory, into the nearest one that there is.
+    /// Writes a step's new entry, unless it is a directory, as a draft in the nearest existing
+    /// ancestor directory.
     fn draft(&mut self, step: &Change, draft_name: String) -> io::Result<Option<PathBuf>> {
         let Some(thing) = step.to.as_ref().filter(|to| !to.is_directory()) else {
             return Ok(None);
@@ -150,7 +154,7 @@ impl Writer<'_> {
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
                 contents::copy(&contents.open(content)?, &mut file)?;
                 if step.from.as_ref().is_some_and(Thing::is_file) {
-                    // Access lists and labels stay with a file that is replaced.
+                    // A replaced file keeps its access control lists and security labels.
                     let stays = |name: &[u8]| name != b"security.capability";
                     real::open(&step.path)
                         .iter()
@@ -169,7 +173,7 @@ impl Writer<'_> {
             }
             (Body::Pipe, _) => fs::mknodat(here, &draft_name, FileType::Fifo, mode, 0)?,
             (Body::Socket, _) => fs::mknodat(here, &draft_name, FileType::Socket, mode, 0)?,
-            _ => return Err(io::Error::other("Nexus makes no devices")),
+            _ => return Err(io::Error::other("device files cannot be created")),
         }
         Ok(Some(draft))
     }
@@ -185,7 +189,7 @@ impl Writer<'_> {
                 fs::renameat(there, name(draft), here, name(path)).could_not("write a file", path)
             }
             None if expected.is_some() => Ok(()),
-            None => fs::mkdirat(here, name(path), Mode::RWXU).could_not("make a directory", path),
+            None => fs::mkdirat(here, name(path), Mode::RWXU).could_not("create a directory", path),
         }
     }
 
@@ -202,7 +206,7 @@ impl Writer<'_> {
         fs::unlinkat(here, name(path), flags).could_not("remove a file", path)
     }
 
-    /// These directories, or one for each of their filesystems.
+    /// Opens the directories to flush: all of them, or one per filesystem if `syncfs` is used.
     fn to_flush<'p>(
         &self,
         directories: impl Iterator<Item = &'p Path>,
@@ -237,20 +241,21 @@ impl Writer<'_> {
     }
 }
 
-/// Looks once more, a moment before: writing the drafts may have taken a while.
+/// Checks a path again just before changing it, because writing the drafts may have taken a while.
 fn check_unchanged(path: &Path, expected: Option<&Thing>) -> Result<()> {
-    let found = real::metadata(path).could_not("look at a file", path)?;
+    let found = real::metadata(path).could_not("inspect a file", path)?;
     let stamp = found
         .as_ref()
         .map(|found| found.is_file().then(|| Stamp::of(found)));
     if stamp == expected.map(Thing::stamp) {
         return Ok(());
     }
-    let message = "a file was changed just now, and is left as it is; do the same again to go on";
+    let message = "another program has just changed a file, so it was left unchanged; repeat the \
+         command to continue";
     Err(Error::conflict(message).with("path", path.display()))
 }
 
-/// A directory that is emptied or filled has to be writable meanwhile, as it was in the run.
+/// Makes a directory writable while its entries change, as it was in the run.
 fn open_up(step: &Change) -> io::Result<()> {
     match &step.from {
         Some(from) if from.mode & 0o700 != 0o700 => set_mode(&step.path, from.mode | 0o700),
@@ -260,7 +265,7 @@ fn open_up(step: &Change) -> io::Result<()> {
 
 fn close(step: &Change, to: &Thing) -> io::Result<()> {
     let path = &step.path;
-    // A new directory takes this bit from the one above, with its group.
+    // A new directory inherits the set-group-id bit and the group from its parent.
     let is_new = !is_directory(step.from.as_ref());
     let inherited = real::metadata(path)?
         .filter(|_| is_new)
@@ -277,7 +282,7 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     )?)
 }
 
-/// Gives a thing to its owners, as far as this user may.
+/// Sets the owner and group of an entry, as far as this user is permitted to.
 fn give(directory: &File, name: &OsStr, thing: &Thing) -> io::Result<()> {
     let (me, mine) = (rustix::process::geteuid(), rustix::process::getegid());
     let uid = Some(Uid::from_raw(thing.uid)).filter(|uid| *uid != me && me.is_root());

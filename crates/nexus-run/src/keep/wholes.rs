@@ -1,5 +1,5 @@
-//! Files that make sense only together: those of a git repository, and an SQLite database with its
-//! log. Half of the changes to one of these would break it.
+//! Groups files that must be kept together: a `.git` directory, or an SQLite database and its logs.
+//! Applying only some of a group's changes would corrupt it.
 
 use std::ffi::OsStr;
 use std::io::Read;
@@ -11,7 +11,7 @@ use crate::{git, thing};
 
 const LOGS: [&str; 2] = ["-wal", "-journal"];
 
-/// What a path is a part of; itself, mostly.
+/// Returns the path that identifies the group of `path`. For most files this is `path` itself.
 pub(super) fn whole_of(path: &Path) -> &Path {
     let mut endings = LOGS.into_iter().chain(["-shm"]);
     let database =
@@ -21,15 +21,15 @@ pub(super) fn whole_of(path: &Path) -> &Path {
         .unwrap_or(path)
 }
 
-/// Whether a path is of a database whose other files are not as the run saw them: it has a log
-/// that the run knows nothing of, or it was written after `since`.
+/// Returns whether a path belongs to an SQLite database that was used outside the run: the database
+/// has a log that the run does not know, or was written after `since`.
 pub(super) fn is_of_database_in_use(
     path: &Path,
     since: i64,
     is_known: impl Fn(&Path) -> bool,
 ) -> bool {
     let database = whole_of(path);
-    // The name of a log may be too long for there to be one.
+    // Ignore errors, because the log's name may be too long to exist.
     let unknown = |path: &Path| real::metadata(Some(path).filter(|path| !is_known(path))?).ok()?;
     let has_log = LOGS.iter().any(|ending| {
         let mut log = database.to_owned();

@@ -1,4 +1,5 @@
-//! The mount table, as `/proc/self/mountinfo` lists it (see proc_pid_mountinfo(5)).
+//! Parses `/proc/self/mountinfo` (see `proc_pid_mountinfo(5)`) to find the other paths at which
+//! mounts show a file.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -85,14 +86,14 @@ impl MountTable {
         self.0.iter()
     }
 
-    /// The mount that a path leads to.
+    /// Returns the mount that contains a path.
     fn serving(&self, path: &Path) -> Option<&Mount> {
         let above = self.iter().filter(|mount| path.starts_with(&mount.point));
         above.max_by_key(|mount| mount.point.as_os_str().len())
     }
 
-    /// Other paths of `path` and of what is below it: in one group for the filesystem that `path` is
-    /// on, and in one for each mount below it.
+    /// Returns the other paths of `path` and its descendants: one group for the filesystem that
+    /// contains `path`, and one for each mount below it.
     pub(super) fn aliases(&self, path: &Path) -> Vec<Vec<Alias>> {
         let own = self.serving(path).map(|mount| (path, mount));
         let below = self
@@ -104,7 +105,7 @@ impl MountTable {
             .collect()
     }
 
-    /// Where other mounts of the same filesystem show `top`, or a part of it.
+    /// Returns the paths at which other mounts of the same filesystem show `top` or a part of it.
     fn aliases_on(&self, own: &Mount, top: &Path) -> Vec<Alias> {
         let inside = moved(top, &own.point, &own.root);
         let others = self
@@ -125,11 +126,11 @@ impl MountTable {
     }
 }
 
-/// The ids of the mounts that a path can lead to. A mount is covered by one on its own mount point,
-/// and by a sibling on a directory above it.
+/// Returns the ids of the mounts that are reachable by a path. A mount is covered by another on the
+/// same mount point, and by a sibling mounted on an ancestor directory.
 fn visible(all: &[Mount]) -> HashSet<String> {
     let ids: HashSet<_> = all.iter().map(|mount| mount.id.as_str()).collect();
-    // The topmost mounts are filed under no parent.
+    // Top-level mounts are stored under the key `None`.
     let mut children: HashMap<Option<&str>, Vec<&Mount>> = HashMap::new();
     for mount in all {
         let parent = Some(mount.parent.as_str());

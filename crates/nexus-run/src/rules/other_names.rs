@@ -7,14 +7,14 @@ use super::{Access, Pattern, Rules};
 use crate::sandbox::layout::SYSTEM;
 
 impl Access {
-    /// Whether a command needs permission to read such a path, or cannot read it at all.
+    /// Returns whether reading needs the user's permission or is forbidden.
     fn restricts_reading(self) -> bool {
         self.is_within(Self::Ask)
     }
 }
 
 impl Rules {
-    /// Hides every other mount of what a command may not read freely.
+    /// Hides the other mount paths of every file that a command may not read freely.
     pub(super) fn hide_other_mounts(&mut self, mounts: &MountTable) {
         let mut paths = self.aliases_of_paths(mounts);
         let patterns = self.aliases_of_patterns(mounts, &mut paths);
@@ -31,7 +31,8 @@ impl Rules {
     }
 
     fn aliases_of_paths(&self, mounts: &MountTable) -> Vec<PathBuf> {
-        // A rule that shows the same directory by another path shows all of its mounts.
+        // If a rule makes the directory readable under another path, all of its mounts stay
+        // visible.
         let is_shown = |group: &[Alias], path: &Path| {
             let whole = |alias: &&Alias| {
                 alias.original == path || mounts.iter().any(|it| it.point == alias.original)

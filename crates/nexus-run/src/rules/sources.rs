@@ -1,5 +1,5 @@
-//! Where rules come from, the later over the earlier: the defaults, the user's own file, the
-//! project's, and the flags and answers of the run.
+//! Loads access rules from the defaults, the user's file, the project's file, and the run's flags
+//! and prompt answers. Later sources override earlier ones.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -20,7 +20,7 @@ const USER_FILE: &str = "run.toml";
 const PROJECT_FILE: &str = ".nexus/run.toml";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// A file of rules, or in the user's own one its part for one project.
+/// A rule file, or one `[[project]]` section of the user's file.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 struct Table {
@@ -45,7 +45,7 @@ struct Table {
 }
 
 impl Table {
-    /// The rules that hold in a project, with absolute paths.
+    /// Returns the rules that apply to a project, with absolute paths.
     fn rules(self, places: &Places, project: &Path) -> Result<Vec<Rule>> {
         let lists = [
             (Access::Allow, self.allow),
@@ -73,16 +73,16 @@ impl Table {
     }
 }
 
-/// The rules for a command in `project`. Those of the run have whole paths.
+/// Loads the rules for a command in `project`. The rules in `of_run` must have absolute paths.
 pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<Rules> {
     let mut rules = Rules::new(project);
-    // A user without a home of their own has the root for one.
+    // A user without a home folder has `/` as home, which must not become writable.
     if places.home.parent().is_some() && places.home.is_dir() {
         rules.set(places.home.clone(), Access::Allow);
     }
     rules.set(project.to_owned(), Access::Allow);
     let defaults = places.config.join(DEFAULTS_FILE);
-    // Where it cannot be written for people to change, the same list holds without a file.
+    // Write the defaults for the user to edit. If that fails, the built-in copy applies.
     let _ = write_new(&defaults, DEFAULTS);
     let mut of_user = Vec::new();
     for (file, usual) in [(defaults, DEFAULTS), (places.config.join(USER_FILE), "")] {
@@ -95,13 +95,13 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
     }
     let mounts = MountTable::read()?;
     let windows = Windows::find(&mounts);
-    // A flag that shows `~/.ssh` does not show the keys in Windows' homes too.
+    // A flag that reveals `~/.ssh` must not also reveal the keys in Windows home folders.
     let secrets = windows.secrets(places, of_user.iter().chain(of_run));
     let complete = |mut rules: Rules| -> Result<Rules> {
         for secret in &secrets {
             rules.add_implied(secret)?;
         }
-        // No command sees the runs, the rules, or the keys that may lie beside them.
+        // Always hide the runs, the rule files and any API keys stored beside them.
         for own in [&places.runs, &places.config] {
             rules.paths.retain(|path, _| !path.starts_with(own));
             rules.set(own.clone(), Access::Hidden);
@@ -124,7 +124,7 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
     complete(rules)
 }
 
-/// The rules of a file, or those of the text `usual` if the file does not exist.
+/// Reads the rules in a file, or those in the text `usual` if the file does not exist.
 fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec<Rule>> {
     let table = parse(file, read_text(file)?.as_deref().unwrap_or(usual))?;
     let rules = match table.path {
@@ -136,8 +136,8 @@ fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec
     rules.map_err(|error| error.with("file", file.display()))
 }
 
-/// Whoever can write in a project, as a command that was kept or a stranger's repository, must not
-/// open the home folder by it.
+/// Checks that a project's rule only restricts access. A kept command or an untrusted repository
+/// can write the project's file, and must not gain access to the home folder that way.
 fn check_takes_away(rules: &Rules, rule: &Rule) -> Result<()> {
     let mut trial = Rules::new(&rules.project);
     trial.paths.clear();
@@ -145,19 +145,21 @@ fn check_takes_away(rules: &Rules, rule: &Rule) -> Result<()> {
     match trial.paths().find(|(path, access)| !access.is_within(rules.verdict(path, &|_| true).access)) {
         None => Ok(()),
         Some((path, access)) => Err(Error::invalid(
-            "a project's rules can only take rights away; give this one as a flag, or in your own run.toml",
+            "a project's rules can only restrict access; pass this rule as a flag, or put \
+             it in your own run.toml",
         )
         .with("rule", format!("{access} {}", path.display()))),
     }
 }
 
-/// Adds an answer to the user's own file, for every later run in the project.
+/// Saves a prompt's answer in the user's rule file, so that it applies to later runs in the
+/// project.
 pub(crate) fn remember(places: &Places, project: &Path, rule: &Rule) -> Result<()> {
     let file = resolved(&places.config.join(USER_FILE));
     let escaped = |path: &Path| {
         let text = path.to_str().map(nexus_text::escape_path);
         text.ok_or_else(|| io::Error::other("the path is not UTF-8"))
-            .could_not("remember the answer", &file)
+            .could_not("save the answer as a rule", &file)
     };
     let mut part = Table {
         path: Some(escaped(project)?),
@@ -173,10 +175,10 @@ pub(crate) fn remember(places: &Places, project: &Path, rule: &Rule) -> Result<(
     });
     let added = added
         .map_err(io::Error::other)
-        .could_not("remember the answer", &file)?;
+        .could_not("save the answer as a rule", &file)?;
     let text = format!("{}\n{added}", read_text(&file)?.unwrap_or_default());
-    let draft = draft(&file, text.trim_start()).could_not("remember the answer", &file)?;
-    fs::rename(draft, &file).could_not("remember the answer", &file)
+    let draft = draft(&file, text.trim_start()).could_not("save the answer as a rule", &file)?;
+    fs::rename(draft, &file).could_not("save the answer as a rule", &file)
 }
 
 fn parse(file: &Path, text: &str) -> Result<Table> {
@@ -185,7 +187,7 @@ fn parse(file: &Path, text: &str) -> Result<Table> {
             .matches('\n')
             .count()
             + 1;
-        Error::invalid(format!("the rules cannot be read: {}", error.message()))
+        Error::invalid(format!("the rule file is invalid: {}", error.message()))
             .with("file", file.display())
             .with("line", line)
     })
@@ -203,15 +205,16 @@ fn read_text(file: &Path) -> Result<Option<String>> {
     let wrong = |why| Error::invalid(why).with("file", file.display());
     if bytes.len() as u64 == FILE_BYTES_MAX {
         return Err(wrong(
-            "the rules have a megabyte or more; is it the right file?",
+            "the rule file is too large (1 MiB or more); check that it is the right file",
         ));
     }
     let text = nexus_text::decode(&bytes);
     text.map(Some)
-        .ok_or_else(|| wrong("the rules are in a code page; save them as UTF-8"))
+        .ok_or_else(|| wrong("the rule file has an unsupported encoding; save it as UTF-8"))
 }
 
-/// Whole or not at all: half a list of secrets would be taken for the list.
+/// Creates the file atomically unless it exists. A truncated list of secrets would be mistaken for
+/// the complete list.
 fn write_new(file: &Path, text: &str) -> io::Result<()> {
     if file.exists() {
         return Ok(());

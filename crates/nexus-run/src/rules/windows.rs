@@ -1,5 +1,5 @@
-//! Windows' drives, as WSL mounts them: the secrets in their home folders, and the other spellings
-//! by which they open a file.
+//! Applies access rules to Windows drives under WSL: hides the secrets in Windows home folders, and
+//! matches case-insensitive and short names.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use crate::paths::Places;
 
 /// WSL mounts the drive `C:` as `c` in this directory, unless it is configured otherwise.
 const USUAL_PARENT: &str = "/mnt";
-/// What holds secrets only on Windows. `AppData` has the browser profiles, the credential store and
-/// what Linux keeps in `~/.config`.
+/// The locations of secrets that exist only on Windows. `AppData` contains browser profiles, the
+/// credential store and the equivalent of `~/.config`.
 const SECRETS: [&str; 3] = ["AppData", "NTUSER.DAT", "_netrc"];
 
 /// The Windows drives of this machine.
@@ -40,7 +40,8 @@ impl Windows {
         &self.drives
     }
 
-    /// Rules that hide in every Windows home what `rules` hide in the user's home.
+    /// Returns rules that hide, in every Windows home folder, the paths that `rules` hide in the
+    /// user's home.
     pub(super) fn secrets<'a>(
         &self,
         places: &'a Places,
@@ -56,7 +57,8 @@ impl Windows {
             .collect();
         let mut secrets = Vec::new();
         for users in self.drives.iter().map(|drive| drive.join("Users")) {
-            // A folder that this user cannot list has no homes that we can name.
+            // If this user cannot list the folder, its home folders cannot be found and are
+            // skipped.
             let names = real::names(&users).unwrap_or_default();
             let homes = names.iter().map(|name| users.join(name));
             for home in homes.filter(|home| real::is_directory(home)) {
@@ -112,8 +114,8 @@ impl IgnoredCase {
         is_on_drive.then(|| lowercase(path))
     }
 
-    /// The rule for a path in [lower case](Self::lowercase). A short name may stand for any file, so
-    /// it is hidden.
+    /// Returns the rule for a path in [lower case](Self::lowercase). A short name may refer to any
+    /// file, so it is hidden.
     pub(super) fn access(&self, path: &Path) -> Option<Access> {
         let short = || is_short_name(path).then_some(Access::Hidden);
         self.rules.get(path).copied().or_else(short)

@@ -1,4 +1,4 @@
-//! Messages between the outside and the sandbox, with open files.
+//! The socket over which `nexus run` and its sandbox exchange messages and file descriptors.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -17,9 +17,10 @@ const MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 #[derive(Deserialize, Serialize)]
 pub(super) enum Message {
-    /// The first, with the command's standard streams.
+    /// The first message, which also carries the command's standard streams.
     Layout(Layout),
-    /// The next step is: the namespaces, their owners, the mount, the start of the command.
+    /// The next step is complete. The steps are creating the namespaces, mapping ids, mounting, and
+    /// starting the command.
     Done,
     Failed(String),
     NoProgram(String),
@@ -43,7 +44,7 @@ impl Channel {
         self.0.try_clone().map(Self)
     }
 
-    /// For its clones too.
+    /// Shuts down the channel, including its clones.
     pub(super) fn close(&self) {
         let _ = net::shutdown(&self.0, Shutdown::Both);
     }
@@ -64,7 +65,7 @@ impl Channel {
         Ok(())
     }
 
-    /// None when the other side has gone.
+    /// Receives a message, or returns `None` if the other side has closed the channel.
     pub(super) fn receive(&self) -> io::Result<Option<(Message, Vec<OwnedFd>)>> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
         let mut attached = RecvAncillaryBuffer::new(&mut space);

@@ -1,4 +1,5 @@
-//! The maker of a sandbox, and its process 1.
+//! The code that runs inside the sandbox: the launcher, which creates the namespaces, and process
+//! 1, which starts the command.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -15,8 +16,8 @@ use super::layout::Layout;
 use super::{MAKER, mounts};
 use crate::failure::Context;
 
-/// What root keeps, for the files of the view and its own processes. It mounts nothing, makes no
-/// devices and traces nobody.
+/// The capabilities that root retains, to manage the view's files and its own processes. They do
+/// not allow mounting, creating devices or tracing.
 const ROOT_KEEPS: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FOWNER)
@@ -25,8 +26,9 @@ const ROOT_KEEPS: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::SETUID)
     .union(CapabilitySet::SETGID);
 
-/// A program that starts a [`Session`](crate::Session) calls this first, before it has threads. If it
-/// was started to be the sandbox of one, this is that, and answers how the program is to end.
+/// Runs the sandbox if this process was started as one, and returns the exit code. Otherwise
+/// returns `None`. A program that starts a [`Session`](crate::Session) must call this first, before
+/// it creates any threads.
 #[must_use]
 pub fn become_sandbox() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
@@ -48,15 +50,16 @@ pub fn become_sandbox() -> Option<ExitCode> {
 
 pub(super) fn forbidden(reason: &io::Error) -> String {
     format!(
-        "this system does not let a run have namespaces of its own ({reason}). In a container, start it \
-         with --device /dev/fuse and --security-opt seccomp=unconfined, apparmor=unconfined and \
-         systempaths=unconfined; on Ubuntu, load the AppArmor profile deploy/apparmor/nexus; else see the \
-         settings user.max_user_namespaces and kernel.unprivileged_userns_clone"
+        "this system does not allow a run to create namespaces ({reason}). Start a \
+         container with --device /dev/fuse and --security-opt seccomp=unconfined, \
+         apparmor=unconfined and systempaths=unconfined; on Ubuntu, load the AppArmor \
+         profile deploy/apparmor/nexus; otherwise check the settings \
+         user.max_user_namespaces and kernel.unprivileged_userns_clone"
     )
 }
 
 fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
-    let talk = "talk to `nexus run`";
+    let talk = "communicate with `nexus run`";
     let Some((Message::Layout(layout), streams)) = channel.receive().could_not(talk, MAKER)? else {
         return Ok(ExitCode::FAILURE);
     };
@@ -67,10 +70,10 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
         .send(&Message::Done, &[])
         .and_then(|()| channel.receive())
         .could_not(talk, MAKER)?;
-    // The kernel wants the device opened in the user namespace that mounts.
+    // The kernel requires the device to be opened in the user namespace that mounts it.
     let device = File::options().read(true).write(true).open("/dev/fuse").could_not(
-        "open the device of FUSE: load its module (modprobe fuse), let this user use it (package \
-         fuse3), or give it to the container (--device /dev/fuse)",
+        "open the FUSE device: load its module (modprobe fuse), give this user access \
+         (package fuse3), or give the container the device (--device /dev/fuse)",
         "/dev/fuse",
     )?;
     mounts::mount_view(&layout.root.0, &device).map_err(refused)?;
@@ -88,9 +91,9 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
     wait_for(child).could_not("wait for the command", MAKER)
 }
 
-/// Of the descriptors that were inherited only pipes reach the command, as in `<(...)`: a file could be
-/// written through its descriptor, and a directory would be a way out.
-#[expect(unsafe_code, reason = "these descriptors have no owner here")]
+/// Withholds all inherited descriptors from the command except pipes, as used by `<(...)`. A file
+/// descriptor would allow direct writes, and a directory descriptor would allow an escape.
+#[expect(unsafe_code, reason = "no Rust value owns these descriptors")]
 fn withhold_descriptors() -> io::Result<()> {
     for entry in std::fs::read_dir("/proc/self/fd")? {
         let entry = entry?;
@@ -101,7 +104,7 @@ fn withhold_descriptors() -> io::Result<()> {
             .as_encoded_bytes()
             .starts_with(b"pipe:");
         if let Ok(descriptor @ 3..) = entry.file_name().to_string_lossy().parse::<i32>()
-            // SAFETY: this only marks it, to end with the next program.
+            // SAFETY: the call only sets the close-on-exec flag.
             && !is_pipe && unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) } != 0
         {
             return Err(io::Error::last_os_error());
@@ -110,30 +113,30 @@ fn withhold_descriptors() -> io::Result<()> {
     Ok(())
 }
 
-#[expect(unsafe_code, reason = "namespaces have no safe call")]
+#[expect(unsafe_code, reason = "there is no safe wrapper for unshare(2)")]
 fn leave_namespaces() -> io::Result<()> {
-    // Away from the user's terminal, and its signals.
+    // Detach from the user's terminal and its signals.
     process::setsid()?;
     let own =
         UnshareFlags::NEWUSER | UnshareFlags::NEWNS | UnshareFlags::NEWPID | UnshareFlags::NEWIPC;
-    // SAFETY: the table of descriptors is not among what is unshared.
+    // SAFETY: the descriptor table is not unshared.
     Ok(unsafe { thread::unshare_unsafe(own) }?)
 }
 
-/// The child's number in the parent, and none in the child.
+/// Forks, and returns the child's id in the parent and `None` in the child.
 #[expect(
     unsafe_code,
-    reason = "a new program would lose the rights in the namespace"
+    reason = "executing a new program would lose the capabilities in the namespace"
 )]
 fn fork() -> io::Result<Option<Pid>> {
-    // SAFETY: there is one thread, or the user namespace would have been refused.
+    // SAFETY: the process has one thread, or creating the user namespace would have failed.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         child => Ok(Pid::from_raw(child)),
     }
 }
 
-/// As process 1: starts the command, and passes signals on to all.
+/// Runs as process 1: starts the command and forwards signals to all processes.
 fn start(
     channel: &Channel,
     layout: &Layout,
@@ -145,14 +148,14 @@ fn start(
     if let (Some(terminal), Some(input)) = (&layout.terminal, streams.first()) {
         process::ioctl_tiocsctty(input).could_not("give the command its terminal", &terminal.0)?;
     }
-    give_up_rights().could_not("give up the sandbox's rights", MAKER)?;
+    give_up_rights().could_not("drop the sandbox's capabilities", MAKER)?;
     let directory = &layout.directory.0;
     std::env::set_current_dir(directory).could_not("enter the command's directory", directory)?;
     let mut streams = streams.into_iter().map(stream);
     let mut next = || streams.next().unwrap_or_else(Stdio::null);
     let (program, arguments) = command
         .split_first()
-        .ok_or_else(|| Error::invalid("name a command"))?;
+        .ok_or_else(|| Error::invalid("no command was given"))?;
     let child = Command::new(program)
         .args(arguments)
         .stdin(next())
@@ -168,13 +171,13 @@ fn start(
     };
     let outside = channel
         .try_clone()
-        .could_not("talk to `nexus run`", MAKER)?;
+        .could_not("communicate with `nexus run`", MAKER)?;
     outside
         .send(&Message::Done, &[])
-        .could_not("talk to `nexus run`", MAKER)?;
+        .could_not("communicate with `nexus run`", MAKER)?;
     std::thread::spawn(move || {
         while let Ok(Some((Message::Signal(signal), _))) = outside.receive() {
-            // The group of process 1 is -1 to kill(2), which means all others.
+            // Process group 1 becomes -1 for kill(2), which means all other processes.
             let _ = Signal::from_named_raw(signal)
                 .map(|signal| process::kill_process_group(Pid::INIT, signal));
         }
@@ -183,7 +186,8 @@ fn start(
     Ok(Pid::from_child(&child))
 }
 
-/// The machine's own `/dev/null` could be given another mode through its descriptor.
+/// Converts a descriptor to a standard stream. The host's `/dev/null` is replaced, because its mode
+/// could be changed through the descriptor.
 fn stream(file: OwnedFd) -> Stdio {
     let device = |stat: rustix::io::Result<rustix::fs::Stat>| stat.ok().map(|stat| stat.st_rdev);
     match device(rustix::fs::fstat(&file)) == device(rustix::fs::stat("/dev/null")) {
@@ -203,7 +207,7 @@ fn give_up_rights() -> io::Result<()> {
         .filter(|right| !kept.contains(*right))
     {
         match thread::remove_capability_from_bounding_set(right) {
-            // One that this kernel does not have.
+            // `EINVAL` means that this kernel does not have the capability.
             Ok(()) | Err(rustix::io::Errno::INVAL) => {}
             Err(error) => return Err(error.into()),
         }
@@ -217,13 +221,13 @@ fn give_up_rights() -> io::Result<()> {
         },
     )?;
     thread::set_no_new_privs(true)?;
-    // Nobody inside gets at the descriptors or the program of this process through `/proc/1`.
+    // Prevent access to this process's descriptors and executable through `/proc/1`.
     Ok(process::set_dumpable_behavior(
         DumpableBehavior::NotDumpable,
     )?)
 }
 
-/// Takes the status of every child that ends, and answers that of one, as a shell has it.
+/// Reaps children until `child` exits, and returns its exit status as a shell would report it.
 fn wait_for(child: Pid) -> io::Result<ExitCode> {
     loop {
         if let Some((ended, status)) =

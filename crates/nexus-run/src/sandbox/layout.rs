@@ -1,6 +1,7 @@
-//! What is mounted where in a sandbox. Its root is the view, read-only, so that nothing can be
-//! reached but through the rules or by a mount that is named here. That includes the sockets of the
-//! machine, such as Docker's and the session bus: through the view they lead to nobody.
+//! Decides what is mounted where in a sandbox. The root is the view, mounted read-only, so a
+//! command can reach only what the rules allow and the mounts listed here. This also covers the
+//! machine's sockets, such as Docker's and the session bus, which have no listener when opened
+//! through the view.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -16,7 +17,7 @@ use crate::files::real;
 use crate::paths::{AnyPath, resolved};
 use crate::rules::{Access, Rules};
 
-/// Programs and libraries come straight from their disk, unless a rule says something of them.
+/// The directories of programs and libraries. They bypass the view unless a rule applies to them.
 pub(crate) const SYSTEM: [&str; 8] = [
     "/usr",
     "/bin",
@@ -27,36 +28,37 @@ pub(crate) const SYSTEM: [&str; 8] = [
     "/nix/store",
     "/gnu/store",
 ];
-/// Each run has its own of these, by the names in its folder.
+/// The directories that are private to each run, with their names in the run's folder.
 const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/var/tmp", "var-tmp")];
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Layout {
     /// An empty directory that the view is mounted on.
     pub(super) root: AnyPath,
-    /// Those above before those below.
+    /// The mounts, with parents before children.
     pub(super) mounts: Vec<(AnyPath, Source)>,
     pub(super) control: AnyPath,
     /// The command's terminal, if it has one.
     pub(crate) terminal: Option<AnyPath>,
-    /// Where the command starts.
+    /// The command's working directory.
     pub(super) directory: AnyPath,
-    /// Whether a rule may refuse a file that its mount allows.
+    /// Whether a rule may deny access to a file that its mount allows.
     pub(crate) checks_opens: bool,
 }
 
 #[derive(Deserialize, Serialize)]
 pub(super) enum Source {
-    /// The same path of the view, writable.
+    /// The same path in the view, writable.
     View,
-    /// The same path of the machine, read-only.
+    /// The same path on the host, read-only.
     System,
-    /// A directory that is written for real.
+    /// A host directory that is written directly, without staging.
     Own(AnyPath),
 }
 
 impl Layout {
-    /// `passage` is a directory that stands in the place of a path, and is written for real.
+    /// Computes the layout. `passage` is a path and a directory to mount there, which is written
+    /// directly, without staging.
     pub(crate) fn new(
         folder: &Path,
         rules: &Rules,
@@ -67,7 +69,7 @@ impl Layout {
             let path = folder.join(name);
             let made = fs::create_dir_all(&path)
                 .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o1777)));
-            made.could_not("make a folder of the run", &path)
+            made.could_not("create a folder for the run", &path)
                 .map(|()| AnyPath(path))
         };
         let mut mounts = BTreeMap::new();
@@ -112,8 +114,8 @@ impl Layout {
     }
 }
 
-/// Mounts the view where something may be changed, and where a rule names something that a private
-/// directory covers. Answers whether that takes in more than some rule names.
+/// Adds writable mounts of the view where changes are allowed, and mounts where a private directory
+/// covers a rule's path. Returns whether any mount covers more than its rule's path.
 fn add_views(mounts: &mut BTreeMap<PathBuf, Source>, rules: &Rules) -> bool {
     let mut is_widened = false;
     for (path, access) in rules.paths().collect::<BTreeMap<_, _>>() {
@@ -123,7 +125,7 @@ fn add_views(mounts: &mut BTreeMap<PathBuf, Source>, rules: &Rules) -> bool {
             (Some(Source::Own(_)), _) | (_, Access::Allow | Access::Ask) => true,
             _ => false,
         };
-        // A symbolic link has a rule of its own for what it leads to.
+        // The target of a symbolic link has its own rule.
         let Some(place) = path
             .ancestors()
             .find(|above| real::is_directory(above))

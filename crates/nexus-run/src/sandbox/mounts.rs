@@ -1,8 +1,8 @@
-//! Putting the mounts of a sandbox together.
+//! Assembles the mounts of a sandbox and makes the view its root directory.
 //!
-//! All that comes from outside is taken first, as mounts that hang nowhere. They are put in their
-//! places only when the view is the root: a link that an earlier command left on the way to one then
-//! leads nowhere outside.
+//! All host paths are first cloned as detached mounts. They are attached only after the view has
+//! become the root, so that a symbolic link left by an earlier command cannot redirect a mount
+//! outside the sandbox.
 
 use std::fs::{self, File};
 use std::io;
@@ -23,10 +23,10 @@ use crate::failure::Context;
 use crate::files::real;
 use crate::paths::{moved, parent};
 
-/// Where the commands in a run find the program that serves it.
+/// The path of the `nexus` program inside a run.
 pub(crate) const PROGRAM_INSIDE: &str = "/dev/nexus/bin/nexus";
 
-/// The devices that a command gets, besides those of NVIDIA's graphics cards. No disk is among them.
+/// The devices that a command gets, in addition to NVIDIA's. They include no disks.
 const DEVICES: [&str; 8] = [
     "null", "zero", "full", "random", "urandom", "tty", "dri", "kfd",
 ];
@@ -34,7 +34,7 @@ const DEVICES: [&str; 8] = [
 const READ_ONLY: u64 = libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NOSUID;
 const WRITABLE: u64 = libc::MOUNT_ATTR_NODEV | libc::MOUNT_ATTR_NOSUID;
 
-/// Mounts the view, which nobody serves yet.
+/// Mounts the view. Its FUSE device is not being served yet.
 pub(super) fn mount_view(root: &Path, device: &File) -> io::Result<()> {
     mount::mount_change(
         "/",
@@ -58,7 +58,7 @@ pub(super) fn mount_view(root: &Path, device: &File) -> io::Result<()> {
     )?)
 }
 
-/// Makes the view the root of this process, which is the first of its namespace.
+/// Makes the view the root directory of this process, which must be process 1 of its namespace.
 pub(super) fn enter(layout: &Layout) -> Result<()> {
     let root = layout.root.0.as_path();
     let mut trees = vec![(
@@ -68,7 +68,7 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
     let mut take = |place: &Path, source: &Path, attributes| -> Result<()> {
         trees.push((
             place.to_owned(),
-            copy_of(source, attributes).could_not("take a mount into the sandbox", source)?,
+            copy_of(source, attributes).could_not("clone a mount for the sandbox", source)?,
         ));
         Ok(())
     };
@@ -82,7 +82,7 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
             Source::Own(source) => take(place, &source.0, WRITABLE)?,
         }
     }
-    // Devices can be written on a read-only mount, but not be given other modes.
+    // A read-only mount still allows writing to a device, but not changing its mode.
     let names = real::names(Path::new("/dev")).could_not("list the devices", "/dev")?;
     let is_given = |name: &&str| DEVICES.contains(name) || name.starts_with("nvidia");
     let devices = names
@@ -100,10 +100,10 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
         take(Path::new("/dev/console"), &terminal.0, READ_ONLY)?;
     }
 
-    change_root(root, is_root_writable).could_not("make the view the root", root)?;
-    make_dev().could_not("make the sandbox's devices", "/dev")?;
+    change_root(root, is_root_writable).could_not("change the sandbox's root directory", root)?;
+    make_dev().could_not("create the sandbox's devices", "/dev")?;
     for (place, tree) in trees {
-        attach(&tree, &place).could_not("mount in the sandbox", &place)?;
+        attach(&tree, &place).could_not("attach a mount in the sandbox", &place)?;
     }
     if rustix::process::geteuid().is_root() {
         protect_proc().could_not("protect the kernel's settings", "/proc")?;
@@ -111,8 +111,8 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
     Ok(())
 }
 
-const NO_PROC: &str = "give the sandbox its own /proc (a container has to be started with \
-                       --security-opt systempaths=unconfined for that)";
+const NO_PROC: &str = "mount /proc in the sandbox (start a container with --security-opt systempaths=unconfined \
+     to allow this)";
 
 fn new_proc() -> io::Result<OwnedFd> {
     let proc = mount::fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
@@ -123,7 +123,7 @@ fn new_proc() -> io::Result<OwnedFd> {
     Ok(mount::fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, plain)?)
 }
 
-/// With all that is mounted below it.
+/// Clones a path and all mounts below it as a detached mount with the given attributes.
 fn copy_of(source: &Path, attributes: u64) -> io::Result<OwnedFd> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
@@ -134,7 +134,7 @@ fn copy_of(source: &Path, attributes: u64) -> io::Result<OwnedFd> {
     Ok(tree)
 }
 
-#[expect(unsafe_code, reason = "no library here has mount_setattr(2)")]
+#[expect(unsafe_code, reason = "no dependency wraps mount_setattr(2)")]
 fn restrict(tree: &impl AsRawFd, attributes: u64) -> io::Result<()> {
     let set = libc::mount_attr {
         attr_set: attributes,
@@ -161,7 +161,8 @@ fn restrict(tree: &impl AsRawFd, attributes: u64) -> io::Result<()> {
     }
 }
 
-/// As pivot_root(2) describes it: the old root is put on the new one, and taken off.
+/// Changes the root as `pivot_root(2)` describes: the old root is stacked on the new one and then
+/// detached.
 fn change_root(root: &Path, is_writable: bool) -> io::Result<()> {
     if !is_writable {
         restrict(&real::handle(root)?, READ_ONLY)?;
@@ -225,8 +226,8 @@ fn attach(tree: &OwnedFd, place: &Path) -> io::Result<()> {
     )?)
 }
 
-/// Much of `/proc` asks only whether the writer is user 0, not of which namespace: by
-/// `core_pattern` root would run a program outside.
+/// Makes the global parts of `/proc` read-only. Many of them check only for user id 0 and ignore
+/// the namespace, so root could use `core_pattern` to run a program outside the sandbox.
 fn protect_proc() -> io::Result<()> {
     for entry in fs::read_dir("/proc")? {
         let entry = entry?;

@@ -1,4 +1,5 @@
-//! Attributes as the kernel is told them, which judges every access by them.
+//! Computes the attributes that the view reports to the kernel, which uses them for its permission
+//! checks.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io;
@@ -11,11 +12,11 @@ use crate::clock;
 use crate::rules::Access;
 use crate::thing::{Body, Thing};
 
-/// Numbers of what the run has made lie above those of real inodes.
+/// Staged entries have inode numbers above those of real files.
 const STAGED_FILES: u64 = 1 << 62;
 const OTHER_STAGED: u64 = 1 << 61;
 
-/// A number below 2^61 that is the same in every command of a run.
+/// Hashes a name to a number below 2^61 that is the same for every command of a run.
 pub(super) fn number_of(name: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name) >> 3
 }
@@ -27,7 +28,7 @@ impl View {
             Shown::Staged(thing) => self.staged_attributes(path, thing)?,
         };
         if attributes.kind == FileType::Directory {
-            // Says that the directories in it are not counted.
+            // A link count of 1 means that subdirectories are not counted.
             attributes.nlink = 1;
             if let Some(touched) = self.run.state.stage.touched(path).map(clock::time) {
                 attributes.mtime = attributes.mtime.max(touched);
@@ -63,7 +64,7 @@ impl View {
             &Body::Staged(content) => FileAttr {
                 ino: INodeNo(STAGED_FILES | content),
                 nlink: self.run.state.stage.names(content).len() as u32,
-                // Programs write so much at once, and each write is a request.
+                // Programs size their writes by this value, and each write costs a FUSE request.
                 blksize: 128 << 10,
                 ..FileAttr::try_from(&self.run.contents.metadata(content)?)?
             },
@@ -83,9 +84,10 @@ impl View {
     }
 }
 
-/// A user other than root has one user and one group in the sandbox, and the kernel lets nobody
-/// change or remove a file that belongs to another (`HAS_UNMAPPED_ID` in its `inode_permission`). So where
-/// that may be wanted, such a file is presented as the user's, with the rights that they really have.
+/// Adjusts the reported owners. A user other than root has only one user and one group mapped in
+/// the sandbox, and the kernel forbids changing or removing a file with an unmapped owner
+/// (`HAS_UNMAPPED_ID` in `inode_permission`). A file that the user may want to change is therefore
+/// shown as theirs, with the permissions that they really have.
 pub(super) struct Owners {
     uid: u32,
     gid: u32,

@@ -1,4 +1,4 @@
-//! Which process asks.
+//! Identifies the process behind a FUSE request, for the journal and for permission prompts.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -9,13 +9,14 @@ use crate::journal::Process;
 pub(super) struct Callers {
     /// The thread whose request is being served.
     pub(super) thread: u32,
-    /// The thread that was looked up last, its process, and the file with the name of that.
+    /// The most recent thread, its process id, and that process's open `comm` file.
     last: Option<(u32, u32, File)>,
 }
 
 impl Callers {
-    /// The name is read each time, as a process may have started another program since. Its whole
-    /// command line is not: that waits for a lock which the process may hold while it waits for us.
+    /// Returns the calling process. Its name is read each time, because it may have executed
+    /// another program. The command line is not read, because that needs a lock that the process
+    /// may hold while it waits for this request.
     pub(super) fn process(&mut self) -> Process {
         if self.last.as_ref().is_none_or(|last| last.0 != self.thread) {
             self.last = look_up(self.thread);

@@ -1,4 +1,4 @@
-//! The requests that change something. Each becomes one line of the journal.
+//! The FUSE requests that modify the view. Each change is recorded as one line of the journal.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -18,13 +18,13 @@ use crate::paths::{AnyPath, moved};
 use crate::stage::{Entry, Set};
 use crate::thing::{Body, Stamp, Thing};
 
-/// What is made at a name.
+/// The kind of entry to create.
 pub(super) enum New {
     File,
     Other(Body),
 }
 
-/// What is set of an inode.
+/// The attributes to set on an inode.
 pub(super) struct Attributes {
     pub(super) mode: Option<u32>,
     pub(super) uid: Option<u32>,
@@ -33,7 +33,7 @@ pub(super) struct Attributes {
     pub(super) modified: Option<i64>,
 }
 
-/// Whether a change goes on from the bytes of a file.
+/// Whether a change builds on the existing content of a file or discards it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Bytes {
     Taken,
@@ -41,8 +41,8 @@ enum Bytes {
 }
 
 impl View {
-    /// What makes `now` the thing at a path. At the first change it notes what is really there,
-    /// and when a text gets a successor it saves that text, to merge by.
+    /// Returns the update that puts `now` at a path. The first change records the real file's
+    /// state. When a real text file is replaced, a copy is saved as the merge base.
     fn set(&mut self, path: &Path, now: Option<Thing>, bytes: Bytes) -> io::Result<Set> {
         let mut entry = match (self.run.state.stage.get(path), self.real(path)) {
             (Some(entry), _) => entry.clone(),
@@ -72,7 +72,8 @@ impl View {
         Ok(Set::new(path, entry))
     }
 
-    /// Whether others have changed a real file, and the run is about to lose that unseen.
+    /// Returns whether a real file was changed outside the run, and the run is about to overwrite
+    /// that change without having read it.
     fn is_stale(&self, path: &Path, found: &std::fs::Metadata, bytes: Bytes) -> bool {
         let read = self
             .nodes
@@ -105,7 +106,7 @@ impl View {
         })
     }
 
-    /// A thing that may get another name or mode: of a real file, a copy.
+    /// Prepares an entry for a new name or mode, copying a real file into the content store.
     fn taken_in(&mut self, path: &Path, thing: Thing) -> Done<Thing> {
         match thing.body {
             Body::Real { .. } => {
@@ -121,7 +122,7 @@ impl View {
         }
     }
 
-    /// An inode becomes another thing, under all its names.
+    /// Replaces the state of an inode under all of its names.
     fn replace(
         &mut self,
         ino: Ino,
@@ -148,7 +149,7 @@ impl View {
         Ok(self.commit(did, &path, None, sets)?)
     }
 
-    /// A name has gone from the stage. What it was lives on while it is open, or has other names.
+    /// Removes a name from an inode. The inode survives while it is open or has other names.
     fn unname(&mut self, path: &Path, was: Thing) {
         let other = was
             .content()
@@ -158,7 +159,7 @@ impl View {
         }
     }
 
-    /// For a name that was just given.
+    /// Looks up a name that was just created.
     fn found(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<FileAttr>> {
         let (found, lasts) = self.look_up(directory, name)?;
         Ok((found.ok_or(Errno::EIO)?, lasts))
@@ -240,7 +241,7 @@ impl View {
         self.found(directory, name)
     }
 
-    /// What is at a path that is about to go.
+    /// Checks that the entry at a path may be removed, and returns it.
     fn removable(&mut self, path: &Path) -> Done<Option<Thing>> {
         self.permit(path, Need::Change)?;
         match self.thing_at(path)? {
@@ -260,8 +261,8 @@ impl View {
         Ok(())
     }
 
-    /// All that is real below a directory is copied, and all of it has to be allowed at both ends:
-    /// nothing leaves its rule by being moved. What is hidden stays behind.
+    /// Renames an entry, copying all real files below it. Every moved path must be writable at both
+    /// source and destination, so that a move cannot evade a rule. Hidden entries stay behind.
     pub(super) fn rename(
         &mut self,
         from: (Ino, &OsStr),
@@ -305,7 +306,8 @@ impl View {
         self.fresh_content(ino, Action::Write, Bytes::Taken)
     }
 
-    /// The content of a file to be written to: a new one, if it is real or a point has it.
+    /// Returns a writable content for a file, creating a new one if the file is real or a point
+    /// refers to its content.
     fn fresh_content(&mut self, ino: Ino, did: Action, bytes: Bytes) -> Done<Arc<File>> {
         let (path, shown) = self.of(ino)?;
         let (thing, thread) = (shown.thing(&path)?, self.callers.thread);

@@ -1,7 +1,7 @@
-//! The kernel's requests, one method each.
+//! The implementation of `fuser::Filesystem` for the view, with one method for each FUSE request.
 //!
-//! What is not here answers `ENOSYS`, after which the kernel does without for good: it creates by
-//! `mknod`, keeps locks itself, and asks nothing when a file is closed.
+//! The other requests return `ENOSYS`, after which the kernel stops sending them: it creates files
+//! with `mknod`, manages locks itself, and sends nothing when a file is closed.
 
 use std::ffi::OsStr;
 use std::io;
@@ -27,14 +27,14 @@ use crate::rules::{self, Access, Rule};
 use crate::terminal::Terminal;
 use crate::thing::Body;
 
-/// A view as the kernel's threads share it.
+/// A view shared by the threads that serve FUSE requests.
 pub(crate) struct Served {
-    /// None when the command has ended.
+    /// `None` after the command has ended.
     pub(crate) view: Arc<Mutex<Option<View>>>,
-    /// Where questions are asked, one at a time.
+    /// The terminal for permission prompts. The mutex allows one prompt at a time.
     pub(crate) terminal: Mutex<Option<Arc<Terminal>>>,
-    /// Whether a rule may refuse a file that its mount allows. Reading and writing are refused in
-    /// any case, but programs expect that when they open.
+    /// Whether a rule may deny access to a file that its mount allows. Reads and writes are always
+    /// checked, but programs expect the error from `open`.
     pub(crate) checks_opens: bool,
 }
 
@@ -46,7 +46,8 @@ impl Served {
         work(view)
     }
 
-    /// While a question waits for its answer, other requests go on.
+    /// Serves a request, prompting the user if a rule requires it. Other requests continue while
+    /// the prompt waits.
     fn serve<T>(
         &self,
         request: &Request,
@@ -88,7 +89,7 @@ impl Served {
                 what.escape_debug(),
                 all.escape_debug()
             );
-            // The answer to the question before may have settled this one.
+            // The answer to an earlier prompt may already cover this path.
             Ok(Some(question).filter(|_| view.verdict(&path).access == Access::Ask))
         })?;
         let Some(question) = question else {
@@ -99,7 +100,8 @@ impl Served {
             .and_then(|terminal| Some((terminal, terminal.ask(&question)?)));
         self.locked(request, |view| {
             let Some((terminal, answer)) = answer else {
-                // Nobody has said no, so the next command asks again.
+                // The user did not answer, so the denial is not recorded and the next command
+                // prompts again.
                 view.rules.set(subtree, Access::Deny);
                 return Ok(());
             };
@@ -163,7 +165,7 @@ fn empty(reply: ReplyEmpty, done: Result<(), Errno>) {
     }
 }
 
-/// An entry with inode 0 says that there is no such name, in a way that the kernel remembers.
+/// An entry with inode 0 means that the name does not exist, and lets the kernel cache that.
 const NOTHING: FileAttr = FileAttr {
     ino: INodeNo(0),
     size: 0,
@@ -391,7 +393,7 @@ impl Filesystem for Served {
             Err(errno) => return reply.error(errno),
         };
         let mut bytes = Vec::with_capacity(size as usize);
-        // The kernel takes a short answer for the end of the file.
+        // The kernel treats a short read as the end of the file.
         while bytes.len() < size as usize {
             let at = offset + bytes.len() as u64;
             match rustix::io::pread(&file, rustix::buffer::spare_capacity(&mut bytes), at) {
@@ -416,7 +418,7 @@ impl Filesystem for Served {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        // With the view locked, so that no point is made in between.
+        // Write with the view locked, so that no point is created during the write.
         match self.serve(request, |view| {
             Ok(view.writable(ino)?.write_all_at(data, offset)?)
         }) {

@@ -1,5 +1,5 @@
-//! Reading a directory. The place of a name is its hash, so that a reader needs no state here and
-//! misses nothing while names come and go.
+//! Lists the directories of the view. The offset of an entry is the hash of its name, so a reader
+//! needs no state and misses nothing when entries are added or removed.
 
 use std::ffi::{OsStr, OsString};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use super::nodes::Ino;
 use super::{Done, Need, Stop, View};
 use crate::paths::parent;
 
-/// Names by their places, which begin after those of `.` and `..`.
+/// Names sorted by offset. The offsets start after those of `.` and `..`.
 pub(super) type Listing = Arc<[(u64, OsString)]>;
 
 impl View {
-    /// Hands `add` the entries after a place, until it says that one did not fit.
+    /// Passes the entries after an offset to `add`, until `add` reports that an entry did not fit.
     pub(super) fn list(
         &mut self,
         directory: Ino,
@@ -51,7 +51,8 @@ impl View {
             let (attributes, lasts) = match self.look_up(directory, name) {
                 Ok((Some(attributes), lasts)) => (attributes, lasts),
                 Ok((None, _)) => continue,
-                // A mount of somebody else's, or one whose server is gone, hides no other name.
+                // Skip another user's mount or a disconnected one, so that the other entries are
+                // still listed.
                 Err(Stop::Failed(Errno::EACCES | Errno::ENOTCONN | Errno::ESTALE)) => continue,
                 Err(stop) => return Err(stop),
             };

@@ -1,4 +1,5 @@
-//! The inodes that the kernel knows, and their paths.
+//! The table of the inodes that the kernel references in the view, with their paths and lookup
+//! counts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -13,17 +14,17 @@ use crate::thing::{Stamp, Thing};
 pub(super) type Ino = fuser::INodeNo;
 
 pub(super) struct Node {
-    /// Never empty: an orphan keeps its last one.
+    /// Never empty, because an unlinked inode keeps its last path.
     names: Vec<Arc<Path>>,
     lookups: u64,
     pub(super) kind: FileType,
-    /// How long the kernel may keep its attributes.
+    /// How long the kernel may cache the attributes.
     pub(super) lasts: Duration,
-    /// What it is, when it has no name any more.
+    /// The state of the inode once it has no names left.
     pub(super) orphan: Option<Box<Thing>>,
-    /// The real file when it was read last.
+    /// The stamp of the real file when it was last read.
     pub(super) read: Option<Stamp>,
-    /// The thread that wrote to it last.
+    /// The thread that last wrote to the inode.
     pub(super) writer: u32,
 }
 
@@ -48,7 +49,7 @@ impl Node {
 pub(super) struct Nodes {
     nodes: HashMap<Ino, Node>,
     named: BTreeMap<Arc<Path>, Ino>,
-    /// The next number for an inode whose own is taken.
+    /// The next fallback number, for an inode whose own number is in use.
     spare: u64,
 }
 
@@ -85,8 +86,8 @@ impl Nodes {
             .collect()
     }
 
-    /// Counts a lookup of what is at `path` and has these `links`. A new inode gets the number of
-    /// its attributes where that is free: git takes a file with another number for a changed one.
+    /// Counts a lookup of the entry at `path`, whose hard links are `links`. A new inode keeps the
+    /// number in its attributes if that is free, because git treats a different number as a change.
     pub(super) fn hold(
         &mut self,
         path: &Path,
@@ -120,7 +121,7 @@ impl Nodes {
         ino
     }
 
-    /// The inode, if these were its last lookups.
+    /// Decrements the lookup count. If it reaches zero, removes and returns the inode.
     pub(super) fn release(&mut self, ino: Ino, lookups: u64) -> Option<Node> {
         let node = self.nodes.get_mut(&ino).filter(|_| ino != Ino::ROOT)?;
         node.lookups = node.lookups.saturating_sub(lookups);
@@ -148,7 +149,7 @@ impl Nodes {
         self.named.insert(path, ino);
     }
 
-    /// Takes its name from what was at a path; answers the inode if that leaves it an orphan.
+    /// Removes a path from its inode, and returns the inode if it has no names left.
     pub(super) fn unname(&mut self, path: &Path, was: Thing) -> Option<Ino> {
         let ino = self.named.remove(path)?;
         let node = self.nodes.get_mut(&ino)?;

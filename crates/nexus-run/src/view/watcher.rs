@@ -1,5 +1,5 @@
-//! What others do to the real files, told to the kernel. Only directories that a command has looked
-//! into are watched.
+//! Watches the real files with inotify and invalidates the kernel's caches when they change outside
+//! the run. Only directories that a command has accessed are watched.
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -17,7 +17,7 @@ use super::nodes::Ino;
 use super::{Done, UNWATCHED, View, WATCHED};
 use crate::paths::parent;
 
-/// Filesystems that are changed without this kernel's knowing, by their numbers in statfs(2): NFS,
+/// The `statfs(2)` magic numbers of filesystems that can change without this kernel noticing: NFS,
 /// CIFS, SMB2, FUSE, 9P and Ceph.
 const SHARED_FILESYSTEMS: [u32; 6] = [
     0x6969,
@@ -29,16 +29,17 @@ const SHARED_FILESYSTEMS: [u32; 6] = [
 ];
 
 pub(crate) struct Watches {
-    /// None where the user may have no more of these.
+    /// `None` if the user's limit of inotify instances has been reached.
     inotify: Option<OwnedFd>,
-    /// Half of what the user may have: their editor wants some too.
+    /// The maximum number of watches: half of the user's limit, which leaves some for programs such
+    /// as editors.
     most: usize,
-    /// None for a directory that cannot be watched.
+    /// The watch of each directory, or `None` if it cannot be watched.
     of_directory: HashMap<Ino, Option<i32>>,
     directories: HashMap<i32, Ino>,
 }
 
-/// What the kernel has to ask again.
+/// A kernel cache entry to invalidate.
 pub(crate) enum Outdated {
     Name(Ino, OsString),
     Inode(Ino),
@@ -60,7 +61,7 @@ impl Watches {
         }
     }
 
-    /// What can be read when there is news.
+    /// Returns a descriptor that becomes readable when there are events.
     pub(crate) fn signal(&self) -> io::Result<Option<OwnedFd>> {
         self.inotify.as_ref().map(OwnedFd::try_clone).transpose()
     }
@@ -74,7 +75,7 @@ impl Watches {
             return None;
         }
         let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
-        // The last flag refuses a directory that is watched under another path.
+        // `MASK_CREATE` refuses a directory that is already watched under another path.
         let how = WatchFlags::ONLYDIR | WatchFlags::DONT_FOLLOW | WatchFlags::MASK_CREATE;
         let watch = inotify::add_watch(
             inotify,
@@ -90,15 +91,15 @@ impl Watches {
         if let (Some(Some(watch)), Some(inotify)) = (self.of_directory.remove(&ino), &self.inotify)
         {
             self.directories.remove(&watch);
-            // It went by itself if its directory did.
+            // The watch is already gone if its directory was removed.
             let _ = inotify::remove_watch(inotify, watch);
         }
     }
 }
 
 impl View {
-    /// Watches a directory before anything in it is looked at; answers how long what is found there
-    /// may be kept.
+    /// Starts watching a directory before its entries are read, and returns how long they may be
+    /// cached.
     pub(super) fn watch(&mut self, directory: Ino) -> Done<Duration> {
         let watch = match self.watches.of_directory.get(&directory) {
             Some(watch) => *watch,
@@ -115,7 +116,8 @@ impl View {
         Ok(if watch.is_some() { WATCHED } else { UNWATCHED })
     }
 
-    /// What is at a path was changed; with its name, it may be something else altogether.
+    /// Queues invalidations for a changed path. With `with_its_name`, the path may now refer to a
+    /// different inode.
     pub(super) fn outdate(&mut self, path: &Path, with_its_name: bool) {
         let mut inodes: Vec<_> = self.nodes.at(path).into_iter().collect();
         if with_its_name
@@ -138,7 +140,7 @@ impl View {
         }
     }
 
-    /// Reads what has happened to the real files, or a good part of it.
+    /// Reads one buffer of inotify events and queues the invalidations.
     pub(crate) fn read_news(&mut self, inotify: BorrowedFd<'_>) {
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut news = inotify::Reader::new(inotify.as_fd(), &mut buffer);
@@ -176,11 +178,12 @@ impl View {
     }
 }
 
-/// Must not be called with the view locked: the kernel waits for requests that are under way.
+/// Sends invalidations to the kernel. The view must not be locked, because the kernel waits for
+/// requests in progress.
 pub(crate) fn tell(kernel: &Notifier, outdated: Vec<Outdated>) {
     for outdated in outdated {
-        // Fails for what the kernel has forgotten meanwhile. Before Linux 6.16 it knows no
-        // `AllNames`, and keeps names until their time is over.
+        // This fails for entries that the kernel has already forgotten. Kernels before Linux 6.16
+        // do not support `AllNames`, and keep names until they expire.
         let _ = match outdated {
             Outdated::Name(directory, name) => kernel.inval_entry(directory, &name),
             Outdated::Inode(ino) => kernel.inval_inode(ino, 0, 0),
