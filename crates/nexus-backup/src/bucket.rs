@@ -1,4 +1,5 @@
-//! A destination in a bucket.
+//! Backup storage in a bucket, with a lock that keeps concurrent writers out and expires if its
+//! holder dies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +17,13 @@ use crate::storage::{Storage, in_use};
 
 const PAGE: usize = 1_000;
 const LOCK_RENEWED_EVERY: Duration = Duration::from_secs(30);
-/// A lock that was not renewed for so long, by the bucket's clock, belongs to a process that has died.
+/// A lock that has not been renewed for this long, by the bucket's clock, is taken to belong to a
+/// dead process.
 const LOCK_EXPIRES_AFTER_MS: i64 = 5 * 60 * 1_000;
 
 pub(crate) struct Bucket {
     pub(crate) store: Arc<dyn ObjectStore>,
-    /// The name of this node's lock. None if the bucket has no other writer.
+    /// The name of this node's lock object, or `None` if the bucket has no other writer.
     pub(crate) holder: Option<String>,
 }
 
@@ -38,7 +40,8 @@ impl Bucket {
         }
     }
 
-    /// Each contender writes its lock and then lists all, so at least one of two sees the other.
+    /// Takes or renews the lock. Each contender writes its own lock object and then lists all
+    /// locks, so of two contenders at least one sees the other.
     async fn lock(&self, own: &str) -> Result<()> {
         self.put(own, Bytes::from_static(b"in use\n")).await?;
         let mut locks = self.objects(LOCKS).await?;
@@ -106,7 +109,7 @@ impl Storage for Bucket {
             },
             refused => refused,
         };
-        // A lock that stays expires.
+        // A failure is ignored, because a lock that is left behind expires.
         let _ = self.delete(&own).await;
         done
     }

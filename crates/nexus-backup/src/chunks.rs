@@ -1,7 +1,8 @@
-//! The rows of a zone in chunks.
+//! Content-defined chunking of a zone's metadata rows, and the encoding of the chunks.
 //!
-//! Whether a chunk ends after a row depends on that row alone. So a change alters only the chunk that has it, and
-//! the next backup finds the others stored already.
+//! Whether a chunk ends after a row depends only on that row, unless the chunk reaches its maximum
+//! size. A change therefore affects only the chunk that contains it, and the next backup finds the
+//! other chunks already stored.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Error, Result, Revision, Value};
@@ -9,7 +10,8 @@ use prost::Message;
 
 const BYTES_ON_AVERAGE: u64 = 256 << 10;
 const BYTES_MAX: u64 = 2 << 20;
-/// Counted for each row beside its key and value. It keeps a chunk within the rows that a block of an archive takes.
+/// Added to the size of each row's key and value, so that a chunk never has more rows than an
+/// archive block can hold.
 const ROW_OVERHEAD_BYTES: u64 = 32;
 
 #[derive(Clone, PartialEq, Message)]
@@ -35,11 +37,16 @@ pub(crate) struct Chunker {
 }
 
 impl Chunker {
-    /// Returns a chunk if this row ends one.
+    /// Adds a row, and returns the finished chunk if the row is a chunk boundary.
     pub(crate) fn add(&mut self, row: Entry) -> Option<Vec<Entry>> {
         let size = (row.key.len() + row.value.bytes.len()) as u64 + ROW_OVERHEAD_BYTES;
         let hash = blake3::hash(&row.key);
-        let draw = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"));
+        let draw = u64::from_be_bytes(
+            *hash
+                .as_bytes()
+                .first_chunk()
+                .expect("a hash has more than 8 bytes"),
+        );
         self.rows.push(row);
         self.bytes += size;
         match draw % BYTES_ON_AVERAGE < size || self.bytes >= BYTES_MAX {
@@ -65,7 +72,7 @@ pub(crate) fn encode(rows: Vec<Entry>) -> Bytes {
 
 pub(crate) fn decode(bytes: Bytes) -> Result<Vec<Entry>> {
     let chunk = Chunk::decode(bytes).map_err(|why| {
-        Error::corrupt("the rows of a backup cannot be read; use another backup").because(why)
+        Error::corrupt("cannot decode the metadata in this backup; use another backup").because(why)
     })?;
     let entry = |row: Row| Entry {
         key: row.key,

@@ -1,4 +1,5 @@
-//! A destination in a folder. Backups hold secrets, so only their owner may read them.
+//! Backup storage in a local folder. Backups contain secrets, so files and folders are created
+//! readable only by their owner.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
@@ -31,7 +32,7 @@ impl Folder {
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Kind::LimitExceeded,
                 _ => Kind::Unavailable,
             };
-            let message = "the backup folder cannot be used; check its disk and permissions";
+            let message = "cannot access the backup folder; check its disk and permissions";
             Error::new(kind, message)
                 .with("path", shown.display())
                 .with("cause", error)
@@ -74,14 +75,15 @@ impl Storage for Folder {
         .await
     }
 
-    /// Each file was flushed by its put. This flushes their names.
+    /// Flushes the directory entries. `put` has already flushed the contents of each file.
     async fn sync(&self) -> Result<()> {
         self.at(ROOT, |path| {
             let (_, folders) = walk(path)?;
             for folder in &folders {
                 File::open(folder)?.sync_all()?;
             }
-            // The first backup may have created these. One that this user cannot open or flush was there before.
+            // The first backup may have created the destination and its ancestors, so flush those
+            // too. An ancestor that this user cannot open or flush must have existed before.
             let (destination, mut above) = (path.parent(), path.ancestors().skip(2));
             destination
                 .map(|folder| File::open(folder)?.sync_all())
@@ -92,7 +94,7 @@ impl Storage for Folder {
         .await
     }
 
-    /// The system releases the lock of a process that dies.
+    /// Uses a file lock, which the operating system releases if the process dies.
     async fn exclusively(&self, work: BoxFuture<'_, ()>) -> Result<()> {
         let lock = self.at(LOCKS, |path| {
             let file = create(&path.join(FOLDER_LOCK))?;
@@ -120,7 +122,7 @@ fn create(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
-/// The files and the folders below `top`, with `top` itself if it exists.
+/// Returns the files and the folders below `top`. The folders include `top` itself if it exists.
 fn walk(top: &Path) -> io::Result<(Vec<PathBuf>, Vec<PathBuf>)> {
     let (mut files, mut folders, mut unread) = (Vec::new(), Vec::new(), vec![top.to_owned()]);
     while let Some(folder) = unread.pop() {

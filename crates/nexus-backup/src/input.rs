@@ -1,4 +1,4 @@
-//! An archive that arrives as a stream.
+//! Adapters for reading a zone archive from a byte stream without losing the stream's errors.
 
 use std::io;
 
@@ -7,17 +7,19 @@ use nexus_kernel::{ByteStream, Error, Result};
 use tokio::io::AsyncRead;
 use tokio_util::io::StreamReader;
 
-/// The stream as the input of a [`Reader`](nexus_archive::Reader). Pass its result through [`of_stream`].
+/// Wraps a stream as the input of a [`Reader`](nexus_archive::Reader). Pass the reader's results
+/// through [`of_stream`].
 #[must_use]
 pub fn input(archive: ByteStream) -> impl AsyncRead + Send + Unpin {
     StreamReader::new(archive.map_err(io::Error::other))
 }
 
-/// A reader reports a failure of its input as an unreadable file. This restores the stream's own error.
+/// Restores the stream's original error in a reader's result. The reader itself reports every
+/// failure of its input as an unreadable file.
 ///
 /// # Errors
 ///
-/// That of the stream if it failed, else that of the reader.
+/// Returns the stream's error if the stream failed, and otherwise the reader's error.
 pub fn of_stream<T>(read: Result<T>) -> Result<T> {
     read.map_err(|error| {
         let cause = std::error::Error::source(&error)

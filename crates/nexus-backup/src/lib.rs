@@ -1,19 +1,20 @@
-//! Incremental backups of all zones, in a folder or a bucket. `docs/operations/backup.md` describes the layout.
-//! This crate is internal to Nexus.
+//! Incremental backups of all zones to a folder or a bucket. `docs/operations/backup.md` describes
+//! the layout. This crate is internal to Nexus.
 //!
-//! A backup takes the [archive](nexus_archive) of each zone apart, and stores its rows in chunks and its blobs one by
-//! one, each under its hash. A manifest names the chunks. It is written last, so an interrupted backup is none. A
-//! restore puts the archive together again.
+//! A backup splits the [archive](nexus_archive) of each zone into chunks of metadata rows and
+//! individual blobs, and stores each under its hash. A manifest lists the chunks. The manifest is
+//! written last, so an interrupted backup never appears as a backup. A restore reassembles the
+//! archive.
 //!
-//! | file | holds |
+//! | module | contents |
 //! | --- | --- |
-//! | `storage`, `folder`, `bucket` | where the objects are, and the lock |
-//! | `names` | what they are called |
-//! | `manifest`, `chunks` | what is in them |
-//! | `repository` | finding and removing backups |
-//! | `input` | an archive that arrives as a stream |
-//! | `writing` | making a backup |
-//! | `reading` | the archive of a zone in a backup |
+//! | `storage`, `folder`, `bucket` | object storage at the destination, and locking |
+//! | `names` | object keys |
+//! | `manifest`, `chunks` | the formats of manifests and chunks |
+//! | `repository` | listing, finding and pruning backups |
+//! | `input` | reading an archive from a stream |
+//! | `writing` | creating a backup |
+//! | `reading` | reassembling a zone's archive from a backup |
 #![deny(missing_docs)]
 
 mod bucket;

@@ -1,4 +1,4 @@
-//! What a backup consists of.
+//! The manifest of a backup: a JSON object that lists the backup's zones and their chunks.
 
 use nexus_api::{BackupInfo, Quota, ROOT_ZONE};
 use nexus_archive::{BlobName, Header};
@@ -7,44 +7,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::names::{blob_of, manifest_key};
 
-/// The format that this build writes, and the only one that it reads.
+/// The manifest format version that this build writes. It reads no other version.
 pub(crate) const FORMAT: u32 = 1;
 
-/// One backup.
+/// The description of one backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Manifest {
     pub(crate) format: u32,
-    /// Its number in the destination.
+    /// The backup's sequence number within its destination.
     pub id: u64,
-    /// Identifies the node or cluster across restores: when its root zone was created.
+    /// The creation time of the root zone, which identifies the node or cluster across restores.
     pub(crate) origin_ns: i64,
     pub(crate) created_ns: i64,
     pub(crate) added_bytes: u64,
     pub(crate) problems: Vec<String>,
-    /// The root zone first.
+    /// The zones in the backup, with the root zone first.
     pub zones: Vec<ZoneBackup>,
 }
 
-/// A zone that is to be backed up.
+/// A zone to back up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceZone {
-    /// Its name.
+    /// The zone's name.
     pub name: String,
-    /// What it is for.
+    /// The zone's description.
     pub description: String,
-    /// Its limits.
+    /// The zone's quota.
     pub quota: Quota,
-    /// Set if its contents are not copied, because the destination is the bucket that holds them: the id of the zone,
-    /// which is empty for the root zone.
+    /// The zone's id, which is empty for the root zone. It is set only if file contents are not
+    /// copied, because the destination is the bucket that already holds them.
     pub id_in_bucket: Option<String>,
 }
 
-/// One zone of a backup.
+/// The backup of one zone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ZoneBackup {
-    /// Which zone.
+    /// The zone that was backed up.
     pub zone: SourceZone,
-    /// The revision at which it was backed up.
+    /// The zone's revision at the time of the backup.
     pub revision: u64,
     pub(crate) hash: i32,
     pub(crate) created_ns: i64,
@@ -52,11 +52,11 @@ pub struct ZoneBackup {
     pub(crate) chunks: Vec<ChunkName>,
 }
 
-/// A chunk of rows.
+/// A reference to a chunk of metadata rows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ChunkName {
     pub(crate) name: String,
-    /// Whether any of its rows names a blob.
+    /// Whether any row in the chunk refers to a blob.
     pub(crate) names_blobs: bool,
 }
 
@@ -67,7 +67,7 @@ impl ChunkName {
 }
 
 impl SourceZone {
-    /// The root zone, with its contents.
+    /// Returns the root zone, set to be backed up with its file contents.
     #[must_use]
     pub fn root() -> Self {
         Self {
@@ -76,7 +76,8 @@ impl SourceZone {
         }
     }
 
-    /// The name and the id become parts of paths.
+    /// Returns whether the name and the id are safe to use in paths, and the id is empty only for
+    /// the root zone.
     fn is_plain(&self) -> bool {
         let id = self.id_in_bucket.as_deref();
         let mut bytes = self.name.bytes().chain(id.unwrap_or_default().bytes());
@@ -107,8 +108,8 @@ impl Manifest {
         let unreadable = |why| damaged().with("manifest", key).because(why);
         let Versioned { format } = serde_json::from_slice(bytes).map_err(unreadable)?;
         if format != FORMAT {
-            let message =
-                "this build does not read the format of the backup; use the version that wrote it";
+            let message = "this build cannot read the backup's format; use the version of Nexus \
+                 that wrote it";
             return Err(Error::unsupported(message)
                 .with("manifest", key)
                 .with("format", format));
@@ -124,21 +125,24 @@ impl Manifest {
         }
     }
 
-    /// One of its zones.
+    /// Returns the backup of the zone called `name`.
     ///
     /// # Errors
     ///
-    /// `NotFound` if it has none of this name.
+    /// `NotFound` if the backup has no zone of this name.
     pub fn zone(&self, name: &str) -> Result<&ZoneBackup> {
         let found = self.zones.iter().find(|one| one.zone.name == name);
         found.ok_or_else(|| {
-            Error::not_found("this backup has no such zone; name an earlier backup with --backup")
-                .with("zone", name.escape_debug())
-                .with("backup", self.id)
+            Error::not_found(
+                "this backup does not contain the zone; choose an earlier backup with --backup",
+            )
+            .with("zone", name.escape_debug())
+            .with("backup", self.id)
         })
     }
 
-    /// The ids of the zones whose contents it refers to instead of holding them.
+    /// Returns the ids of the zones whose file contents the backup refers to in the bucket instead
+    /// of copying them.
     pub fn ids_in_bucket(&self) -> impl Iterator<Item = &str> {
         let zones = self.zones.iter();
         zones.filter_map(|one| one.zone.id_in_bucket.as_deref())
@@ -158,5 +162,7 @@ impl Manifest {
 }
 
 fn damaged() -> Error {
-    Error::corrupt("the manifest of a backup is damaged; use another backup, and remove this file")
+    Error::corrupt(
+        "a backup's manifest is damaged; use another backup, and remove the damaged manifest",
+    )
 }

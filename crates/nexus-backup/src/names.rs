@@ -1,4 +1,4 @@
-//! The names of the objects in a destination.
+//! The object keys of manifests, data and locks in a backup destination.
 
 use nexus_archive::BlobName;
 
@@ -6,20 +6,22 @@ pub(crate) const ROOT: &str = "backups";
 pub(crate) const MANIFESTS: &str = "backups/manifests";
 pub(crate) const DATA: &str = "backups/data";
 pub(crate) const LOCKS: &str = "backups/locks";
-/// The lock of a folder. It stays there, and means nothing once the folder is copied into a bucket.
+/// The name of the lock file in a folder destination. The file is never deleted, and is ignored if
+/// the folder is later copied into a bucket.
 pub(crate) const FOLDER_LOCK: &str = "folder";
 /// The extension of a file that is still being written.
 pub(crate) const PARTIAL: &str = "part";
 
-/// The first byte of a blob's name, by the prefix of its text.
+/// Maps the prefix of a blob name in text form to the first byte of its binary form.
 const HASHES: [(&str, u8); 2] = [("b3-", 1), ("sha256-", 2)];
 
-/// The key of a blob below a folder. A zone's object store has the same layout below `b`.
+/// Returns the object key of a blob under the prefix `folder`. A zone's object store uses the same
+/// layout under `b`.
 pub(crate) fn blob_key(folder: &str, name: BlobName) -> String {
     format!("{folder}/{:02x}/{name}", name.as_bytes()[1])
 }
 
-/// The blob that a key names by its last segment.
+/// Parses the last segment of an object key as a blob name.
 pub(crate) fn blob_of(key: &str) -> Option<BlobName> {
     let text = key.rsplit('/').next()?;
     HASHES.iter().find_map(|(prefix, first)| {
@@ -30,10 +32,11 @@ pub(crate) fn blob_of(key: &str) -> Option<BlobName> {
 
 pub(crate) fn name_of(bytes: &[u8]) -> BlobName {
     let name = [&[HASHES[0].1][..], blake3::hash(bytes).as_bytes()].concat();
-    BlobName::new(&name).expect("a hash has the length of a name")
+    BlobName::new(&name).expect("a hash has a valid length for a blob name")
 }
 
-/// It has the number of the backup, and the hash of the manifest.
+/// Returns the object key of a manifest, which contains the backup's number and the manifest's
+/// hash.
 pub(crate) fn manifest_key(id: u64, bytes: &[u8]) -> String {
     let hash = blake3::hash(bytes).to_hex();
     format!("{MANIFESTS}/{id:010}-{}.json", &hash[..32])

@@ -1,4 +1,4 @@
-//! The archive of a zone, put together from a backup.
+//! Reassembles the archive of a zone from a backup, so that a restore can import it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,52 +13,56 @@ use crate::manifest::ZoneBackup;
 use crate::names::blob_key;
 use crate::repository::{AT_ONCE, Repository, is_loss};
 
-/// Where a zone's object store has its blobs.
+/// The key prefix of blobs in a zone's object store.
 const BLOBS: &str = "b";
 
-/// Where the contents of an archive come from.
+/// The source of the file contents in a reassembled archive.
 #[derive(Clone)]
 pub enum Contents {
-    /// From the backup itself.
+    /// The contents are read from the backup itself.
     Stored,
-    /// From the object store that the zone had.
+    /// The contents are copied from the zone's original object store.
     CopiedFrom(Arc<dyn ObjectStore>),
-    /// The zone is restored onto this object store, which has them. The archive lists them as missing.
+    /// The contents stay in this object store, onto which the zone is restored. The archive lists
+    /// them as missing.
     LeftIn(Arc<dyn ObjectStore>),
 }
 
-/// Counts the contents that a restore found damaged or missing.
+/// A count of the blobs that a restore found damaged or missing.
 #[derive(Clone, Default)]
 pub struct Lost(Arc<AtomicU64>);
 
 impl Lost {
-    /// What to report once the archive has been read.
+    /// Returns a warning if any blob was lost. Call this after the whole archive has been read.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         let count = self.0.load(Ordering::Relaxed);
         (count > 0).then(|| Self::problem_of(count))
     }
 
-    /// The same of an archive that lists so many contents as missing.
+    /// Returns the warning for an archive that lists `count` blobs as missing.
     #[must_use]
     pub fn problem_of(count: u64) -> String {
         format!(
-            "contents that are damaged or missing in the backup: {count}; `nexus verify` in the restored zone names their files"
+            "damaged or missing blobs in the backup: {count}; run `nexus verify` in the \
+             restored zone to list the affected files"
         )
     }
 }
 
 impl Repository {
-    /// The archive of a zone. It is the same each time, so an interrupted import can resume.
+    /// Returns the archive of a zone as a stream, and a counter of lost blobs. The archive is
+    /// identical on every call, so an interrupted import can resume.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for [`Contents::Stored`] if the backup has only metadata. The stream ends with `Corrupt`
-    /// if rows are damaged.
+    /// `InvalidArgument` if `contents` is [`Contents::Stored`] and the backup has only metadata.
+    /// The stream ends with `Corrupt` if metadata rows are damaged.
     pub fn archive(&self, zone: &ZoneBackup, contents: Contents) -> Result<(ByteStream, Lost)> {
         if zone.zone.id_in_bucket.is_some() && matches!(contents, Contents::Stored) {
             return Err(Error::invalid(
-                "this backup has only metadata, and its contents are in the bucket that it was made in; name that bucket",
+                "this backup has only metadata; specify the bucket in which it was \
+                 created, which holds the file contents",
             )
             .with("destination", &self.name));
         }
@@ -96,7 +100,7 @@ impl Repository {
         Ok((archive.boxed(), lost))
     }
 
-    /// Without bytes if the archive is to list it as missing.
+    /// Reads one blob. Returns no bytes if the archive should list the blob as missing.
     async fn content(
         &self,
         name: BlobName,
@@ -107,7 +111,9 @@ impl Repository {
         let read = match contents {
             Contents::Stored => self.object(name).await.map(Some),
             Contents::CopiedFrom(store) => match bucket::read(&**store, &key).await {
-                Ok(bytes) if !name.is_of(&bytes) => Err(Error::corrupt("the content is damaged")),
+                Ok(bytes) if !name.is_of(&bytes) => {
+                    Err(Error::corrupt("the blob does not match its hash"))
+                }
                 read => read.map(Some),
             },
             Contents::LeftIn(store) => store.head(&ObjectKey::new(key)?).await.map(|_| None),
@@ -122,7 +128,7 @@ impl Repository {
     }
 }
 
-/// The next block: blobs, or the names of missing ones.
+/// The archive block that is being assembled: either blobs or the names of missing blobs.
 #[derive(Default)]
 struct Gathered {
     blobs: Vec<(BlobName, Bytes)>,
@@ -131,7 +137,7 @@ struct Gathered {
 }
 
 impl Gathered {
-    /// Returns the previous block if this blob begins a new one.
+    /// Adds a blob, and returns the previous block if the blob starts a new block.
     fn add(
         &mut self,
         writer: &mut Writer,

@@ -1,4 +1,4 @@
-//! The backups in one destination.
+//! [`Repository`], which lists, finds and prunes the backups in one destination.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -18,33 +18,35 @@ use crate::manifest::{ChunkName, Manifest, ZoneBackup};
 use crate::names::{DATA, MANIFESTS, PARTIAL, blob_key, blob_of, manifest_id};
 use crate::storage::Storage;
 
-/// Requests to the destination at a time.
+/// The maximum number of concurrent requests to the destination.
 pub(crate) const AT_ONCE: usize = 8;
 
 /// The backups in one folder or bucket. Cheap to clone.
 #[derive(Clone)]
 pub struct Repository {
     pub(crate) storage: Arc<dyn Storage>,
-    /// The destination, as it is shown.
+    /// The destination as it is displayed to users.
     pub(crate) name: String,
 }
 
-/// Whether a destination names a bucket, and not a folder.
+/// Returns whether a destination is the URL of a bucket rather than the path of a folder.
 #[must_use]
 pub fn is_url(destination: &str) -> bool {
     let scheme = destination.split_once("://");
     scheme.is_some_and(|(scheme, _)| !scheme.contains('/'))
 }
 
-/// Refuses a path on the node, which would otherwise name a local folder called `nx:`.
+/// Rejects a path that starts with `nx:`. Such a path is meant to be in a zone, but would be
+/// treated as a local folder called `nx:`.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for such a path.
+/// `InvalidArgument` if the path starts with `nx:`.
 pub fn check_is_local(path: &str) -> Result<()> {
     match path.starts_with("nx:") {
         true => Err(Error::invalid(
-            "backups and archives are kept outside the node's tree; name a path on this machine without nx:, or the URL of a bucket",
+            "backups and archives cannot be stored inside a zone; use a local path \
+             without nx:, or the URL of a bucket",
         )
         .with("path", path.escape_debug())),
         false => Ok(()),
@@ -53,7 +55,7 @@ pub fn check_is_local(path: &str) -> Result<()> {
 
 #[compile_once]
 impl Repository {
-    /// In a folder, which the first backup creates.
+    /// Returns the repository in a local folder. The first backup creates the folder.
     #[must_use]
     pub fn in_folder(path: PathBuf) -> Self {
         let path = std::path::absolute(&path).unwrap_or(path);
@@ -63,8 +65,9 @@ impl Repository {
         }
     }
 
-    /// In a bucket. `holder` names this node's lock there; it may be left out if nobody else writes to the bucket.
-    /// Within one holder, the caller runs one backup or prune at a time.
+    /// Returns the repository in a bucket. `holder` identifies this node's lock, and may be `None`
+    /// if nothing else writes to the bucket. The lock does not exclude callers with the same
+    /// `holder`, so they must run only one backup or prune at a time.
     #[must_use]
     pub fn in_bucket(store: Arc<dyn ObjectStore>, name: String, holder: Option<&str>) -> Self {
         let holder = holder.map(|holder| blake3::hash(holder.as_bytes()).to_hex()[..16].to_owned());
@@ -74,17 +77,18 @@ impl Repository {
         }
     }
 
-    /// All backups, oldest first. One whose manifest is damaged has only its number and that problem.
+    /// Lists all backups, oldest first. A backup with a damaged manifest is listed with only its
+    /// number and the error.
     ///
     /// # Errors
     ///
-    /// Those of the destination.
+    /// Fails if the destination cannot be read.
     pub async fn list(&self) -> Result<Vec<BackupInfo>> {
         let mut all = Vec::new();
         for (id, key) in self.manifest_keys().await? {
             all.push(match self.manifest(&key).await {
                 Ok(manifest) => self.info(&manifest),
-                // It was pruned meanwhile.
+                // The backup was pruned after it was listed.
                 Err(error) if error.kind() == Kind::NotFound => continue,
                 Err(error) if error.kind() == Kind::Corrupt => BackupInfo {
                     id,
@@ -98,43 +102,51 @@ impl Repository {
         Ok(all)
     }
 
-    /// What is shown of a backup.
+    /// Returns the summary of a backup that is shown to users.
     #[must_use]
     pub fn info(&self, manifest: &Manifest) -> BackupInfo {
         manifest.info(&self.name)
     }
 
-    /// The backup of this number, or the newest.
+    /// Returns the manifest of the backup with this number, or of the newest backup if `id` is
+    /// `None`.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is none, `Corrupt` for a damaged manifest.
+    /// `NotFound` if there is no such backup, and `Corrupt` if its manifest is damaged.
     pub async fn find(&self, id: Option<u64>) -> Result<Manifest> {
         let mut keys = self.manifest_keys().await?;
         keys.retain(|(number, _)| id.is_none_or(|id| id == *number));
         let message = match (keys.last(), id) {
             (Some((_, key)), _) => return self.manifest(key).await,
             (None, _) if self.is_one_level_too_deep().await => {
-                "this is the folder `backups` inside a destination; name its parent folder"
+                "this is the folder `backups` inside a destination; specify its parent \
+                 folder instead"
             }
-            (None, None) => "there is no finished backup in this destination; check its name",
-            (None, Some(_)) => "there is no backup of this number; `nexus backup list` shows them",
+            (None, None) => {
+                "there is no finished backup in this destination; check the path or URL"
+            }
+            (None, Some(_)) => {
+                "there is no backup with this number; run `nexus backup list` to see the \
+                 backups"
+            }
         };
         Err(Error::not_found(message).with("destination", &self.name))
     }
 
-    /// Only for a hint, so a failure counts as no.
+    /// Returns whether the destination is the `backups` folder of the real destination. The result
+    /// only selects an error message, so a failure counts as `false`.
     async fn is_one_level_too_deep(&self) -> bool {
         let manifests = MANIFESTS.rsplit('/').next().unwrap_or(MANIFESTS);
         let keys = self.storage.list(manifests).await;
         keys.is_ok_and(|keys| !keys.is_empty())
     }
 
-    /// All backups that can be restored, oldest first.
+    /// Returns the manifests of all backups, oldest first. Damaged manifests are skipped.
     ///
     /// # Errors
     ///
-    /// Those of the destination.
+    /// Fails if the destination cannot be read.
     pub async fn manifests(&self) -> Result<Vec<Manifest>> {
         let mut all = Vec::new();
         for (_, key) in self.manifest_keys().await? {
@@ -143,11 +155,11 @@ impl Repository {
         Ok(all)
     }
 
-    /// The blobs that the rows of these zones name.
+    /// Returns the names of all blobs that the metadata of these zones refers to.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for damaged rows, and those of the destination.
+    /// `Corrupt` if metadata rows are damaged. Also fails if the destination cannot be read.
     pub async fn blobs_named(&self, zones: &[&ZoneBackup]) -> Result<HashSet<BlobName>> {
         let (mut read, mut named) = (HashSet::new(), HashSet::new());
         for zone in zones {
@@ -160,11 +172,13 @@ impl Repository {
         Ok(named)
     }
 
-    /// Removes all but the newest `keep` backups, and all data that those do not need.
+    /// Removes all but the newest `keep` backups, and all data that the remaining backups do not
+    /// need.
     ///
     /// # Errors
     ///
-    /// `Conflict` while another backup or prune runs, `Corrupt` if a backup that is to be kept is damaged.
+    /// `Conflict` while another backup or prune is running, and `Corrupt` if a backup that would be
+    /// kept is damaged.
     pub async fn prune(&self, keep: usize) -> Result<PrunedBackups> {
         if self.manifest_keys().await?.is_empty() && self.storage.list(DATA).await?.is_empty() {
             return Ok(PrunedBackups::default());
@@ -176,7 +190,8 @@ impl Repository {
         let keys = self.manifest_keys().await?;
         if keys.is_empty() && keep > 0 {
             return Err(Error::conflict(
-                "this destination has data but no finished backup, as after an unfinished copy; to delete the data anyway, use --keep 0",
+                "this destination has data but no finished backup, perhaps because a copy \
+                 was interrupted; to delete the data anyway, use --keep 0",
             )
             .with("destination", &self.name));
         }
@@ -189,7 +204,8 @@ impl Repository {
         for (_, key) in old {
             self.storage.delete(key).await?;
         }
-        // No crash may bring back a manifest whose data is gone.
+        // Make the deletions durable first, so that a crash cannot bring back a manifest whose data
+        // has been deleted.
         self.storage.sync().await?;
         let mut unused = self.storage.list(DATA).await?;
         unused.retain(|key| match blob_of(key) {
@@ -223,11 +239,12 @@ impl Repository {
         Ok(needed)
     }
 
-    /// The newest backup that can be read.
+    /// Returns the newest backup with a readable manifest, and checks that it has the given origin.
     ///
     /// # Errors
     ///
-    /// `Conflict` if another node made it. Backups of two nodes in one destination would prune each other.
+    /// `Conflict` if another node created that backup. Two nodes that shared a destination would
+    /// prune each other's backups.
     pub async fn newest_of(&self, origin: Timestamp) -> Result<Option<Manifest>> {
         for (_, key) in self.manifest_keys().await?.iter().rev() {
             match self.sound_manifest(key).await? {
@@ -235,7 +252,9 @@ impl Repository {
                 Some(manifest) if manifest.origin_ns == origin.0 => return Ok(Some(manifest)),
                 Some(_) => {
                     return Err(Error::conflict(
-                        "this destination holds the backups of another node; restore them with `nexus-node restore`, name another destination, or remove them with `nexus backup prune --keep 0`",
+                        "this destination holds the backups of another node; restore them \
+                         with `nexus-node restore`, choose another destination, or remove \
+                         them with `nexus backup prune --keep 0`",
                     )
                     .with("destination", &self.name));
                 }
@@ -252,10 +271,10 @@ impl Repository {
         let work = async { done = Some(work.await) };
         let locked = self.storage.exclusively(work.boxed()).await;
         locked.map_err(|error| error.with("destination", &self.name))?;
-        done.expect("the work ends unless the lock fails")
+        done.expect("the work completes unless locking fails")
     }
 
-    /// By number.
+    /// Returns the number and the object key of each manifest, sorted by number.
     pub(crate) async fn manifest_keys(&self) -> Result<Vec<(u64, String)>> {
         let keys = self.storage.list(MANIFESTS).await?.into_iter();
         let mut keys: Vec<_> = keys
@@ -276,14 +295,14 @@ impl Repository {
         }
     }
 
-    /// Checked against its hash.
+    /// Reads a data object and verifies its hash.
     pub(crate) async fn object(&self, name: BlobName) -> Result<Bytes> {
         let key = blob_key(DATA, name);
         let message = match self.storage.get(&key).await {
             Ok(bytes) if name.is_of(&bytes) => return Ok(bytes),
-            Ok(_) => "an object of the backup is damaged; remove it, and back up again",
+            Ok(_) => "an object in the backup is damaged; remove the object, and back up again",
             Err(error) if error.kind() != Kind::NotFound => return Err(error),
-            Err(_) => "an object of the backup is missing; back up again",
+            Err(_) => "an object is missing from the backup; back up again",
         };
         Err(Error::corrupt(message).with("object", key))
     }
@@ -302,7 +321,7 @@ pub(crate) fn named_by(rows: &[Entry]) -> Result<Vec<BlobName>> {
     names.collect()
 }
 
-/// Whether asking again cannot help.
+/// Returns whether the error means that data is missing or damaged, so that a retry cannot help.
 pub(crate) fn is_loss(error: &Error) -> bool {
     [Kind::NotFound, Kind::Corrupt].contains(&error.kind())
 }

@@ -1,4 +1,4 @@
-//! What a backup needs of its destination.
+//! The `Storage` trait: the object operations and the lock that a backup destination must provide.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -7,25 +7,25 @@ use nexus_kernel::{Error, Result};
 
 #[async_trait]
 pub(crate) trait Storage: Send + Sync + 'static {
-    /// Stores an object whole or not at all.
+    /// Stores an object atomically.
     async fn put(&self, key: &str, bytes: Bytes) -> Result<()>;
 
-    /// `NotFound` if there is no such object.
+    /// Reads an object. Fails with `NotFound` if the object does not exist.
     async fn get(&self, key: &str) -> Result<Bytes>;
 
-    /// The keys below a folder, at any depth and in any order.
+    /// Lists the object keys under a prefix, recursively and in no particular order.
     async fn list(&self, folder: &str) -> Result<Vec<String>>;
 
-    /// A missing object is no error.
+    /// Deletes an object. Succeeds if the object does not exist.
     async fn delete(&self, key: &str) -> Result<()>;
 
-    /// Makes all puts and deletes so far durable.
+    /// Makes all earlier puts and deletes durable.
     async fn sync(&self) -> Result<()>;
 
-    /// Runs `work` while nobody else changes the destination.
+    /// Runs `work` while holding the destination's exclusive lock.
     async fn exclusively(&self, work: BoxFuture<'_, ()>) -> Result<()>;
 }
 
 pub(crate) fn in_use() -> Error {
-    Error::conflict("another backup or prune uses this destination; wait until it has ended")
+    Error::conflict("another backup or prune is using this destination; wait until it has finished")
 }

@@ -1,4 +1,5 @@
-//! Making a backup.
+//! Creates a backup: exports each zone, uploads the chunks and blobs that the destination lacks,
+//! and writes the manifest.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -17,27 +18,30 @@ use crate::manifest::{ChunkName, FORMAT, Manifest, SourceZone, ZoneBackup};
 use crate::names::{DATA, blob_key, blob_of, manifest_key, name_of};
 use crate::repository::{AT_ONCE, Repository, named_by};
 
-/// A zone is tried again if a content was collected between its two exports, or other exports are under way.
+/// The maximum number of attempts for each zone. An attempt is repeated if a blob was
+/// garbage-collected between the export of rows and the export of blobs, or if too many other
+/// exports are in progress.
 const TRIES_MAX: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(250);
 const PROBLEMS_MAX: usize = 20;
-/// Objects are gathered until they have so many bytes, and then stored together.
+/// Objects are buffered until they total this many bytes, and are then uploaded together.
 const PENDING_BYTES_MAX: usize = 8 << 20;
 const ROWS_PER_BLOCK: usize = 10_000;
 
 /// The node or cluster that is backed up.
 #[async_trait]
 pub trait Source: Send + Sync {
-    /// When the root zone was created. A restored node has the same.
+    /// Returns the creation time of the root zone, which a restore preserves.
     async fn origin(&self) -> Result<Timestamp>;
 
-    /// All zones, the root zone first.
+    /// Lists all zones, with the root zone first.
     async fn zones(&self) -> Result<Vec<SourceZone>>;
 
-    /// The archive of a zone, with its secrets. Only its rows are read.
+    /// Exports the archive of a zone, including secrets. The backup reads only the metadata rows
+    /// from it.
     async fn export(&self, zone: &SourceZone) -> Result<ByteStream>;
 
-    /// The rest of an archive, with these blobs.
+    /// Resumes an export from `progress`, and includes only the given blobs.
     async fn export_rest(
         &self,
         zone: &SourceZone,
@@ -45,7 +49,8 @@ pub trait Source: Send + Sync {
         blobs: Vec<BlobName>,
     ) -> Result<ByteStream>;
 
-    /// Called before the manifest is written. Makes sure that the bucket has the contents that were not copied.
+    /// Confirms that the bucket holds the file contents that were not copied. It is called before
+    /// the manifest is written.
     async fn confirm(&self) -> Result<()> {
         Ok(())
     }
@@ -53,21 +58,24 @@ pub trait Source: Send + Sync {
 
 #[compile_once]
 impl Repository {
-    /// Backs up all zones. A zone that has not changed since `last`, which this process made, is not read again.
+    /// Backs up all zones. `last` is the previous backup that this process created. A zone whose
+    /// contents stay in the bucket is not read again if it has not changed since `last`.
     ///
-    /// A zone beside the root zone that cannot be read keeps its previous backup, and is named among the problems.
+    /// If a zone other than the root zone cannot be read, it keeps its previous backup and is
+    /// listed in the new backup's problems.
     ///
     /// # Errors
     ///
-    /// `Conflict` if the destination is in use or holds the backups of another node; those of the source and of
-    /// the destination.
+    /// `Conflict` if the destination is in use or holds the backups of another node. Errors from
+    /// the source and the destination are passed on.
     pub async fn back_up(
         &self,
         source: &dyn Source,
         now: Timestamp,
         last: Option<&Manifest>,
     ) -> Result<Manifest> {
-        // A caller without the right to back up is refused before the destination is touched.
+        // Query the source first, so that a caller without permission to back up is refused before
+        // the destination is touched.
         let (zones, origin) = (source.zones().await?, source.origin().await?);
         let work = async {
             let previous = self.newest_of(origin).await?;
@@ -97,7 +105,7 @@ impl Repository {
                 problems: run.problems,
                 zones,
             };
-            let bytes = serde_json::to_vec(&manifest).expect("it is plain data");
+            let bytes = serde_json::to_vec(&manifest).expect("a manifest is always serialisable");
             let key = manifest_key(manifest.id, &bytes);
             self.storage.put(&key, bytes.into()).await?;
             self.storage.sync().await?;
@@ -106,8 +114,10 @@ impl Repository {
         self.exclusively(work).await
     }
 
-    /// A restore skips revisions ahead. So a node that is behind the newest backup has a restored copy that backs up here too,
-    /// and the two would prune each other. A node's own bucket has an owner record instead.
+    /// Checks that this node is not behind the newest backup. A restore advances the revision
+    /// number, so a node that is behind has a restored copy that also backs up to this destination,
+    /// and the two would prune each other's backups. A node's own bucket is protected by an owner
+    /// record instead.
     fn check_follows(&self, previous: Option<&Manifest>, zones: &[ZoneBackup]) -> Result<()> {
         let (Some(previous), Some(root)) = (previous, zones.first()) else {
             return Ok(());
@@ -116,7 +126,9 @@ impl Repository {
             return Ok(());
         }
         Err(Error::conflict(
-            "the newest backup in this destination is ahead of this node, so a restored or newer copy of it backs up here; give each its own destination",
+            "the newest backup in this destination is ahead of this node, so a restored \
+             or newer copy of the node also backs up here; give each node its own \
+             destination",
         )
         .with("destination", &self.name)
         .with("backup", previous.id))
@@ -128,7 +140,7 @@ struct Run<'a> {
     source: &'a dyn Source,
     stored: HashSet<BlobName>,
     pending: Vec<(BlobName, Bytes)>,
-    /// Uploads at a time.
+    /// The maximum number of concurrent uploads.
     at_once: usize,
     added_bytes: u64,
     problems: Vec<String>,
@@ -152,7 +164,8 @@ impl Run<'_> {
                 Err(error) if zone.name == ROOT_ZONE => return Err(error),
                 Err(error) => error,
             };
-            // These fail if the fault is the destination's or the whole node's.
+            // These two calls fail if the fault lies with the destination or the whole node rather
+            // than with this zone.
             self.flush().await?;
             let listed = self.source.zones().await?;
             if listed.iter().any(|listed| listed.name == zone.name) {
@@ -194,7 +207,7 @@ impl Run<'_> {
             for row in rows {
                 let copied = blob_named_by(&row)?.filter(|_| zone.id_in_bucket.is_none());
                 if copied.is_some_and(|name| !self.stored.contains(&name)) {
-                    // A copy, so that the block that the row is a part of can be freed.
+                    // Copy the row, so that the block whose buffer it shares can be freed.
                     let mut own = row.clone();
                     own.key = Bytes::copy_from_slice(&row.key);
                     own.value.bytes = Bytes::copy_from_slice(&row.value.bytes);
@@ -226,7 +239,7 @@ impl Run<'_> {
     fn is_current(&self, last: &ZoneBackup, zone: &SourceZone, header: &Header) -> bool {
         let is_stored =
             |chunk: &ChunkName| chunk.blob().is_ok_and(|name| self.stored.contains(&name));
-        // Only the id tells a zone from an earlier one of the same name.
+        // Only the id distinguishes a zone from an earlier zone of the same name.
         zone.id_in_bucket.is_some()
             && last.zone == *zone
             && last.revision == header.revision_number
@@ -244,7 +257,8 @@ impl Run<'_> {
         })
     }
 
-    /// Begins an archive with only the rows of the wanted blobs, and has the node complete it.
+    /// Stores the blobs that `rows` refer to. It starts an archive that contains only these rows,
+    /// and has the node export the rest of that archive.
     async fn blobs(&mut self, zone: &SourceZone, header: &Header, rows: Vec<Entry>) -> Result<()> {
         let (mut writer, first) = Writer::begin(header)?;
         let mut beginning = vec![Ok(first)];
@@ -268,7 +282,8 @@ impl Run<'_> {
         }
         if missing > 0 {
             self.problems.push(format!(
-                "damaged contents of zone {} that are left out: {missing}; `nexus verify` names their files",
+                "damaged blobs left out of the backup of zone {}: {missing}; run `nexus \
+                 verify` to list the affected files",
                 zone.name
             ));
         }
@@ -286,10 +301,12 @@ impl Run<'_> {
         }
     }
 
-    /// After a failure the objects are still pending, so no manifest is written without them.
+    /// Uploads the pending objects. After a failure they remain pending, so no manifest is written
+    /// without them.
     async fn flush(&mut self) -> Result<()> {
         match self.put_pending().await {
-            // On a slow line, parallel uploads wait in send buffers for so long that they look stalled.
+            // On a slow connection, parallel uploads wait in send buffers for so long that they
+            // appear stalled. Retry with one upload at a time.
             Err(error) if error.kind() == Kind::Unavailable && self.at_once > 1 => {
                 self.at_once = 1;
                 self.put_pending().await?;

@@ -1,15 +1,17 @@
-//! Bytes as text, in whichever encoding they were saved.
+//! Detects whether bytes are text and in which encoding (UTF-8, UTF-16 or a legacy code page), and
+//! decodes them.
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-/// So much of a text tells its code page.
+/// The number of bytes that are sampled to detect a code page.
 const SAMPLE_BYTES: usize = 64 << 10;
 
-/// Whether a file that begins so is text.
+/// Returns whether a file that starts with `head` is text.
 pub(crate) fn is_text(head: &[u8]) -> bool {
     let is_control = |byte: &&u8| matches!(byte, 0..=6 | 14..=25 | 28..=31);
-    // A log has a run of zeros where its machine crashed, and is UTF-8 around it.
+    // Zero bytes alone do not make a file binary: after a crash, a log file can contain a range of
+    // zeros with valid UTF-8 around it.
     let is_unlike_utf8 =
         || head.contains(&0) && str::from_utf8(head).is_err_and(|why| why.error_len().is_some());
     let runs = head.chunk_by(|a, b| *a == 0 && *b == 0).map(|run| &run[0]);
@@ -30,14 +32,15 @@ pub(crate) fn text(bytes: &[u8]) -> String {
         wrong += piece.invalid().len();
         right += piece.valid().chars().filter(|c| !c.is_ascii()).count();
     }
-    // A few characters of a code page are UTF-8 by chance.
+    // Text in a legacy code page contains a few valid UTF-8 sequences by chance.
     if right * 2 < wrong {
         return code_page(bytes)
             .decode_without_bom_handling(bytes)
             .0
             .into_owned();
     }
-    // Programs that disagree have added to it: line by line, then.
+    // Programs that use different encodings have appended to the file, so decode each line
+    // separately.
     let lines = || bytes.split_inclusive(|byte| *byte == b'\n');
     let others: Vec<u8> = lines()
         .filter(|line| str::from_utf8(line).is_err())
@@ -68,7 +71,7 @@ fn code_page(bytes: &[u8]) -> &'static Encoding {
     detector.guess(None, Utf8Detection::Deny)
 }
 
-/// UTF-16, by its mark, or by a beginning in ASCII.
+/// Detects UTF-16 from a byte order mark, or from a start that consists of Latin-1 characters.
 fn wide(bytes: &[u8]) -> Option<&'static Encoding> {
     let is_ascii = |unit: fn([u8; 2]) -> u16| {
         let start = bytes.as_chunks().0.iter().take(32);
@@ -86,7 +89,8 @@ fn wide(bytes: &[u8]) -> Option<&'static Encoding> {
     }
 }
 
-/// JSON with its strings as they are read, on the same lines. Python writes every accent as `\u00e9`.
+/// Replaces the escape sequences in JSON with their characters, and keeps line numbers unchanged.
+/// Python, for example, writes every accented letter as an escape such as `\u00e9`.
 pub(crate) fn without_escapes(json: String) -> String {
     if !json.contains('\\') {
         return json;
@@ -95,7 +99,7 @@ pub(crate) fn without_escapes(json: String) -> String {
     while let Some(at) = rest.find('\\') {
         text.push_str(&rest[..at]);
         rest = &rest[at..];
-        // A pair of surrogates, one unit, or one letter.
+        // Try a surrogate pair, then a single `\u` escape, then a one-letter escape.
         let escape = [12, 6, 2].into_iter().find_map(|length| {
             let character: char =
                 serde_json::from_str(&format!("\"{}\"", rest.get(..length)?)).ok()?;

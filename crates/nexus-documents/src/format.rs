@@ -1,12 +1,14 @@
-//! What a file is: by its first bytes where they tell, else by its name.
+//! Detects a file's format from its first bytes, or from its name if the bytes are inconclusive.
 
 use memchr::memmem::find;
 
-/// So much of a file's beginning tells its format.
+/// The number of bytes at the start of a file that are used to detect its format.
 pub const HEAD_BYTES: usize = 8 << 10;
-/// The container of Office until 2003, and of its encrypted files since.
+/// The signature of the container format that Office used until 2003, and still uses for encrypted
+/// files.
 pub(crate) const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
-/// Names of entries, one of which an archive of Office begins with.
+/// Strings that identify an Office or OpenDocument file. One of them appears near the start of the
+/// ZIP archive.
 const OFFICE_ENTRIES: [&str; 4] = [
     "[Content_Types].xml",
     "_rels/",
@@ -17,41 +19,41 @@ const OFFICE_ENTRIES: [&str; 4] = [
 const CODE: &str = "bash c cc cjs clj cpp cs css cxx dart ex exs go h hpp hs java jl js jsx kt lua m mjs ml nix php pl \
                     proto ps1 py r rb rs scala scss sh sql svelte swift tf toml ts tsx vue yaml yml zig zsh";
 
-/// How a file holds its text.
+/// The format of a file that contains text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// Text of no known kind.
+    /// Text in no recognised format.
     Plain,
-    /// With headings, and maybe front matter.
+    /// Markdown, with optional front matter.
     Markdown,
     /// Source code.
     Code,
-    /// CSV, with whichever separator.
+    /// CSV, with any separator.
     Table,
-    /// JSON, or lines of it.
+    /// JSON or JSON Lines.
     Json,
-    /// A page.
+    /// An HTML page.
     Html,
-    /// Of Jupyter.
+    /// A Jupyter notebook.
     Notebook,
-    /// A message of e-mail.
+    /// An e-mail message.
     Mail,
-    /// PDF.
+    /// A PDF document.
     Pdf,
     /// Word, Excel, PowerPoint or OpenDocument.
     Office,
 }
 
-/// How a text is cut into passages.
+/// How a text is split into passages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// Into paragraphs.
+    /// Split into paragraphs.
     Prose,
-    /// Into paragraphs below headings.
+    /// Split into paragraphs, grouped under headings.
     Markdown,
-    /// Into definitions.
+    /// Split into definitions, such as functions and types.
     Code,
-    /// Into some rows, below the first.
+    /// Split into groups of rows, with the first row as their heading.
     Table,
 }
 
@@ -69,7 +71,7 @@ impl Format {
         Self::Office,
     ];
 
-    /// What the name of a file suggests.
+    /// Returns the format that a file name's extension suggests.
     #[must_use]
     pub fn by_name(name: &str) -> Self {
         let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
@@ -88,7 +90,8 @@ impl Format {
         }
     }
 
-    /// What a file is that is named like `named` and begins so; none if it has no text.
+    /// Detects the format of a file from its first bytes, `head`, and the format that its name
+    /// suggests, `named`. Returns `None` if the file contains no text.
     #[must_use]
     pub fn of(named: Self, head: &[u8]) -> Option<Self> {
         let head = &head[..head.len().min(HEAD_BYTES)];
@@ -101,7 +104,8 @@ impl Format {
             return Some(Self::Office);
         }
         if !crate::decode::is_text(head) {
-            // Its parser says what is wrong with it.
+            // Keep the format that the name suggests, so that its parser reports what is wrong with
+            // the file.
             return matches!(named, Self::Pdf | Self::Office).then_some(named);
         }
         let start = head.trim_ascii_start();
@@ -121,7 +125,7 @@ impl Format {
         })
     }
 
-    /// Whether its text takes more than decoding.
+    /// Returns whether extracting the text needs a parser, rather than only character decoding.
     #[must_use]
     pub const fn needs_parser(self) -> bool {
         matches!(
@@ -130,7 +134,7 @@ impl Format {
         )
     }
 
-    /// How its text is cut.
+    /// Returns how text in this format is split into passages.
     #[must_use]
     pub const fn layout(self) -> Layout {
         match self {
@@ -143,7 +147,7 @@ impl Format {
         }
     }
 
-    /// Its name in answers.
+    /// Returns the format's name as it appears in API responses.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -160,7 +164,7 @@ impl Format {
         }
     }
 
-    /// The one that [is called](Self::as_str) so.
+    /// Returns the format with the given [name](Self::as_str).
     #[must_use]
     pub fn called(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|format| format.as_str() == name)

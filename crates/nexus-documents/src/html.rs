@@ -1,10 +1,11 @@
-//! Pages. Only tokens are read, so that no nesting is too deep.
+//! Extracts the text of HTML pages. It reads tokens and builds no tree, so any depth of nesting is
+//! safe.
 
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 
 use crate::end_paragraph;
 
-/// What is in these is not shown.
+/// Elements whose content is not displayed.
 const UNSEEN: [&[u8]; 5] = [b"script", b"style", b"template", b"noscript", b"iframe"];
 const BLOCKS: &str = "article aside blockquote div dl figure footer form header hr main nav ol p pre section table title ul";
 

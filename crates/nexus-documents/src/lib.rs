@@ -1,9 +1,11 @@
-//! The text of documents, and its passages. This crate is internal to Nexus.
+//! Extracts the text of documents and splits it into passages for search. This crate is internal to
+//! Nexus.
 //!
-//! [`Format::of`] tells what a file is, [`text`] reads it, and [`outline`] cuts the text into passages that know their
-//! place. A file that is text stays as it is, line for line. The others become Markdown, with a [`PAGE_BREAK`] between pages
-//! or slides. Their parsers take what memory and time a hostile file asks for: run them in a process of their own, where
-//! [`Format::needs_parser`] says so.
+//! [`Format::of`] detects a file's format, [`text`] extracts its text, and [`outline`] splits the
+//! text into passages, each with its lines, page and heading. A text file keeps its lines
+//! unchanged. Other formats are converted to Markdown, with a [`PAGE_BREAK`] between pages or
+//! slides. A hostile file can make their parsers use unbounded memory and time, so run [`text`] in
+//! a separate process if [`Format::needs_parser`] returns `true`.
 #![deny(missing_docs)]
 
 use nexus_kernel::{Error, Result};
@@ -24,17 +26,17 @@ mod tests;
 pub use format::{Format, HEAD_BYTES, Layout};
 pub use outline::{Outline, PASSAGE_BYTES_MAX, Passage, front_matter, outline};
 
-/// Longest text of one file.
+/// The maximum size of the text extracted from one file.
 pub const TEXT_BYTES_MAX: usize = 16 << 20;
-/// Ends a page, or a slide, on a line of its own.
+/// The line that marks the end of a page or a slide.
 pub const PAGE_BREAK: &str = "\u{c}\n";
 
-/// The text of a file.
+/// Extracts the text of a file.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for a file that is broken or encrypted, or has only pictures; `Unsupported` for a format without
-/// a parser; `LimitExceeded` for more than [`TEXT_BYTES_MAX`].
+/// `InvalidArgument` if the file is damaged or encrypted, or contains only images. `Unsupported` if
+/// there is no parser for its format. `LimitExceeded` if the text exceeds [`TEXT_BYTES_MAX`].
 pub fn text(format: Format, bytes: &[u8]) -> Result<String> {
     let text = match format {
         Format::Plain | Format::Markdown | Format::Code | Format::Table => decode::text(bytes),
@@ -52,20 +54,24 @@ pub fn text(format: Format, bytes: &[u8]) -> Result<String> {
 fn check_length(text: &str) -> Result<()> {
     match text.len() {
         ..=TEXT_BYTES_MAX => Ok(()),
-        _ => Err(Error::limit("it has more than 16 MiB of text; split it")),
+        _ => Err(Error::limit(
+            "the file has more than 16 MiB of text; split it",
+        )),
     }
 }
 
 fn broken(what: &str, cause: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("this {what} is damaged or cut short; save it anew"))
-        .with("cause", cause)
+    Error::invalid(format!(
+        "this {what} is damaged or truncated; save it again"
+    ))
+    .with("cause", cause)
 }
 
 fn encrypted() -> Error {
-    Error::invalid("it is encrypted; save a copy without a password")
+    Error::invalid("the file is encrypted; save a copy without a password")
 }
 
-/// Lets what follows begin a paragraph.
+/// Ends the current paragraph, so that the next text starts a new paragraph.
 fn end_paragraph(text: &mut String) {
     text.truncate(text.trim_end_matches([' ', '\t', '\r', '\n']).len());
     if !text.is_empty() {

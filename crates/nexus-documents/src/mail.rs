@@ -1,4 +1,5 @@
-//! Messages of e-mail: who wrote to whom, the body, and the names of attachments.
+//! Extracts the text of e-mail messages: the subject, sender, recipients, date, body and attachment
+//! names.
 
 use mail_parser::{Address, MessageParser, MimeHeaders, PartType};
 use nexus_kernel::Result;

@@ -1,4 +1,5 @@
-//! Notebooks of Jupyter, format 4: cells, and what they printed.
+//! Extracts the text of Jupyter notebooks (format version 4): the source and the output of each
+//! cell.
 
 use nexus_kernel::Result;
 use serde_json::Value;
@@ -29,7 +30,8 @@ pub(crate) fn text(json: &str) -> Result<String> {
     Ok(text)
 }
 
-/// A text is one string, or a list of its lines.
+/// Returns the value of a text field, which a notebook stores as either one string or a list of
+/// lines.
 fn joined(lines: &Value) -> String {
     match lines {
         Value::Array(lines) => lines.iter().filter_map(Value::as_str).collect(),

@@ -1,4 +1,5 @@
-//! Word, PowerPoint and OpenDocument: archives of XML. The names are those of ECMA-376 and ODF 1.3.
+//! Extracts the text of Word, PowerPoint and OpenDocument files, which are ZIP archives of XML.
+//! Part and element names follow ECMA-376 and ODF 1.3.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::{Cursor, Read};
@@ -12,9 +13,9 @@ use zip::result::ZipError;
 use crate::format::COMPOUND_FILE;
 use crate::{PAGE_BREAK, broken, check_length, encrypted, end_paragraph, sheets};
 
-/// Most bytes that one entry unpacks to.
+/// The maximum uncompressed size of one archive entry.
 const PART_BYTES_MAX: u64 = 256 << 20;
-/// What the names of the parts begin with that follow the body.
+/// Name prefixes of the parts whose text is appended after the document's body.
 const BESIDE_BODY: [&str; 5] = [
     "word/comments.",
     "word/endnotes",
@@ -34,7 +35,10 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
             return Err(encrypted());
         }
         return sheets::text(workbook().map_err(|_| {
-            Error::unsupported("this is a file of Office from before 2007, and no workbook that opens without a password; save it as .docx, .pptx or .xlsx")
+            Error::unsupported(
+                "this is a pre-2007 Office file, and of those only workbooks without a \
+                 password can be read; save it as .docx, .pptx or .xlsx",
+            )
         })?);
     }
     let mut archive = Archive(ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?);
@@ -84,17 +88,18 @@ impl Archive<'_> {
         };
         let size = entry.size();
         if size > PART_BYTES_MAX {
-            return Err(
-                Error::limit("a part of it unpacks to more than 256 MiB; split it")
-                    .with("part", name),
-            );
+            return Err(Error::limit(
+                "a part of the document unpacks to more than 256 MiB; split the document",
+            )
+            .with("part", name));
         }
         let mut bytes = Vec::new();
         entry.take(size).read_to_end(&mut bytes).map_err(damaged)?;
         Ok(Some(crate::decode::text(&bytes)))
     }
 
-    /// In the order in which they are shown, which is not that of their names; each with the speaker's notes.
+    /// Returns the text of each slide with its speaker notes, in presentation order, which can
+    /// differ from the order of the part names.
     fn slides(&mut self, presentation: &str) -> Result<String> {
         let targets: HashMap<_, _> = self
             .targets("ppt", "presentation.xml")?
@@ -122,7 +127,7 @@ impl Archive<'_> {
         Ok(text)
     }
 
-    /// What a part refers to, each with its id.
+    /// Returns the id and the target of each relationship of a part.
     fn targets(&mut self, folder: &str, part: &str) -> Result<Vec<(String, String)>> {
         let relations = self
             .part(&format!("{folder}/_rels/{part}.rels"))?
@@ -133,7 +138,8 @@ impl Archive<'_> {
     }
 }
 
-/// The levels of headings by the ids of their styles. Ids are in the author's language, names are not.
+/// Maps style ids to heading levels. Styles are recognised by name, because their ids are in the
+/// author's language and their names are not.
 fn heading_styles(styles: &str) -> Result<HashMap<String, usize>> {
     let (mut levels, mut id) = (HashMap::new(), None);
     each_event(styles, |event| {
@@ -179,9 +185,10 @@ fn paragraphs(xml: &str, styles: &HashMap<String, usize>) -> Result<String> {
 struct Body {
     text: String,
     paragraph: String,
-    /// Of the heading that the paragraph is.
+    /// The heading level of the current paragraph, if it is a heading.
     level: Option<usize>,
-    /// How many elements are open whose characters are shown, how many rows of tables, and how many that repeat others.
+    /// The numbers of open elements of three kinds: elements whose text is displayed, table rows,
+    /// and fallback elements that repeat other content.
     shown: usize,
     rows: usize,
     repeats: usize,
@@ -248,7 +255,8 @@ impl Body {
     }
 }
 
-/// The reader expands no entities of a document's own, and fetches nothing.
+/// Calls `take` for each XML event. The reader does not expand entities that the document defines,
+/// and fetches no external resources.
 fn each_event(xml: &str, mut take: impl FnMut(Event<'_>)) -> Result<()> {
     let mut reader = quick_xml::Reader::from_str(xml);
     loop {

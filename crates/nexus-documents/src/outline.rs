@@ -1,45 +1,49 @@
-//! A text as passages: paragraphs, definitions or rows, each with its lines, page and heading.
+//! Splits a text into passages (paragraphs, definitions or table rows), each with its lines, page
+//! and heading.
 
 use std::ops::Range;
 
 use crate::Layout;
 
-/// Longest passage: about what small models read of a text.
+/// The maximum size of a passage, which is about as much text as small embedding models read.
 pub const PASSAGE_BYTES_MAX: usize = 1_000;
 const HEADING_BYTES_MAX: usize = 120;
-/// After so many passages or headings only its length ends a passage, so that no text of tiny ones takes much memory.
+/// After this many passages or headings, a passage ends only at its maximum size. This bounds the
+/// memory used for a text of many tiny passages.
 const CROWDED: usize = 30_000;
-/// Longest front matter.
+/// The maximum size of front matter.
 const FRONT_BYTES_MAX: usize = 64 << 10;
 
 const DEFINES: &str = "class def defmodule enum fn fun func function impl interface macro_rules! message mod module object service struct trait type";
 const MODIFIES: &str = "abstract async const data default export extern final internal open override private protected pub pub(crate) pub(super) public sealed static unsafe";
 
-/// The parts of a text.
+/// The passages and section headings of a text.
 #[derive(Debug, Default)]
 pub struct Outline {
-    /// In order.
+    /// The passages, in the order of the text.
     pub passages: Vec<Passage>,
-    /// For each section, the headings that lead to it, like `Keys > Rotation`, or its definition. The first is empty.
+    /// For each section, its path of headings, such as `Keys > Rotation`, or the definition that
+    /// starts it. The first entry is empty.
     pub headings: Vec<String>,
 }
 
-/// What is found as one.
+/// A piece of text that search ranks and returns as a unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passage {
-    /// Where it is in the text.
+    /// The passage's byte range in the text.
     pub bytes: Range<usize>,
-    /// From 1.
+    /// The number of the first line, counted from 1.
     pub first_line: u32,
-    /// Included.
+    /// The number of the last line, inclusive.
     pub last_line: u32,
-    /// From 1, in a text that has pages.
+    /// The page number, counted from 1, if the text has pages.
     pub page: Option<u32>,
-    /// Among the [`Outline::headings`].
+    /// The index of the passage's section in [`Outline::headings`].
     pub section: usize,
 }
 
-/// The YAML between two lines of dashes at the beginning of a text, and what follows.
+/// Splits a text into its YAML front matter, which is between two `---` lines at the start, and the
+/// rest. Returns `None` if there is no front matter.
 #[must_use]
 pub fn front_matter(text: &str) -> Option<(&str, &str)> {
     let mut lines = text.split_inclusive('\n');
@@ -57,7 +61,7 @@ pub fn front_matter(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Cuts a text. Front matter is in no passage.
+/// Splits a text into passages. Front matter is not part of any passage.
 #[must_use]
 pub fn outline(text: &str, layout: Layout) -> Outline {
     let front = front_matter(text).filter(|_| layout == Layout::Markdown);
@@ -89,10 +93,10 @@ struct Cutter<'t> {
     outline: Outline,
     layout: Layout,
     open: Option<Passage>,
-    /// Whether the open passage has more than headings.
+    /// Whether the open passage contains anything other than headings.
     has_body: bool,
     page: Option<u32>,
-    /// The headings above, each with its level.
+    /// The enclosing headings, each with its level.
     trail: Vec<(usize, &'t str)>,
     is_fenced: bool,
 }
@@ -108,7 +112,8 @@ impl<'t> Cutter<'t> {
         }
         let words = line.trim();
         if words.is_empty() {
-            // A blank line ends what says something by itself.
+            // A blank line ends a passage only if the passage is long enough to be meaningful
+            // alone.
             let enough = if self.layout == Layout::Code || self.is_fenced {
                 240
             } else {
@@ -155,7 +160,8 @@ impl<'t> Cutter<'t> {
     }
 
     fn begin_section(&mut self, level: usize, title: &'t str) {
-        // Comments and attributes right above a definition are its own.
+        // In code, the passage stays open, because comments and attributes directly above a
+        // definition belong to the definition.
         if self.has_body && self.layout != Layout::Code {
             self.close();
         }
@@ -208,7 +214,8 @@ impl<'t> Cutter<'t> {
     }
 }
 
-/// As much of a line as a passage holds: whole sentences if that can be, else whole words.
+/// Returns the longest start of a line that fits in a passage. It ends after a sentence if
+/// possible, and otherwise after a word.
 fn first_piece(line: &str) -> &str {
     if line.len() <= PASSAGE_BYTES_MAX {
         return line;
@@ -222,7 +229,8 @@ fn first_piece(line: &str) -> &str {
         .unwrap_or(most.len())]
 }
 
-/// By the words that most languages have for it; in those like C, by a signature at the margin.
+/// Returns whether a line starts a definition: it has a keyword that is common across languages or,
+/// in C-like languages, it is an unindented signature.
 fn is_definition(line: &str) -> bool {
     let is_among = |all: &str, word: &str| all.split(' ').any(|one| one == word);
     let words = line.split([' ', '\t', '<']).filter(|word| !word.is_empty());

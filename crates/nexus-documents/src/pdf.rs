@@ -1,4 +1,4 @@
-//! PDF, page by page.
+//! Extracts the text of PDF files, page by page.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -7,11 +7,12 @@ use pdf_extract::{Document, PlainTextOutput, output_doc_page};
 
 use crate::{PAGE_BREAK, broken, check_length, encrypted, end_paragraph};
 
-/// The library looks each page up among all, so that time grows with the square of their number.
+/// The maximum number of pages. The PDF library searches all pages to find each page, so parsing
+/// time is quadratic in their number.
 const PAGES_MAX: usize = 5_000;
 
 pub(crate) fn text(bytes: &[u8]) -> Result<String> {
-    // What opens with the empty password is decrypted by this.
+    // Loading also decrypts a document that opens with the empty password.
     let document = Document::load_mem(bytes).map_err(|why| broken("PDF", why))?;
     if document.is_encrypted() {
         return Err(encrypted());
@@ -19,13 +20,14 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     let pages = document.get_pages();
     if pages.len() > PAGES_MAX {
         return Err(
-            Error::limit("it has more than 5000 pages; split it").with("pages", pages.len())
+            Error::limit("the PDF has more than 5000 pages; split it").with("pages", pages.len())
         );
     }
     let (mut text, mut failed) = (String::new(), 0);
     for number in pages.keys() {
         let mut page = String::new();
-        // It panics at fonts and operators that it does not know. That costs one page.
+        // The library panics on fonts and operators that it does not know. Catching the panic
+        // limits the loss to one page.
         let read = catch_unwind(AssertUnwindSafe(|| {
             output_doc_page(&document, &mut PlainTextOutput::new(&mut page), *number)
         }));
@@ -43,7 +45,7 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     }
     if text.trim().is_empty() {
         return Err(Error::invalid(
-            "it has pictures and no text, as a scan has; run OCR on it",
+            "the PDF has no text, only images, as in a scan; run OCR on it",
         ));
     }
     Ok(text)

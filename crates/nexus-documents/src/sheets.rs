@@ -1,4 +1,5 @@
-//! Workbooks: each sheet below its name, a line for each row, tabs between cells.
+//! Extracts the text of spreadsheets: a heading for each sheet, a line for each row, and tabs
+//! between cells.
 
 use std::io::Cursor;
 
@@ -10,10 +11,13 @@ use crate::{check_length, end_paragraph};
 pub(crate) fn text(mut workbook: Sheets<Cursor<&[u8]>>) -> Result<String> {
     let mut text = String::new();
     for name in workbook.sheet_names() {
-        let cells = workbook
-            .worksheet_range(&name)
-            .map_err(|why| {
-            Error::invalid("a sheet is damaged, or its cells lie too far apart; delete empty rows and columns, and save it anew").with("sheet", &name).with("cause", why)
+        let cells = workbook.worksheet_range(&name).map_err(|why| {
+            Error::invalid(
+                "a sheet is damaged, or its cells are too far apart; delete empty rows and \
+                 columns, and save the file again",
+            )
+            .with("sheet", &name)
+            .with("cause", why)
         })?;
         text += &format!("# {name}\n\n");
         for row in cells
@@ -36,7 +40,7 @@ pub(crate) fn text(mut workbook: Sheets<Cursor<&[u8]>>) -> Result<String> {
 
 fn shown(cell: &Data) -> String {
     match cell {
-        // It is stored as a number of days.
+        // A date is stored as a number of days, so it needs formatting.
         Data::DateTime(time) if time.is_datetime() => match time.to_ymd_hms_milli() {
             (year, month, day, 0, 0, 0, _) => format!("{year}-{month:02}-{day:02}"),
             (year, month, day, hour, minute, second, _) => {

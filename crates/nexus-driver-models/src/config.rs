@@ -1,19 +1,19 @@
-//! Where a model is that is asked over HTTP.
+//! The configuration of a model that is called over HTTP.
 
-/// A model behind the interface of OpenAI.
+/// The URL, name and credentials of a model behind an OpenAI-compatible API.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct EndpointConfig {
-    /// Like `https://api.openai.com/v1`.
+    /// The base URL, such as `https://api.openai.com/v1`.
     pub url: String,
-    /// What it is called there.
+    /// The model's name at the endpoint.
     pub model: String,
-    /// Sent as a bearer's token.
+    /// The API key, which is sent as a bearer token.
     pub key: Option<String>,
 }
 
 impl EndpointConfig {
-    /// Without a key.
+    /// Creates a configuration without an API key.
     #[must_use]
     pub fn new(url: &str, model: &str) -> Self {
         Self {

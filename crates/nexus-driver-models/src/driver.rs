@@ -1,4 +1,5 @@
-//! Opens whichever model this build can run.
+//! Functions that open a model from a folder or an HTTP endpoint, or report that this build lacks
+//! the required feature.
 
 use std::path::Path;
 use std::pin::Pin;
@@ -10,14 +11,15 @@ use nexus_service_api::{Embedder, LanguageModel};
 use crate::config::EndpointConfig;
 use crate::files::Files;
 
-/// An embedder that is being opened.
+/// A future that resolves to an embedder.
 pub type Opening = Pin<Box<dyn Future<Output = Result<Arc<dyn Embedder>>> + Send>>;
 
-/// The model in a folder. Blocks while it is read.
+/// Loads the embedding model in a folder. Blocks while the files are read.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for a file that is missing or is no such model, `Unsupported` for one that this build cannot run.
+/// `InvalidArgument` if a file is missing or is not a valid model, and `Unsupported` if this build
+/// cannot run the model.
 pub fn in_folder(folder: &Path) -> Result<Arc<dyn Embedder>> {
     let open = || -> Result<Arc<dyn Embedder>> {
         if !folder.join("model.onnx").exists() {
@@ -32,17 +34,20 @@ pub fn in_folder(folder: &Path) -> Result<Arc<dyn Embedder>> {
         )?));
         #[cfg(not(feature = "onnx"))]
         Err(nexus_kernel::Error::unsupported(
-            "this build runs no model.onnx; rebuild it with --features driver-onnx, or name a static model",
+            "this build cannot run model.onnx; rebuild with --features driver-onnx, or \
+             use a static embedding model",
         ))
     };
     open().map_err(|error| error.with("folder", folder.display()))
 }
 
-/// What opens the embedder at an address, by asking it for one vector.
+/// Returns a function that opens the embedder at an endpoint. Opening it sends one request for an
+/// embedding.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for an address that is none, `Unsupported` without the feature `endpoint`.
+/// `InvalidArgument` if the URL is invalid, and `Unsupported` if the feature `endpoint` is
+/// disabled.
 pub fn at_endpoint(config: &EndpointConfig) -> Result<Box<dyn Fn() -> Opening + Send + Sync>> {
     #[cfg(feature = "endpoint")]
     {
@@ -53,11 +58,11 @@ pub fn at_endpoint(config: &EndpointConfig) -> Result<Box<dyn Fn() -> Opening + 
     Err(no_endpoints(config))
 }
 
-/// The language model at an address. It is not asked yet.
+/// Returns a client for the language model at an endpoint, without sending a request.
 ///
 /// # Errors
 ///
-/// As [`at_endpoint`].
+/// The same as for [`at_endpoint`].
 pub fn language_model(config: &EndpointConfig) -> Result<Arc<dyn LanguageModel>> {
     #[cfg(feature = "endpoint")]
     return Ok(Arc::new(crate::endpoint::Endpoint::new(config)?));
@@ -68,7 +73,7 @@ pub fn language_model(config: &EndpointConfig) -> Result<Arc<dyn LanguageModel>>
 #[cfg(not(feature = "endpoint"))]
 fn no_endpoints(config: &EndpointConfig) -> nexus_kernel::Error {
     nexus_kernel::Error::unsupported(
-        "this build asks no models at addresses; rebuild it with --features driver-endpoint",
+        "this build cannot call models over HTTP; rebuild with --features driver-endpoint",
     )
     .with("model", &config.model)
 }

@@ -1,4 +1,5 @@
-//! Models behind the interface of OpenAI, which vLLM, llama.cpp, LiteLLM and, below `/v1`, Ollama have too.
+//! An HTTP client for embedding and language models behind an OpenAI-compatible API. vLLM,
+//! llama.cpp, LiteLLM and Ollama (under `/v1`) also provide this API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 use crate::config::EndpointConfig;
 use crate::rate_limit::RateLimit;
 
-/// A search waits 5 seconds for its vector and the index retries by itself, so a long pause is not waited for here.
+/// Embedding requests do not wait out long rate-limit pauses, because a search waits only 5 seconds
+/// for its vector and the indexer retries by itself.
 const EMBEDDINGS: Route = Route {
     path: "embeddings",
     timeout: Duration::from_secs(60),
@@ -25,21 +27,21 @@ const COMPLETIONS: Route = Route {
     timeout: Duration::from_secs(120),
     pauses_max: Duration::from_secs(60),
 };
-/// Most times that one request is sent.
+/// The maximum number of times that one request is sent.
 const ATTEMPTS_MAX: usize = 5;
-/// A text that every model takes.
+/// A short text that every model accepts.
 const PROBE: &str = "dimension";
 const ANSWER_BYTES_MAX: usize = 32 << 20;
 
 struct Route {
     path: &'static str,
-    /// Of one attempt.
+    /// The timeout of one attempt.
     timeout: Duration,
-    /// How long one call waits in all because of rate limits, before it fails.
+    /// The total time that one call may wait for rate limits before it fails.
     pauses_max: Duration,
 }
 
-/// A model at an address.
+/// A client for one model at one URL.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     http: Client,
@@ -63,8 +65,13 @@ impl Endpoint {
                 && base.username().is_empty()
                 && base.password().is_none()
         });
-        let base = base.ok_or_else(|| Error::invalid("the address of a model is like https://api.openai.com/v1 or http://localhost:11434/v1, without a password"))?;
-        // It fails if there is one already.
+        let base = base.ok_or_else(|| {
+            Error::invalid(
+                "invalid model URL; expected an HTTP or HTTPS URL without a user name or \
+             password, such as https://api.openai.com/v1 or http://localhost:11434/v1",
+            )
+        })?;
+        // This fails harmlessly if a default provider is already installed.
         #[expect(
             deprecated,
             reason = "ring is the one provider here, and has no post-quantum algorithms"
@@ -72,7 +79,7 @@ impl Endpoint {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let http = Client::builder().redirect(Policy::none()).build();
         let http = http.map_err(|why| {
-            Error::unavailable("no client of HTTP can be made; install the system's certificates")
+            Error::unavailable("cannot create an HTTP client; install the system's CA certificates")
                 .with("cause", why)
         })?;
         Ok(Self {
@@ -84,7 +91,7 @@ impl Endpoint {
         })
     }
 
-    /// Asks it for one vector, to learn their dimension.
+    /// Requests one embedding to learn the model's vector dimension, and returns the embedder.
     pub(crate) async fn into_embedder(self) -> Result<Arc<dyn Embedder>> {
         let dimension = self.vectors(vec![PROBE.to_owned()]).await?[0].len();
         let name = format!("{}@{}", self.model, self.base.authority());
@@ -101,7 +108,7 @@ impl Endpoint {
             .post(&EMBEDDINGS, json!({"model": self.model, "input": texts}))
             .await?;
         let mut vectors = vec![Vec::new(); count];
-        // They need not come in order.
+        // The vectors may arrive in any order.
         for (place, one) in answer["data"].as_array().into_iter().flatten().enumerate() {
             let numbers = one["embedding"].as_array().into_iter().flatten();
             let numbers: Option<Vec<f32>> = numbers
@@ -114,12 +121,12 @@ impl Endpoint {
             }
         }
         match vectors.iter().any(Vec::is_empty) {
-            true => Err(self.failed("its answer has no vector for each text")),
+            true => Err(self.failed("the response lacks a vector for at least one text")),
             false => Ok(vectors),
         }
     }
 
-    /// Sends a request, but never before the time that the endpoint has asked any caller to wait for.
+    /// Sends a request, after waiting out any pause that the endpoint has imposed on any caller.
     async fn send(&self, route: &Route, body: &Value) -> Result<Response> {
         let (mut attempts, mut may_wait) = (0, route.pauses_max);
         loop {
@@ -156,7 +163,8 @@ impl Endpoint {
 
     async fn post(&self, route: &Route, body: Value) -> Result<Value> {
         let mut answer = self.send(route, &body).await?;
-        // What it says besides is left out: it may repeat the key, or a text.
+        // The response body is left out of errors, because it may echo the API key or an input
+        // text.
         match answer.status() {
             StatusCode::BAD_REQUEST
             | StatusCode::PAYLOAD_TOO_LARGE
@@ -165,7 +173,7 @@ impl Endpoint {
             }
             status if !status.is_success() => {
                 return Err(self
-                    .failed("it answers with an error")
+                    .failed("the endpoint returned an error")
                     .with("status", status.as_u16()));
             }
             _ => {}
@@ -174,29 +182,29 @@ impl Endpoint {
         while let Some(piece) = answer.chunk().await.map_err(|why| self.lost(why))? {
             bytes.extend(piece);
             if bytes.len() > ANSWER_BYTES_MAX {
-                return Err(self.failed("its answer has more than 32 MiB"));
+                return Err(self.failed("the response is larger than 32 MiB"));
             }
         }
-        serde_json::from_slice(&bytes).map_err(|_| self.failed("its answer is no JSON"))
+        serde_json::from_slice(&bytes).map_err(|_| self.failed("the response is not JSON"))
     }
 
     fn lost(&self, why: reqwest::Error) -> Error {
         self.failed(if why.is_timeout() {
-            "it did not answer in time"
+            "the request timed out"
         } else {
-            "it cannot be reached"
+            "the endpoint cannot be reached"
         })
         .because(why)
     }
 
     fn refuses(&self) -> Error {
-        Error::invalid("the model refuses this text, which may be too long for it")
+        Error::invalid("the model rejected this text, which may be too long")
             .with("model", &self.model)
     }
 
     fn failed(&self, why: &str) -> Error {
         Error::unavailable(format!(
-            "the model cannot be asked: {why}; check its address, name and key"
+            "cannot call the model: {why}; check the model's URL, name and API key"
         ))
         .with("model", &self.model)
         .with("address", &self.base)
@@ -215,7 +223,7 @@ impl LanguageModel for Endpoint {
             .await?;
         let said = answer["choices"][0]["message"]["content"].as_str();
         said.map(str::to_owned)
-            .ok_or_else(|| self.failed("its answer has no message"))
+            .ok_or_else(|| self.failed("the response contains no message"))
     }
 }
 
@@ -237,7 +245,8 @@ impl Embedder for Embedding {
 
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
         let vectors = match self.endpoint.vectors(texts).await {
-            // Some servers fail so at a text that they cannot take. It is the text if another one works.
+            // Some servers return status 500 for a text that they cannot process. If the probe text
+            // succeeds, the input was at fault and not the server.
             Err(error) if error.fact("status") == Some("500") => {
                 self.endpoint.vectors(vec![PROBE.to_owned()]).await?;
                 return Err(self.endpoint.refuses());
@@ -246,9 +255,12 @@ impl Embedder for Embedding {
         };
         match vectors.iter().find(|vector| vector.len() != self.dimension) {
             None => Ok(vectors),
-            Some(other) => Err(Error::unavailable("the model answers with vectors of another dimension than before; restart the node to use the new one")
-                .with("dimension", other.len())
-                .with("before", self.dimension)),
+            Some(other) => Err(Error::unavailable(
+                "the model's vector dimension has changed; restart the node to use the new \
+                 dimension",
+            )
+            .with("dimension", other.len())
+            .with("before", self.dimension)),
         }
     }
 }

@@ -1,16 +1,16 @@
-//! What goes wrong with a model of this machine.
+//! Error handling for models that are loaded from local files and run in this process.
 
 use std::fmt::Display;
 
 use nexus_kernel::{Error, Result};
 
 pub(crate) fn unusable(file: &str, cause: impl Display) -> Error {
-    Error::invalid("a file of the model is missing or cannot be used; fetch it again")
+    Error::invalid("a model file is missing or invalid; download it again")
         .with("file", file)
         .with("cause", cause)
 }
 
-/// Runs a model where it holds up no request, and where its panic is an error.
+/// Runs inference on the blocking thread pool, and converts a panic into an error.
 pub(crate) async fn computed<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

@@ -1,4 +1,4 @@
-//! The files of a model.
+//! Loads a model's tokenizer and weights from a folder.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use nexus_kernel::Result;
 use crate::error::unusable;
 
 pub(crate) struct Files {
-    /// That of the folder, and a hash of both files.
+    /// The model's name, which consists of the folder's name and a hash of both files.
     pub name: String,
     pub tokenizer: Kitoken,
     pub weights: Vec<u8>,
@@ -25,7 +25,7 @@ impl Files {
             .to_hex();
         let mut definition = Definition::from_tokenizers_slice(&tokenizer)
             .map_err(|why| unusable("tokenizer.json", why))?;
-        // Those are for batches of one length, and there are none.
+        // Padding and truncation serve batches of equal length, which this crate does not use.
         definition
             .config
             .processing

@@ -1,8 +1,10 @@
-//! Models: embedders in a folder, and with the feature `endpoint` those and language models behind HTTP.
-//! This crate is meant for users who embed Nexus.
+//! Drivers for embedding models in a local folder and, with the feature `endpoint`, for embedding
+//! and language models behind an OpenAI-compatible HTTP API. This crate is meant for users who
+//! embed Nexus.
 //!
-//! A folder has `tokenizer.json`, and `model.onnx` (a transformer, with the feature `onnx`) or `model.safetensors` (a
-//! vector for each token). Nothing is ever downloaded.
+//! A model's folder contains `tokenizer.json` and either `model.onnx` (a transformer, which needs
+//! the feature `onnx`) or `model.safetensors` (a static model with one vector for each token). This
+//! crate never downloads a model.
 #![deny(missing_docs)]
 
 mod config;

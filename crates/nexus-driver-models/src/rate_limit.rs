@@ -1,4 +1,4 @@
-//! When an endpoint that has limited our rate may be called again.
+//! Tracks an endpoint's rate-limit responses, to determine when the endpoint may be called again.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -8,13 +8,14 @@ use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 use tokio::time::Instant;
 
-/// The pause after a 429 that names none. It doubles with each further one.
+/// The pause after a 429 response without `Retry-After`. It doubles with each further such
+/// response.
 const BACKOFF: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
-/// A longer `Retry-After` is cut to this, so that a wrong header cannot disable a model until a restart.
+/// The cap on `Retry-After`, so that a wrong header cannot disable a model until the next restart.
 const PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
 
-/// Shared by all callers of one endpoint.
+/// The rate-limit state of one endpoint, which all of its callers share.
 #[derive(Default)]
 pub(crate) struct RateLimit(Mutex<State>);
 
@@ -25,13 +26,13 @@ struct State {
 }
 
 impl RateLimit {
-    /// How long no request may be sent.
+    /// Returns how long to wait before the next request.
     pub(crate) fn pause(&self) -> Duration {
         let until = self.0.lock().paused_until;
         until.map_or(Duration::ZERO, |until| until.duration_since(Instant::now()))
     }
 
-    /// Records a response, and returns whether it asks us to send the request again later.
+    /// Records a response, and returns whether the request should be retried later.
     pub(crate) fn record(&self, status: StatusCode, headers: &HeaderMap) -> bool {
         let mut state = self.0.lock();
         let pause = match (status, retry_after(headers)) {

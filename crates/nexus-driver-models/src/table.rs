@@ -1,4 +1,5 @@
-//! A static model, as WordLlama and Model2Vec make them: a text means the sum of its tokens' vectors.
+//! Static embedding models, such as WordLlama and Model2Vec, in which a text's vector is the sum of
+//! its tokens' vectors.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::error::{computed, unusable};
 use crate::files::Files;
 
 const FILE: &str = "model.safetensors";
-/// Of so many words the tokens are remembered, unless they are more than a few.
+/// The number of words in the token cache. Words with more than `FEW` tokens are not cached.
 const REMEMBERED: usize = 1 << 16;
 const FEW: usize = 5;
 
@@ -25,14 +26,15 @@ struct Model {
     name: String,
     tokenizer: Kitoken,
     dimension: usize,
-    /// A row for each token, scaled to whole numbers.
+    /// One row for each token, scaled to integers.
     weights: Vec<i16>,
     hasher: RandomState,
-    /// Splitting a word into tokens takes ten times as long as adding them.
+    /// A cache of each word's tokens. Tokenising a word takes ten times as long as adding up its
+    /// vectors.
     known: Mutex<Box<[Known]>>,
 }
 
-/// A word by its hash.
+/// A cache entry: the hash of a word, and the word's tokens.
 #[derive(Clone, Copy, Default)]
 struct Known {
     hash: u64,
@@ -48,7 +50,8 @@ impl Table {
         let no_table = || {
             unusable(
                 FILE,
-                "it is not one table of 16 or 32 bit floats with a row for each token; a transformer is run from model.onnx",
+                "expected one table of 16-bit or 32-bit floats with a row for each token; \
+                 a transformer must be provided as model.onnx",
             )
         };
         let [(_, table)] = &tensors[..] else {
@@ -82,7 +85,8 @@ impl Table {
         {
             return Err(unusable(
                 "tokenizer.json",
-                "it has more tokens than the model has rows, so it is of another model",
+                "the tokenizer has more tokens than the model has rows, so it belongs to \
+                 a different model",
             ));
         }
         let scale = f32::from(i16::MAX)
@@ -104,7 +108,7 @@ impl Table {
 }
 
 impl Model {
-    /// Word by word: no token of these models goes on over a space.
+    /// Embeds a text word by word, which is correct because no token of these models spans a space.
     fn vector(&self, text: &str, known: &mut [Known]) -> Vec<f32> {
         let mut sum = vec![0_i32; self.dimension];
         let mut add = |tokens: &[u32]| {
@@ -125,7 +129,7 @@ impl Model {
                 add(&known.tokens[..known.count as usize]);
                 continue;
             }
-            // A word that the model has no tokens for means nothing to it.
+            // A word that cannot be tokenised contributes nothing.
             let tokens = self.tokenizer.encode(word, false).unwrap_or_default();
             add(&tokens);
             if tokens.len() <= FEW {
@@ -153,7 +157,8 @@ impl Embedder for Table {
 
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
         let model = Arc::clone(&self.0);
-        // A question waits for no batch, and its time tells nothing of which words others have.
+        // A single text, such as a query, bypasses the shared cache. It therefore does not wait for
+        // a batch, and its timing does not reveal which words occur in other users' files.
         if let [text] = &texts[..] {
             return Ok(vec![model.vector(text, &mut [Known::default()])]);
         }

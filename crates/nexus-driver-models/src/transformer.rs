@@ -1,4 +1,5 @@
-//! A model like MiniLM: BERT in ONNX, and the mean of what it answers for each token.
+//! Transformer embedding models such as MiniLM: runs BERT in ONNX format and pools the output
+//! vectors of all tokens.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::error::{computed, unusable};
 use crate::files::Files;
 
 const FILE: &str = "model.onnx";
-/// What MiniLM's own library reads of a text.
+/// The number of tokens at which MiniLM's own library truncates a text.
 const TOKENS_MAX: usize = 256;
 
 pub(crate) struct Transformer {
@@ -24,17 +25,19 @@ pub(crate) struct Transformer {
 
 struct Model {
     tokenizer: Kitoken,
-    /// The tokens before and after a text.
+    /// The special tokens that precede and follow a text.
     frame: [Vec<u32>; 2],
     graph: rten::Model,
-    /// One for batches, so that the other cores are the writers', and one so that a question waits for no batch.
+    /// Two pools of one thread each. The first runs batches, and leaves the other cores to file
+    /// writes. The second runs queries, so that a query never waits for a batch.
     threads: [Arc<ThreadPool>; 2],
 }
 
 impl Transformer {
     pub(crate) fn new(files: Files) -> Result<Self> {
         let tokenizer = files.tokenizer;
-        // What ends each text of a pair, as `[SEP]` does, is a sub-sequence's to the library.
+        // The tokenizer library treats a token that ends each text of a pair, such as `[SEP]`, as
+        // the end of a sub-sequence.
         let frame = [
             [SequenceStart, SubSequenceStart],
             [SubSequenceEnd, SequenceEnd],
@@ -70,7 +73,8 @@ impl Transformer {
 }
 
 impl Model {
-    /// One text at a time: a quantized model scales by its whole batch, so that a vector would depend on other texts.
+    /// Embeds one text. Texts are not batched, because a quantised model scales over the whole
+    /// batch, which would make a vector depend on the other texts.
     fn vector(&self, text: &str, is_alone: bool) -> Result<Vec<f32>> {
         let failed = |why: &dyn std::fmt::Display| unusable(FILE, why);
         let [start, end] = &self.frame;
@@ -99,7 +103,7 @@ impl Model {
             .graph
             .output_ids()
             .first()
-            .ok_or_else(|| failed(&"it has no output"))?;
+            .ok_or_else(|| failed(&"the model has no output"))?;
         let options = RunOptions::default()
             .with_thread_pool(Some(Arc::clone(&self.threads[usize::from(is_alone)])));
         let [answer] = self

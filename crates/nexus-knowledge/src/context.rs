@@ -1,4 +1,5 @@
-//! A context: what several sources have, in their order, for as long as there is room.
+//! Builds a context for a model's prompt from files, search results, memories and literal text, in
+//! the order given, until a token budget is used up.
 
 use std::collections::HashSet;
 
@@ -18,18 +19,19 @@ use crate::tokens::tokens;
 use crate::{Asker, Knowledge, bounded, why};
 
 const SOURCES_MAX: usize = 100;
-/// An answer that depended on how far the index is would not be the same twice.
+/// How long to wait for the index to catch up. A result that depended on the index's progress would
+/// not be reproducible.
 const INDEXED_WITHIN_MS: u64 = 60_000;
-const NO_ROOM: &str = "there was no room for it";
-const REPEATED: &str = "it is there already";
+const NO_ROOM: &str = "it does not fit in the token budget";
+const REPEATED: &str = "it is already included";
 
 struct Builder {
     built: BuiltContext,
-    /// Tokens that are left of the budget, and of that of the source at hand.
+    /// The tokens that remain in the total budget and in the current source's budget.
     room: usize,
     room_of_source: usize,
     source: String,
-    /// The paths of what is in it, of passages with their lines.
+    /// The paths of the parts included so far. The path of a passage includes its line range.
     there: HashSet<String>,
 }
 
@@ -38,7 +40,7 @@ impl Builder {
         self.room.min(self.room_of_source)
     }
 
-    /// Whole or not at all.
+    /// Adds a part whole, or records why it was left out. A part is never truncated.
     fn add(&mut self, element: &str, path: Option<String>, text: &str) {
         let quoted = |text: &str| {
             text.replace('&', "&amp;")
@@ -50,7 +52,7 @@ impl Builder {
             || format!("name=\"{}\"", quoted(&self.source)),
             |path| format!("path=\"{}\"", quoted(path)),
         );
-        // No text ends its element, and poses as another source.
+        // Escape the closing tag, so that a text cannot end its element and pose as another source.
         let text = text
             .trim_end()
             .replace(&format!("</{element}"), &format!("<\\/{element}"));
@@ -74,7 +76,8 @@ impl Builder {
         });
     }
 
-    /// Answers what the search lacked.
+    /// Adds the passages that a search found, and returns the search's notes about incomplete
+    /// results.
     fn add_hits(&mut self, found: SearchAnswer) -> Vec<String> {
         for hit in found.hits {
             let lines = Some(format!("{}:{}-{}", hit.path, hit.first_line, hit.last_line));
@@ -105,11 +108,12 @@ impl Builder {
 
 #[compile_once]
 impl Knowledge {
-    /// See [`BuildContext`].
+    /// Builds a context from several sources within a token budget. See [`BuildContext`].
     ///
     /// # Errors
     ///
-    /// What a source answers, with its name; `InvalidArgument` for one that is not of exactly one kind.
+    /// `InvalidArgument` if a source is not of exactly one kind. An error from a source is returned
+    /// with the source's name.
     pub async fn build_context(&self, asker: &Asker, ask: BuildContext) -> Result<BuiltContext> {
         bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
         let room = bounded("tokens", ask.tokens, 8_000, Recall::TOKENS_MAX)?;
@@ -139,7 +143,7 @@ impl Knowledge {
                 .await
                 .map_err(|error| error.with("source", &builder.source))?;
             if builder.built.included.len() + builder.built.left_out.len() == before {
-                builder.leave_out(None, 0, "it found nothing".to_owned());
+                builder.leave_out(None, 0, "the source matched nothing".to_owned());
             }
         }
         Ok(builder.built)
@@ -212,7 +216,8 @@ impl Knowledge {
             }
             _ => {
                 return Err(Error::invalid(
-                    "a source has exactly one of `glob`, `search`, `memories` and `text`",
+                    "a source must have exactly one of `glob`, `search`, `memories` and \
+                     `text`",
                 ));
             }
         };
@@ -229,7 +234,7 @@ impl Knowledge {
         limit: usize,
         builder: &mut Builder,
     ) -> Result<()> {
-        /// No text has more bytes for a token.
+        /// An upper bound on the number of bytes per token in any text.
         const BYTES_A_TOKEN: u64 = 8;
         let (files, at) = (&asker.files, query.at.clone());
         let found = files
@@ -240,7 +245,7 @@ impl Knowledge {
             builder.leave_out(
                 found.pop().map(|entry| entry.path),
                 0,
-                format!("it and all later ones are beyond the limit of {limit} files"),
+                format!("this file and all later files exceed the limit of {limit} files"),
             );
         }
         for entry in found {

@@ -1,4 +1,5 @@
-//! What memories, playbooks and skills all do with files.
+//! File helpers that memories, playbooks, trajectories and skills share: paths, name checks,
+//! listings and conditional writes.
 
 use nexus_api::path::{below, join};
 use nexus_documents::Format;
@@ -6,17 +7,19 @@ use nexus_fs::{At, DirEntry, FileBytes, ListOptions, Precondition, Session, Stat
 use nexus_kernel::{Error, Kind, Result};
 use nexus_service_api::helpers::none_if;
 
-/// Most names of a directory that are gone through.
+/// The maximum number of entries that are listed in one directory.
 const NAMES_MAX: usize = 200_000;
 const REWRITES_MAX: usize = 128;
-/// Largest memory, playbook or trajectory.
+/// The maximum size of a memory, playbook or trajectory.
 pub(crate) const BYTES_MAX: u64 = 8 << 20;
 
-/// What has this name in the directory that the caller's key is for; the first, if there are several.
+/// Returns the path of `name` in the caller's home directory, which is the first directory that the
+/// caller's key is restricted to.
 pub(crate) fn at_home(files: &Session, name: &str) -> String {
     let mut prefixes = files.context().principal.prefixes().peekable();
     let first = prefixes.peek().copied();
-    // Those are what it shares with all, and not what it is for.
+    // `/memories` and `/skills` are shared with everyone, so prefer any other directory as the home
+    // directory.
     let own = prefixes.find(|prefix| {
         ["/memories", "/skills"]
             .iter()
@@ -25,7 +28,8 @@ pub(crate) fn at_home(files: &Session, name: &str) -> String {
     join(own.or(first).unwrap_or("/"), name)
 }
 
-/// A name that a caller gives, and that is to lead nowhere else.
+/// Checks that a name from a caller is a single path segment, so that it cannot refer to another
+/// directory.
 pub(crate) fn check_name(what: &'static str, name: &str) -> Result<()> {
     match name.is_empty()
         || name.len() > 200
@@ -33,14 +37,16 @@ pub(crate) fn check_name(what: &'static str, name: &str) -> Result<()> {
         || name.contains(|it: char| it == '/' || it.is_control())
     {
         true => Err(Error::invalid(
-            "a name has 1 to 200 bytes, no slash, and no dot at its beginning",
+            "a name must be 1 to 200 bytes long, must not contain a slash or a control \
+             character, and must not start with a dot",
         )
         .with(what, name.escape_debug().take(200).collect::<String>())),
         false => Ok(()),
     }
 }
 
-/// None for what is not there, or not for this caller.
+/// Maps an error to `None` if it means that the entry is missing, has the wrong type or is not
+/// accessible to the caller.
 pub(crate) fn if_there<T>(found: Result<T>) -> Result<Option<T>> {
     match found {
         Err(error)
@@ -55,7 +61,7 @@ pub(crate) fn if_there<T>(found: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// What the caller sees in a directory, by name.
+/// Lists the entries of a directory that are visible to the caller, sorted by name.
 pub(crate) async fn entries(files: &Session, directory: &str) -> Result<Vec<DirEntry>> {
     let (mut all, mut cursor) = (Vec::new(), None);
     loop {
@@ -81,16 +87,17 @@ pub(crate) async fn entries(files: &Session, directory: &str) -> Result<Vec<DirE
     }
 }
 
-/// In whichever encoding an editor saved it.
+/// Reads a text file, and detects its encoding.
 pub(crate) async fn read(files: &Session, path: &str) -> Result<(String, Stat)> {
     let FileBytes { stat, bytes } = files.read_range(path, At::Latest, 0..BYTES_MAX).await?;
     if stat.size > BYTES_MAX {
-        return Err(Error::limit("it has more than 8 MiB; split it").with("path", path));
+        return Err(Error::limit("the file is larger than 8 MiB; split it").with("path", path));
     }
     Ok((nexus_documents::text(Format::Plain, &bytes)?, stat))
 }
 
-/// With its directories, and only over this state of it.
+/// Returns options for a write that creates parent directories, and succeeds only if the file is
+/// still in the state `before`.
 pub(crate) fn over(before: Option<&Stat>) -> WriteOptions {
     let precondition = before
         .and_then(|stat| stat.etag)
@@ -102,12 +109,13 @@ pub(crate) fn over(before: Option<&Stat>) -> WriteOptions {
     }
 }
 
-/// Whether a write [`over`] a state failed because another came first.
+/// Returns whether a write with the options from [`over`] failed because another writer came first.
 pub(crate) fn lost_race(error: &Error) -> bool {
     error.kind() == Kind::AlreadyExists || error.fact("current_etag").is_some()
 }
 
-/// Makes a file's text of the one before, again if another came first. Answers what it is then.
+/// Applies `change` to a file's text, and retries if another writer came first. Returns the
+/// resulting text and metadata.
 pub(crate) async fn rewrite(
     files: &Session,
     path: &str,
@@ -119,7 +127,8 @@ pub(crate) async fn rewrite(
             .map_err(|error| error.with("path", path))?;
         if text.len() as u64 > BYTES_MAX {
             return Err(
-                Error::limit("it would have more than 8 MiB; begin another").with("path", path)
+                Error::limit("the file would be larger than 8 MiB; start a new one")
+                    .with("path", path),
             );
         }
         let options = over(before.as_ref().map(|(_, stat)| stat));
@@ -131,10 +140,13 @@ pub(crate) async fn rewrite(
             written => return Ok((text, written?.into_stat())),
         }
     }
-    Err(Error::conflict("others kept changing it first; try again").with("path", path))
+    Err(
+        Error::conflict("other writers kept changing the file at the same time; try again")
+            .with("path", path),
+    )
 }
 
-/// A point as a request names it.
+/// Parses the point in history that a request specifies. An empty string means the latest revision.
 pub(crate) fn point(at: &nexus_api::At) -> Result<At> {
     match at.as_str() {
         "" => Ok(At::Latest),

@@ -1,8 +1,10 @@
-//! The index of a zone, in memory: a [catalog](catalog) of its names, and for each [content](content) what its text says.
+//! The in-memory search index of a zone: a [catalog](catalog) of paths, and the terms and vectors
+//! of each distinct [content](content).
 //!
-//! One task [follows](follower) the log and keeps the catalog. Three [workers](workers) read what is new in it: texts,
-//! documents and vectors, so that the slow ones hold up nothing. A question [sees](sight) the part of the catalog that its
-//! asker may, and nothing else is looked at.
+//! One task [follows](follower) the operation log and updates the catalog. Three [workers](workers)
+//! process new contents. They index plain text, parse documents and compute vectors separately, so
+//! that slow work does not delay fast work. A query uses a [view](view) of the catalog that
+//! contains only the files that its caller may read.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -38,44 +40,45 @@ pub(crate) use sight::{Seen, Shelf, Sight};
 use catalog::Catalog;
 use workers::Lane;
 
-/// What a file takes in the catalog, beside its name and its content.
+/// The memory charged for a file in the catalog, in addition to its name and its content.
 const FILE_BYTES: usize = 2 * size_of::<File>();
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Index {
-    /// As the system sees them.
+    /// The zone's files, accessed with system privileges.
     pub files: Session,
     pub means: Means,
     pub texts: Texts,
     catalog: Arc<RwLock<Catalog>>,
-    /// By their hash and what their name suggests.
+    /// The known contents, keyed by hash and by the format that the file name suggests.
     contents: Mutex<HashMap<(Etag, Format), Weak<Content>>>,
     lanes: [Lane; 3],
-    /// Changes whenever something is done. Only who waits has a receiver.
+    /// Updated whenever the index makes progress. Only waiting queries hold a receiver.
     progress: watch::Sender<Progress>,
     hurry: Notify,
-    /// A memory was seen whose time is over.
+    /// Notified when a query encounters an expired memory.
     pub has_expired: Notify,
 }
 
 #[derive(Default)]
 struct Progress {
-    /// That of the catalog, once there is one.
+    /// The catalog's revision, or `None` until the catalog has been built.
     revision: Option<Revision>,
-    /// Why the catalog gets no further.
+    /// The error that prevents the catalog from advancing, if any.
     problem: Option<String>,
-    /// Since when texts are first being read.
+    /// When indexing started.
     began: Option<Instant>,
 }
 
-/// How long a question waits for the index.
+/// How long a query waits for the index to catch up.
 #[derive(Clone, Copy)]
 pub(crate) enum Patience {
-    /// A moment, which is enough for what the asker has just written; longer when the index begins.
+    /// Wait briefly, which is enough for a file that the caller has just written. The wait is
+    /// longer just after indexing has started.
     Usual,
-    /// For texts.
+    /// Wait up to this long for text to be indexed, but not for vectors.
     Words(Duration),
-    /// For slow vectors too.
+    /// Wait up to this long for both text and vectors, even from a slow model.
     All(Duration),
 }
 
@@ -114,7 +117,8 @@ impl Index {
         workers::spawn_on(self, tasks);
     }
 
-    /// What the caller may read at or below these paths, none of them below another.
+    /// Waits for the index, and returns a view of the files at or below `paths` that the caller may
+    /// read.
     pub(crate) async fn look(
         &self,
         files: &Session,
@@ -148,7 +152,8 @@ impl Index {
         })
         .await;
         let sight = self.sight(files, paths).await?;
-        // In the order in which contents go through them.
+        // Check the queues in the order in which contents pass through them, so that none is
+        // missed.
         if self.lanes.iter().all(Lane::is_idle) {
             return Ok(sight);
         }
@@ -156,7 +161,7 @@ impl Index {
         if unfinished.is_empty() {
             return Ok(sight);
         }
-        // The catalog goes on meanwhile.
+        // Release the read lock, so that the catalog can advance during the wait.
         drop(sight);
         self.wait_for(unfinished, patience, deadline).await;
         self.sight(files, paths).await
@@ -196,12 +201,13 @@ impl Index {
         let mut progress = self.progress.subscribe();
         if !is_done(&progress.borrow()) {
             self.hurry.notify_one();
-            // The answer says what it lacks.
+            // A timeout is not an error, because the response reports what is not indexed yet.
             let _ = timeout_at(deadline, progress.wait_for(is_done)).await;
         }
     }
 
-    /// The entry of a file. A content that is new is read soon, from that path as of that revision.
+    /// Creates the catalog entry of a file. An unknown content is queued to be read from `path` at
+    /// `revision`.
     fn file(
         &self,
         room: &Arc<Room>,
@@ -241,7 +247,8 @@ impl Index {
         })
     }
 
-    /// Lets go of all that was made of an erased file. The log names only one of its places.
+    /// Drops everything that was derived from an erased file. This is needed because the operation
+    /// log records only one of the file's paths.
     pub(crate) async fn forget(&self, erased: &Erased) -> Result<()> {
         self.catalog.write().await.erase(erased.clone());
         self.texts.forget(&erased.contents).await

@@ -1,8 +1,9 @@
-//! Where it is written, and what was learned: search, memories, trajectories, playbooks, skills and contexts.
-//! This crate is meant for users who embed Nexus.
+//! Search, memories, trajectories, playbooks, skills and prompt contexts for AI agents, built on
+//! the files of a zone. This crate is meant for users who embed Nexus.
 //!
-//! All of these are files, read and written with the caller's own [`Session`]. So they have versions, rights and undo, and
-//! nothing here decides who may do what. The one thing beside the files is the index, which is made of them alone.
+//! All data is stored in ordinary files, which are read and written through the caller's own
+//! [`Session`]. Versions, permissions and undo therefore apply as they do to any file, and access
+//! control is left to the zone. The search index is derived entirely from the files.
 #![deny(missing_docs)]
 
 use std::path::PathBuf;
@@ -42,26 +43,31 @@ use parser::Parser;
 use room::Room;
 use texts::Texts;
 
-/// What the zones of a node have in common for this.
+/// The settings, models and memory budget that the [`Knowledge`] services of all zones on a node
+/// share.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Means {
-    /// Names of directories that are not searched.
+    /// The names of directories that are excluded from search.
     pub skipped: Vec<String>,
-    /// Without it, search goes by words alone.
+    /// The embedding model. Without one, search uses keywords only.
     pub meanings: Option<Arc<Meanings>>,
-    /// Without it, nothing reflects.
+    /// The language model. Without one, [`Knowledge::reflect`] fails.
     pub model: Option<Arc<dyn LanguageModel>>,
     parser: Arc<Parser>,
     room: Arc<Room>,
-    /// Apart, so that no question about the past keeps a file of today out of the index.
+    /// A separate budget, so that searching a past revision cannot keep current files out of the
+    /// index.
     room_for_the_past: Arc<Room>,
     entropy: Arc<dyn Entropy>,
 }
 
 impl Means {
-    /// `parser` is a program that answers [`PARSE_COMMAND`] with [`parse_standard_input`]. All indexes together take at most
-    /// `memory_bytes`, and half as much again while the past is searched.
+    /// Creates dependencies with no models and no excluded directories.
+    ///
+    /// `parser` is a program that calls [`parse_standard_input`] when its first argument is
+    /// [`PARSE_COMMAND`]. All indexes together use at most `memory_bytes`, plus up to half as much
+    /// again while past revisions are searched.
     #[must_use]
     pub fn new(parser: PathBuf, memory_bytes: u64, entropy: Arc<dyn Entropy>) -> Self {
         Self {
@@ -76,29 +82,31 @@ impl Means {
     }
 }
 
-/// Who asks.
+/// The caller of a request.
 pub struct Asker {
-    /// The files as they see them.
+    /// The caller's handle on the zone.
     pub files: Session,
-    /// The user that they are, or whose agent.
+    /// The user who is calling, or on whose behalf the calling agent acts.
     pub user: Option<String>,
 }
 
-/// The service of one zone. It costs nothing until it is first asked.
+/// The search and memory service of one zone. It builds no index and runs no tasks until it is
+/// first used.
 #[derive(nexus_macros::SendSync)]
 pub struct Knowledge {
     index: Arc<Index>,
-    /// The registered directories of memories.
+    /// The directories that are registered as containing memories.
     directories: Arc<dyn ServiceRows>,
-    /// Held from looking for a duplicate until the memory is written.
+    /// Held from the search for a duplicate until the new memory is written.
     remembering: tokio::sync::Mutex<()>,
-    /// None once it is closed.
+    /// The background tasks, or `None` after the service has been closed.
     tasks: Mutex<Option<JoinSet<()>>>,
 }
 
 #[compile_once]
 impl Knowledge {
-    /// Without a store, documents are parsed and vectors made anew after each start.
+    /// Creates the service for a zone. `store` caches parsed texts and vectors. Without it, they
+    /// are computed again after every restart.
     #[must_use]
     pub fn new(zone: &Zone, means: Means, store: Option<Arc<dyn DerivedStore>>) -> Self {
         let texts = Texts::new(Arc::clone(&means.parser), store);
@@ -107,22 +115,22 @@ impl Knowledge {
             directories: zone
                 .settings()
                 .rows(memories::SERVICE)
-                .expect("a zone has rows of services"),
+                .expect("a zone provides service rows"),
             remembering: tokio::sync::Mutex::default(),
             tasks: Mutex::new(Some(JoinSet::new())),
         }
     }
 
-    /// Begins to index, unless it has.
+    /// Starts indexing in the background. Does nothing if indexing has already started.
     ///
     /// # Errors
     ///
-    /// `Unavailable` once it is closed.
+    /// `Unavailable` if the service has been closed.
     pub fn start(&self) -> Result<()> {
         let mut tasks = self.tasks.lock();
         let tasks = tasks
             .as_mut()
-            .ok_or_else(|| Error::unavailable("the zone is closing; ask again"))?;
+            .ok_or_else(|| Error::unavailable("the zone is closing; try again"))?;
         if tasks.is_empty() {
             self.index.spawn_on(tasks);
             tasks.spawn(memories::forget_what_expires(
@@ -133,14 +141,14 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Returns when nothing of it runs any more.
+    /// Stops all background tasks, and waits until they have ended.
     pub async fn close(&self) {
         let tasks = self.tasks.lock().take();
         tasks.unwrap_or_default().shutdown().await;
     }
 }
 
-/// An error in one line, for a list of what went wrong.
+/// Formats an error as one line, without its path, for use in a list of problems.
 fn why(error: &Error) -> String {
     let facts: Vec<_> = error
         .context()
@@ -154,27 +162,31 @@ fn why(error: &Error) -> String {
     }
 }
 
-/// A number that may be left out, and has a bound.
+/// Returns `given`, or the default `usual`, after checking that it is between 1 and `most`.
 fn bounded(name: &'static str, given: Option<usize>, usual: usize, most: usize) -> Result<usize> {
     match given.unwrap_or(usual) {
         number if (1..=most).contains(&number) => Ok(number),
-        number => Err(Error::invalid(format!("`{name}` is from 1 to {most}")).with(name, number)),
+        number => {
+            Err(Error::invalid(format!("`{name}` must be between 1 and {most}")).with(name, number))
+        }
     }
 }
 
-/// A number from 0 to 1.
+/// Checks that an optional number is between 0 and 1.
 fn check_share(name: &'static str, given: Option<f64>) -> Result<()> {
     match given.filter(|number| !(0.0..=1.0).contains(number)) {
-        Some(number) => Err(Error::invalid(format!("`{name}` is from 0 to 1")).with(name, number)),
+        Some(number) => {
+            Err(Error::invalid(format!("`{name}` must be between 0 and 1")).with(name, number))
+        }
         None => Ok(()),
     }
 }
 
-/// Does what takes long where it holds up no other request.
+/// Runs CPU-intensive work on the blocking thread pool.
 async fn computed<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|why| {
-        Error::invalid("the node failed at this, which is a bug; please report it")
+        Error::invalid("an internal task failed, which is a bug; please report it")
             .with("cause", why)
     })
 }

@@ -1,4 +1,5 @@
-//! The model that makes vectors, which may be slow to load, missing or away.
+//! A lazily opened embedding model. Search keeps working while the model is slow to load, missing
+//! or unreachable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +13,14 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
 
-/// A model that has failed is left alone for so long.
+/// How long to wait after a failure before calling the model again.
 pub(crate) const TRY_AGAIN: Duration = Duration::from_secs(10);
 /// How long a search waits for the vector of its query.
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
 
 type Open = dyn Fn() -> BoxFuture<'static, Result<Arc<dyn Embedder>>> + Send + Sync;
 
-/// An [`Embedder`] that is opened when it is first needed, and again until that works.
+/// An [`Embedder`] that is opened on first use. If opening fails, the next use tries again.
 pub struct Meanings {
     open: Box<Open>,
     embedder: OnceCell<Arc<dyn Embedder>>,
@@ -28,7 +29,7 @@ pub struct Meanings {
 
 #[compile_once]
 impl Meanings {
-    /// Does not call `open` yet.
+    /// Creates a lazy embedder, without calling `open`.
     pub fn new(
         open: impl Fn() -> BoxFuture<'static, Result<Arc<dyn Embedder>>> + Send + Sync + 'static,
     ) -> Self {
@@ -39,11 +40,11 @@ impl Meanings {
         }
     }
 
-    /// The model.
+    /// Returns the embedder, and opens it if necessary.
     ///
     /// # Errors
     ///
-    /// What opening it answers.
+    /// Returns the error from opening the embedder.
     pub async fn embedder(&self) -> Result<&Arc<dyn Embedder>> {
         let opened = self
             .embedder
@@ -58,7 +59,7 @@ impl Meanings {
         self.embedder.get()
     }
 
-    /// Why it failed when it was last asked.
+    /// Returns the error of the most recent call to the model, if that call failed.
     pub(crate) fn problem(&self) -> Option<String> {
         self.failure.lock().as_ref().map(|(_, why)| why.clone())
     }
@@ -87,7 +88,8 @@ impl Meanings {
             wanted[*text] += one.len();
         }
         for (bytes, wanted) in vectors.iter_mut().zip(wanted) {
-            // What cannot be the beginning of the text's vectors is damaged.
+            // Discard stored bytes that cannot be a prefix of the text's vectors, because they are
+            // damaged.
             if bytes.len() > wanted || bytes.len() % one.len() != 0 {
                 bytes.clear();
             }
@@ -107,7 +109,7 @@ impl Meanings {
         Ok(())
     }
 
-    /// Or why there is none.
+    /// Returns the vector of a query, or the reason why it cannot be computed.
     pub(crate) async fn of_query(&self, query: &str) -> Result<Meaning, String> {
         if let Some((_, why)) = self
             .failure
@@ -120,7 +122,7 @@ impl Meanings {
         let vectors = timeout(QUERY_WITHIN, self.embed(vec![query.to_owned()]))
             .await
             .unwrap_or_else(|_| {
-                let late = Error::unavailable("the model did not answer within 5 seconds");
+                let late = Error::unavailable("the model did not respond within 5 seconds");
                 self.failed(&late);
                 Err(late)
             });
@@ -136,7 +138,7 @@ impl Meanings {
             .replace((Instant::now(), crate::why(error)))
             .is_none()
         {
-            tracing::warn!(%error, "search goes by words alone");
+            tracing::warn!(%error, "the embedding model failed; search is using keywords only");
         }
     }
 }

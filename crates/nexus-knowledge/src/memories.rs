@@ -1,6 +1,8 @@
-//! Memories: the files below `/memories` and below registered directories.
+//! Memories, which are the files below `/memories` and below directories that an administrator has
+//! registered.
 //!
-//! The first directories below those say for whom a memory is: `agents/ID`, `users/ID`, `zone` or `global`.
+//! The first path segments below such a root give a memory's scope: `agents/ID`, `users/ID`, `zone`
+//! or `global`.
 
 use nexus_api::path::{below, join};
 use nexus_api::{
@@ -26,7 +28,7 @@ mod remember;
 
 pub(crate) use forget::forget_what_expires;
 
-/// Its rows are the registered directories, by path.
+/// The service whose rows list the registered directories, keyed by path.
 pub(crate) const SERVICE: Service = Service {
     name: "memories",
     secret: false,
@@ -36,7 +38,7 @@ const COMMON: &str = "/memories";
 const DIRECTORIES_MAX: usize = 1_000;
 const ABOUT_BYTES_MAX: usize = 4_096;
 
-/// The directories whose files are memories for one caller.
+/// The root directories whose files count as memories for one caller.
 pub(crate) struct Roots(Vec<String>);
 
 impl Roots {
@@ -54,7 +56,7 @@ impl Roots {
         ))
     }
 
-    /// What follows the nearest of them in a path.
+    /// Returns `path` relative to the innermost root that contains it.
     fn within<'p>(&self, path: &'p str) -> Option<&'p str> {
         self.0
             .iter()
@@ -64,12 +66,16 @@ impl Roots {
 
     fn check<'p>(&self, path: &'p str) -> Result<&'p str> {
         self.within(path).ok_or_else(|| {
-            Error::invalid("this is not among memories; name a path below /memories, or have an administrator register its directory").with("path", path.escape_debug())
+            Error::invalid(
+                "this path is not in a memory directory; use a path below /memories, or ask \
+                 an administrator to register its directory",
+            )
+            .with("path", path.escape_debug())
         })
     }
 }
 
-/// For whom the memories are that lie there, below a root.
+/// Returns the scope and the owner's id for a path that is relative to a root.
 fn scope_at(within: &str) -> (MemoryScope, &str) {
     let mut names = within.split('/');
     match (names.next(), names.next()) {
@@ -80,11 +86,11 @@ fn scope_at(within: &str) -> (MemoryScope, &str) {
     }
 }
 
-/// The names of a caller's own directories.
+/// The names of a caller's personal memory directories.
 struct Own {
-    /// A user who asks for the scope of an agent has one too.
+    /// The name of the agent directory. A user who requests the agent scope has one too.
     agent: String,
-    /// Earlier versions gave each delegation a directory of its own.
+    /// The directory that earlier versions of Nexus created for each delegation.
     of_delegation: Option<String>,
     user: Option<String>,
     is_agent: bool,
@@ -102,7 +108,8 @@ impl Own {
         }
     }
 
-    /// Whether a scope that is asked for takes in what lies there.
+    /// Returns whether the requested scope includes the directory `within`, which is relative to a
+    /// root.
     fn covers(&self, asked: MemoryScope, within: &str) -> bool {
         let (scope, id) = scope_at(within);
         let is_own = match scope {
@@ -124,10 +131,11 @@ impl Own {
             (MemoryScope::Zone, _) => Ok("zone".to_owned()),
             (MemoryScope::Global, _) => Ok("global".to_owned()),
             (MemoryScope::User, _) => Err(Error::invalid(
-                "this agent is no user's; remember it for the scope agent or zone",
+                "this agent does not belong to a user; use the scope `agent` or `zone`",
             )),
             (MemoryScope::All, _) => Err(Error::invalid(
-                "`all` is for recalling; remember it for the scope zone",
+                "the scope `all` is only for recalling; store the memory with the scope \
+                 `zone`",
             )),
         }
     }
@@ -172,7 +180,7 @@ fn memory(
     })
 }
 
-/// A memory whose time is not over.
+/// Reads a memory. An expired memory counts as not found.
 async fn read(files: &Session, path: &str) -> Result<(Note, Stat)> {
     let (text, stat) = files::read(files, path).await?;
     Ok((
@@ -185,7 +193,7 @@ fn living(text: Option<&str>, now: Timestamp) -> Result<Note> {
     match text.map(Note::parse).transpose()? {
         Some(note) if !Facts::of(&note.front)?.has_expired(now) => Ok(note),
         _ => Err(Error::not_found(
-            "there is no such memory; `recall` tells their paths",
+            "there is no such memory; use `recall` to find the paths of memories",
         )),
     }
 }
@@ -196,11 +204,12 @@ impl Knowledge {
         Roots::of(files, &*self.directories).await
     }
 
-    /// The memory at a path.
+    /// Returns the memory at a path.
     ///
     /// # Errors
     ///
-    /// `NotFound`; `InvalidArgument` for a path elsewhere, or front matter that cannot be read.
+    /// `NotFound` if the memory does not exist or has expired. `InvalidArgument` if the path is
+    /// outside the memory directories or the front matter is invalid.
     pub async fn memory(&self, files: &Session, path: &str) -> Result<Memory> {
         let (note, stat) = read(files, path).await?;
         memory(
@@ -212,11 +221,13 @@ impl Knowledge {
         )
     }
 
-    /// Where the caller's memory of a scope and a name is, or would be.
+    /// Returns the path of the caller's memory with this scope and name, whether or not the memory
+    /// exists.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a name that leads elsewhere, or a scope that the caller has not.
+    /// `InvalidArgument` if the name is invalid, or if the caller cannot store memories in this
+    /// scope.
     pub fn place_of_memory(
         asker: &Asker,
         scope: MemoryScope,
@@ -249,11 +260,11 @@ impl Knowledge {
         ))
     }
 
-    /// See [`UpdateMemory`].
+    /// Changes a memory's state, importance or pinned flag. See [`UpdateMemory`].
     ///
     /// # Errors
     ///
-    /// As [`memory`](Self::memory), and as a write.
+    /// The errors of [`memory`](Self::memory) and of writing a file.
     pub async fn update_memory(&self, files: &Session, ask: UpdateMemory) -> Result<Memory> {
         check_share("importance", ask.importance)?;
         let roots = self.roots(files).await?;
@@ -281,11 +292,13 @@ impl Knowledge {
         )
     }
 
-    /// See [`RegisterMemories`].
+    /// Registers a directory as containing memories, and creates it if necessary. See
+    /// [`RegisterMemories`].
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` but for administrators, `LimitExceeded` for more than 1,000.
+    /// `PermissionDenied` unless the caller is an administrator, and `LimitExceeded` if 1,000
+    /// directories are already registered.
     pub async fn register_memories(
         &self,
         files: &Session,
@@ -297,7 +310,8 @@ impl Knowledge {
             || self.directories.list(None, DIRECTORIES_MAX).await?.len() == DIRECTORIES_MAX
         {
             return Err(Error::limit(
-                "a zone has up to 1000 directories of memories, each with 4096 bytes of name and description",
+                "a zone can have at most 1000 memory directories, each with at most 4096 \
+                 bytes of name and description",
             ));
         }
         files
@@ -313,17 +327,19 @@ impl Knowledge {
         let (path, _) = files.locate(&ask.path, At::Latest).await?;
         if path == "/" {
             return Err(Error::invalid(
-                "then every file could be erased for good; name a directory below the root",
+                "the root directory cannot hold memories, because every file could then \
+                 be erased for good; choose a subdirectory",
             ));
         }
         self.set_directory(files, path, Some(about)).await
     }
 
-    /// See [`nexus_api::UnregisterMemories`].
+    /// Removes a directory's registration. See [`nexus_api::UnregisterMemories`].
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` but for administrators, `NotFound`.
+    /// `PermissionDenied` unless the caller is an administrator, and `NotFound` if the directory is
+    /// not registered.
     pub async fn unregister_memories(
         &self,
         files: &Session,
@@ -355,11 +371,12 @@ impl Knowledge {
         self.memory_directories(files).await
     }
 
-    /// See [`nexus_api::ListMemoryDirectories`].
+    /// Lists the registered directories that are visible to the caller. See
+    /// [`nexus_api::ListMemoryDirectories`].
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Fails if the zone cannot be read.
     pub async fn memory_directories(&self, files: &Session) -> Result<MemoryDirectories> {
         let mut directories = Vec::new();
         let sees_all = files.check_administers().await.is_ok();

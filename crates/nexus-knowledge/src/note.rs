@@ -1,28 +1,31 @@
-//! Markdown with front matter, as programs and people write it.
+//! Parses and writes Markdown with YAML front matter, and reads a memory's attributes from the
+//! front matter.
 
 use nexus_api::{MemoryRelation, MemoryState};
 use nexus_fs::time::{format_rfc3339, parse_time_or_date};
 use nexus_kernel::{Error, Result, Timestamp};
 use serde_json::{Map, Value};
 
-/// Importance halves in so many nanoseconds: 90 days.
+/// The half-life of a memory's importance in nanoseconds: 90 days.
 const HALF_LIFE: f32 = 90.0 * 86_400e9;
 const NEVER: Timestamp = Timestamp(i64::MAX);
 
 #[derive(Default)]
 pub(crate) struct Note {
-    /// What Nexus does not know of it stays.
+    /// The front matter. Fields that Nexus does not know are preserved.
     pub front: Map<String, Value>,
     pub body: String,
 }
 
-/// What recalling goes by. It is in memory for every file, so it is small.
+/// The attributes by which recall filters and ranks a memory. The index holds them for every file,
+/// so the struct is kept small.
 #[derive(Clone)]
 pub(crate) struct Facts {
     pub state: MemoryState,
     pub pinned: bool,
     pub importance: f32,
-    /// When it was last told, and since when it holds: when its file was written, unless it says.
+    /// When the memory was last stated, and when it became valid. Both default to the file's
+    /// modification time.
     told: Option<Timestamp>,
     valid_from: Option<Timestamp>,
     valid_until: Timestamp,
@@ -38,14 +41,18 @@ pub(crate) struct Labels {
     pub relations: Vec<MemoryRelation>,
 }
 
-/// None for a text without any.
+/// Parses a text's front matter. Returns `None` if the text has none.
 pub(crate) fn front_of(text: &str) -> Option<Result<Map<String, Value>>> {
     let (yaml, _) = nexus_documents::front_matter(text)?;
-    // Else the country `no` is false.
+    // Without strict booleans, YAML would read the country code `no` as `false`.
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
     let front = serde_saphyr::from_str_with_options::<Option<_>>(yaml, options);
     Some(front.map(Option::unwrap_or_default).map_err(|problem| {
-        Error::invalid("its front matter is not YAML of names and values; put quotes around a value with a colon").with("problem", problem)
+        Error::invalid(
+            "the front matter is not YAML with names and values; put quotes around any value \
+             that contains a colon",
+        )
+        .with("problem", problem)
     }))
 }
 
@@ -59,11 +66,12 @@ impl Note {
     }
 
     pub(crate) fn written(&self) -> String {
-        let yaml = serde_saphyr::to_string(&self.front).expect("JSON is YAML");
+        let yaml = serde_saphyr::to_string(&self.front)
+            .expect("a JSON value can always be written as YAML");
         format!("---\n{}\n---\n{}\n", yaml.trim_end(), self.body)
     }
 
-    /// What says nothing is left out.
+    /// Sets a field, or removes it if the value is null, `false` or an empty list.
     pub(crate) fn set(&mut self, name: &str, value: impl Into<Value>) {
         match value.into() {
             Value::Null | Value::Bool(false) => self.front.remove(name),
@@ -84,7 +92,7 @@ impl Note {
     }
 }
 
-/// A list, or words with commas between them.
+/// Reads a value that is either a list or a comma-separated string.
 pub(crate) fn words(value: Option<&Value>) -> Vec<String> {
     match value {
         Some(Value::Array(list)) => list
@@ -101,19 +109,19 @@ pub(crate) fn words(value: Option<&Value>) -> Vec<String> {
     }
 }
 
-/// A time, or the beginning of a day in UTC.
+/// Parses a time, or a date as the start of that day in UTC.
 pub(crate) fn time(value: &Value) -> Option<Timestamp> {
     parse_time_or_date(value.as_str()?)
 }
 
-/// None if it is not given; `is` says what it has to be.
+/// Reads an optional field. `is` describes the valid values for the error message.
 fn field<T>(
     front: &Map<String, Value>,
     name: &str,
     is: &str,
     read: impl Fn(&Value) -> Option<T>,
 ) -> Result<Option<T>> {
-    let wrong = || Error::invalid(format!("`{name}` in its front matter must be {is}"));
+    let wrong = || Error::invalid(format!("`{name}` in the front matter must be {is}"));
     let given = front.get(name).filter(|value| !value.is_null());
     given.map(|value| read(value).ok_or_else(wrong)).transpose()
 }
@@ -223,7 +231,8 @@ impl Facts {
         self.forget_after <= now
     }
 
-    /// A file that says no beginning holds now, even if its own time is ahead.
+    /// Returns whether the memory is valid at `then`, or now. A memory without `valid_from` is
+    /// valid now even if its modification time is in the future.
     pub(crate) fn holds(
         &self,
         then: Option<Timestamp>,
@@ -233,7 +242,7 @@ impl Facts {
         (self.valid_from(written.min(now))..self.valid_until).contains(&then.unwrap_or(now))
     }
 
-    /// What is left of its importance.
+    /// Returns the memory's importance after decay with age.
     pub(crate) fn weight(&self, now: Timestamp, written: Timestamp) -> f32 {
         let age = if self.pinned {
             0
@@ -245,7 +254,7 @@ impl Facts {
 }
 
 impl Labels {
-    /// Those that it names, and those of its relations.
+    /// Returns the listed entities, and the subjects and objects of the relations.
     pub(crate) fn all_entities(&self) -> impl Iterator<Item = &String> {
         self.entities.iter().chain(
             self.relations

@@ -1,4 +1,5 @@
-//! Documents are parsed in a process of their own, which a hostile one may bring down. Both of its sides are here.
+//! Parses documents in a child process, so that a hostile document cannot crash the node. This
+//! module contains both the parent's and the child's side.
 
 use std::io::{Read, Write};
 use std::path::PathBuf;
@@ -12,17 +13,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 use tokio::sync::Semaphore;
 
-/// The first argument of the parser; the second is a format.
+/// The first argument of the parser process. The second argument is the name of a format.
 pub const PARSE_COMMAND: &str = "parse-document";
-/// The memory that the parser is to limit itself to.
+/// The memory limit that the parser process must set for itself.
 pub const PARSER_BYTES_MAX: u64 = 1 << 30;
-/// After so long it is killed.
+/// The time after which the parser process is killed.
 pub const PARSER_TIME_MAX: Duration = Duration::from_secs(60);
-/// It ends so when its output is no text but the reason why there is none.
+/// The parser's exit status when its output is an error message rather than the document's text.
 const REFUSED: u8 = 3;
 const AT_ONCE: usize = 2;
 
-/// A text, or why a document has none.
+/// A document's text, or the reason why it cannot be extracted.
 pub(crate) type Parsed = Result<String, String>;
 
 pub(crate) struct Parser {
@@ -38,11 +39,16 @@ impl Parser {
         }
     }
 
-    /// An error says nothing of the document.
+    /// Parses a document. An outer error means that the parser failed, and is not a verdict on the
+    /// document.
     pub(crate) async fn parse(&self, format: Format, bytes: Bytes) -> Result<Parsed> {
         let _turn = self.turns.acquire().await;
         let cannot_run = |cause: std::io::Error| {
-            Error::unsupported("the parser of documents cannot be run; it is `nexus-node`, beside this program or on the PATH").with("cause", cause)
+            Error::unsupported(
+                "cannot run the document parser; `nexus-node` must be next to this program or \
+                 on the PATH",
+            )
+            .with("cause", cause)
         };
         let mut command = Command::new(&self.program);
         command
@@ -59,10 +65,10 @@ impl Parser {
             .stdin
             .take()
             .zip(child.stdout.take())
-            .expect("both are pipes");
+            .expect("stdin and stdout are piped");
         let mut said = Vec::new();
         let exchange = async {
-            // If it dies meanwhile, its status tells.
+            // A write error is ignored, because the exit status reports a parser that has died.
             let _ = input.write_all(&bytes).await;
             drop(input);
             output
@@ -73,18 +79,23 @@ impl Parser {
         };
         let status = tokio::time::timeout(PARSER_TIME_MAX, exchange).await;
         let status = status
-            .map_err(|_| Error::limit("parsing it takes more than 60 seconds; split it"))?
+            .map_err(|_| Error::limit("parsing the document took more than 60 seconds; split it"))?
             .map_err(cannot_run)?;
         let said = String::from_utf8_lossy(&said).into_owned();
         match status.code() {
             Some(0) => Ok(Ok(said)),
             Some(code) if code == i32::from(REFUSED) => Ok(Err(said)),
-            _ => Err(Error::limit("its parser ended early: it takes more than 1 GiB of memory, or is damaged; split it or save it anew").with("parser", status)),
+            _ => Err(Error::limit(
+                "the parser crashed, because the document needs more than 1 GiB of memory or \
+                 is damaged; split it or save it again",
+            )
+            .with("parser", status)),
         }
     }
 }
 
-/// Is the parser: reads a document of a format, and writes its text.
+/// Runs the parser process: reads a document in the given format from standard input, and writes
+/// its text to standard output.
 #[must_use]
 pub fn parse_standard_input(format: &str) -> ExitCode {
     let mut bytes = Vec::new();

@@ -1,4 +1,5 @@
-//! Where a caller's personal directory is. The zone's authorizer makes it private when it is created.
+//! Locates a caller's personal directory for memories and trajectories. The zone's authorizer makes
+//! the directory private when it is created.
 
 use nexus_api::personal::{self, AGENTS, USERS};
 use nexus_fs::{At, FileKind, Session};
@@ -7,10 +8,12 @@ use nexus_service_api::PrincipalKind;
 
 use crate::files::if_there;
 
-/// The name of the caller's directory among those of agents. A user who asks for that scope has one too.
+/// Returns the name of the caller's directory below `agents`. A user who requests the agent scope
+/// has one too.
 pub(crate) fn agent_name(files: &Session) -> String {
     let who = &files.context().principal;
-    // The id of a delegated agent ends with that of its key, which changes with each delegation.
+    // A delegated agent's id ends with its key's id, which changes with each delegation, so that
+    // suffix is dropped.
     match files.delegator().zip(who.id.rsplit_once('~')) {
         Some((from, (agent, _))) => personal::delegated_name(agent, &from.actor()),
         None if who.kind == PrincipalKind::Agent => personal::name(&who.id),
@@ -18,7 +21,7 @@ pub(crate) fn agent_name(files: &Session) -> String {
     }
 }
 
-/// The caller's own directory, relative to a root.
+/// Returns the caller's personal directory, relative to a root.
 pub(crate) fn own_directory(files: &Session) -> String {
     let who = &files.context().principal;
     match who.kind {
@@ -27,10 +30,11 @@ pub(crate) fn own_directory(files: &Session) -> String {
     }
 }
 
-/// Refuses to write to a personal directory through a symbolic link, which anybody could have aimed at an open place.
+/// Refuses to write to a personal directory through a symbolic link, because anyone could have
+/// pointed the link at a public directory.
 pub(crate) async fn check_no_link(files: &Session, directory: &str) -> Result<()> {
     let paths = std::iter::successors(Some(directory), |path| Some(path.rsplit_once('/')?.0));
-    // The directory, `users` or `agents`, and the root.
+    // Check the directory itself, `users` or `agents`, and the root.
     for path in paths.take(3).filter(|path| !path.is_empty()) {
         let found = if_there(files.lstat(path, At::Latest).await)?;
         if found.is_some_and(|stat| stat.kind == FileKind::Symlink) {

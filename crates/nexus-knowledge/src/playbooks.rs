@@ -1,6 +1,8 @@
-//! Playbooks: `playbooks/NAME.md`, with entries like `- [3fa2c1d0] helpful=4 harmful=0 :: Run the tests first.`
+//! Playbooks: lists of advice that agents maintain. Each is a file `playbooks/NAME.md` with entries
+//! such as `- [3fa2c1d0] helpful=4 harmful=0 :: Run the tests first.`
 //!
-//! A delta changes the lines of its entries and no other, so nothing is lost as it is when a model writes the whole anew.
+//! A playbook is updated with deltas, each of which changes only the lines of its own entries. This
+//! avoids the loss of detail that occurs when a model rewrites the whole file.
 
 use nexus_api::{DeltaKind, Playbook, PlaybookDelta, PlaybookEntry, Playbooks, UpdatePlaybook};
 use nexus_fs::Session;
@@ -17,7 +19,7 @@ const DELTAS_MAX: usize = 200;
 const LINES_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 4_096;
 
-/// A text, line by line.
+/// The parsed lines of a playbook.
 struct Book(Vec<Line>);
 
 enum Line {
@@ -34,7 +36,7 @@ fn description_of(line: &str) -> Option<&str> {
 }
 
 impl Book {
-    /// A plain item of a list, as people add one, is an entry too.
+    /// Parses a playbook. A plain list item, as a person would add it, also counts as an entry.
     fn parse(text: &str) -> Self {
         let mut section = "";
         let lines = text.lines().map(|line| {
@@ -125,7 +127,9 @@ impl Book {
             .chain(&delta.section)
             .any(|text| text.len() > TEXT_BYTES_MAX)
         {
-            return Err(Error::limit("an entry has at most 4096 bytes; split it"));
+            return Err(Error::limit(
+                "an entry can have at most 4096 bytes; split it",
+            ));
         }
         match (delta.kind, &delta.ids[..], text) {
             (DeltaKind::Add, [], Some(text)) => {
@@ -161,14 +165,16 @@ impl Book {
             }
             _ => {
                 return Err(Error::invalid(
-                    "`add` takes a text, `update` one id and a text, `merge` several different ids, and the others only ids",
+                    "invalid delta: `add` takes a text, `update` takes one id and a text, \
+                     `merge` takes several different ids, and the other kinds take only ids",
                 ));
             }
         }
         Ok(())
     }
 
-    /// Sections and entries stand in the order of their names and ids, so that it does not matter who adds first.
+    /// Adds an entry. Sections are sorted by name and entries by id, so the result does not depend
+    /// on the order of additions.
     fn add(&mut self, section: String, text: String) {
         let mut id = id_of(&text);
         if self
@@ -177,7 +183,7 @@ impl Book {
         {
             return;
         }
-        // An entry keeps its id when it gets another text.
+        // The id may be taken, because an entry keeps its id when its text is updated.
         while self.entry(&id).is_ok() {
             id = id_of(&id);
         }
@@ -253,11 +259,12 @@ fn playbook(name: &str, path: String, text: &str, version: u64) -> Playbook {
     }
 }
 
-/// See [`UpdatePlaybook`].
+/// Applies deltas to a playbook, and creates the playbook if necessary. See [`UpdatePlaybook`].
 ///
 /// # Errors
 ///
-/// `NotFound` for an entry that is not there, `InvalidArgument` for a delta that lacks something; as a write.
+/// `NotFound` if an entry does not exist, `InvalidArgument` if a delta is incomplete, and the
+/// errors of writing a file.
 #[compile_once]
 pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
     crate::bounded("deltas", Some(ask.deltas.len().max(1)), 1, DELTAS_MAX)?;
@@ -265,7 +272,7 @@ pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
     let change = |text: Option<&str>| {
         if text.is_some_and(|text| text.lines().count() > LINES_MAX) {
             return Err(Error::limit(
-                "a playbook has at most 10,000 lines; split it",
+                "a playbook can have at most 10,000 lines; split it",
             ));
         }
         let mut book = Book::parse(text.unwrap_or(&format!("# {}\n", ask.name)));
@@ -282,11 +289,11 @@ pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
     Ok(playbook(&ask.name, path, &text, stat.version))
 }
 
-/// See [`nexus_api::GetPlaybook`].
+/// Returns a playbook. See [`nexus_api::GetPlaybook`].
 ///
 /// # Errors
 ///
-/// As a read.
+/// The errors of reading a file.
 #[compile_once]
 pub async fn get(files: &Session, name: &str) -> Result<Playbook> {
     let path = path_of(files, name)?;
@@ -294,11 +301,11 @@ pub async fn get(files: &Session, name: &str) -> Result<Playbook> {
     Ok(playbook(name, path, &text, stat.version))
 }
 
-/// See [`nexus_api::ListPlaybooks`].
+/// Lists the caller's playbooks. See [`nexus_api::ListPlaybooks`].
 ///
 /// # Errors
 ///
-/// As a read.
+/// The errors of reading a file.
 #[compile_once]
 pub async fn list(files: &Session) -> Result<Playbooks> {
     let (entries, mut playbooks) = (

@@ -1,14 +1,14 @@
-//! The memory that indexes may take.
+//! The memory budget that limits the size of the search indexes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use nexus_kernel::{Error, Result};
 
-/// Bytes that are free.
+/// A memory budget, which counts the bytes that are still free.
 pub(crate) struct Room(AtomicU64);
 
-/// Some of them, until it is dropped.
+/// Bytes reserved from a budget. They are released when the reservation is dropped.
 pub(crate) struct Taken(Arc<Room>, u64);
 
 impl Room {

@@ -1,4 +1,5 @@
-//! Searching files, and telling how far the index is.
+//! Searches files by keyword and by meaning, reports the status of the index, and returns the
+//! extracted text of a file.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -24,7 +25,7 @@ pub(crate) const LIMIT_MAX: usize = 1_000;
 const GLOBS_MAX: usize = 100;
 const COPIES_MAX: usize = 5;
 
-/// The passages of one file that were found.
+/// The matching passages of one file.
 struct Found {
     path: String,
     etag: Etag,
@@ -32,7 +33,7 @@ struct Found {
     passages: Vec<Ranked>,
 }
 
-/// Counts what the index lacks of some files.
+/// Counts of the files that are not fully indexed.
 #[derive(Default)]
 pub(crate) struct Lack {
     waiting: u64,
@@ -56,15 +57,15 @@ impl Lack {
         let all = [
             (
                 self.waiting,
-                "not read yet; ask again, or wait for the index",
+                "not indexed yet; try again, or wait for the index",
             ),
             (
                 if by_meaning { self.without_vectors } else { 0 },
-                "searched by words only, without vectors so far",
+                "searched by keyword only, because there are no vectors yet",
             ),
             (
                 self.unreadable,
-                "not readable; the status of search says why",
+                "not readable; see the search status for the cause",
             ),
         ];
         let some = all.into_iter().filter(|(count, _)| *count > 0);
@@ -79,11 +80,12 @@ impl Lack {
 
 #[compile_once]
 impl Knowledge {
-    /// See [`SearchPassages`].
+    /// Returns the passages that best match a query. See [`SearchPassages`].
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a query without a word, `Unsupported` for one by meaning without a model; as a stat of the path.
+    /// `InvalidArgument` if the query contains no words, `Unsupported` for a search by meaning
+    /// without an embedding model, and the errors of looking up the path.
     pub async fn search(&self, files: &Session, ask: SearchPassages) -> Result<SearchAnswer> {
         let (at, path) = (point(&ask.at)?, ask.path.as_deref().unwrap_or("/"));
         let (path, _) = files.locate(path, at.clone()).await?;
@@ -108,7 +110,8 @@ impl Knowledge {
         missing.extend(lacking);
         let mut hits = Vec::new();
         for file in found {
-            // As the caller: whatever the catalog said, nothing is shown that they may not read.
+            // Read the file as the caller, so that nothing unreadable is shown even if the catalog
+            // is wrong.
             if let Some(text) = self
                 .text_as_indexed(files, &file.path, file.etag, revision)
                 .await?
@@ -125,7 +128,8 @@ impl Knowledge {
         })
     }
 
-    /// Starts the index too. Answers also the words of the query, and why it has no vector.
+    /// Prepares a query for ranking, and starts the index. Also returns the query's words and, if
+    /// the query could not be embedded, the reason.
     pub(crate) async fn wanted(
         &self,
         text: &str,
@@ -134,24 +138,27 @@ impl Knowledge {
     ) -> Result<(Wanted, Query, Vec<String>)> {
         if text.len() > QUERY_BYTES_MAX {
             return Err(
-                Error::limit("a query has at most 4096 bytes; ask with a sentence or two")
+                Error::limit("a query can have at most 4096 bytes; use a sentence or two")
                     .with("bytes", text.len()),
             );
         }
         let query = Query::new(text).ok_or_else(|| {
-            Error::invalid("the query has no word; say what to look for, or use grep for signs")
+            Error::invalid(
+                "the query contains no words; use words, or use grep to search for symbols",
+            )
         })?;
         self.start()?;
         let (meaning, missing) = match (&self.index.means.meanings, mode) {
             (None, SearchMode::Meaning) => {
                 return Err(Error::unsupported(
-                    "this node has no model to search by meaning; name one in its setting `search.embedder`",
+                    "this node has no embedding model to search by meaning; configure one \
+                     with the setting `search.embedder`",
                 ));
             }
             (None, _) | (_, SearchMode::Words) => (None, Vec::new()),
             (Some(model), _) => match model.of_query(text).await {
                 Ok(meaning) => (Some(meaning), Vec::new()),
-                Err(why) => (None, vec![format!("searched by words only: {why}")]),
+                Err(why) => (None, vec![format!("searched by keyword only: {why}")]),
             },
         };
         let words = (mode != SearchMode::Meaning || meaning.is_none()).then(|| query.clone());
@@ -167,7 +174,8 @@ impl Knowledge {
         ))
     }
 
-    /// None if it has been taken from the caller or forgotten since.
+    /// Returns a file's text as it was indexed, or `None` if the caller has since lost access or
+    /// the file has been erased.
     pub(crate) async fn text_as_indexed(
         &self,
         files: &Session,
@@ -183,11 +191,11 @@ impl Knowledge {
         }
     }
 
-    /// See [`GetSearchStatus`].
+    /// Reports how much of a directory is indexed. See [`GetSearchStatus`].
     ///
     /// # Errors
     ///
-    /// As a stat of the path.
+    /// The errors of looking up the path.
     pub async fn status(&self, files: &Session, ask: GetSearchStatus) -> Result<SearchStatus> {
         let (path, _) = files
             .locate(ask.path.as_deref().unwrap_or("/"), At::Latest)
@@ -243,11 +251,12 @@ impl Knowledge {
         .await
     }
 
-    /// See [`ReadText`].
+    /// Returns the extracted text of a file. See [`ReadText`].
     ///
     /// # Errors
     ///
-    /// `WrongType` for a file without text, `InvalidArgument` for a broken or encrypted one, `LimitExceeded`; as a read.
+    /// `WrongType` if the file contains no text, `InvalidArgument` if it is damaged or encrypted,
+    /// `LimitExceeded` if it is too large, and the errors of reading a file.
     pub async fn text(&self, files: &Session, ask: ReadText) -> Result<FileText> {
         let Text { text, format } = self
             .index
@@ -261,7 +270,8 @@ impl Knowledge {
     }
 }
 
-/// Of files with one content, that with the shortest path stands for all.
+/// Ranks the visible files. Of several files with the same content, the one with the shortest path
+/// represents the rest.
 fn best(sight: &Sight, globs: &[PathPattern], wanted: &Wanted) -> (Vec<Found>, Vec<String>) {
     let is_chosen =
         |seen: &Seen<'_>| globs.is_empty() || globs.iter().any(|glob| glob.matches(&seen.path()));
@@ -353,7 +363,7 @@ fn hits_in(file: Found, Text { text, format }: &Text, query: &Query) -> Vec<Hit>
     hits.collect()
 }
 
-/// More digits would only cost a reader tokens.
+/// Rounds a score to four decimal places. More digits would only cost the reading model tokens.
 pub(crate) fn rounded(number: f32) -> f64 {
     (f64::from(number) * 1e4).round() / 1e4
 }

@@ -1,4 +1,5 @@
-//! Skills: directories with a `SKILL.md`, in three tiers.
+//! Lists, installs, imports and exports skills. A skill is a directory with a `SKILL.md`, and
+//! belongs to one of three tiers: workspace, shared or system.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +28,10 @@ use package::{MAIN, Package};
 
 const OF_WORKSPACE: &str = ".agents/skills";
 const SHARED: &str = "/skills/shared";
-/// Most skills that one needs, with those that they need.
+/// The maximum number of direct and indirect dependencies of a skill.
 const NEEDED_MAX: usize = 64;
 
-/// The tiers, as one caller has them.
+/// The directories of the tiers for one caller.
 struct Tiers<'f> {
     files: &'f Session,
     workspace: String,
@@ -64,7 +65,7 @@ impl<'f> Tiers<'f> {
         })
     }
 
-    /// The directory of a skill in the first of these that has one of its name.
+    /// Returns the skill's path in the first of `directories` that has a skill of this name.
     async fn find_in(&self, name: &str, directories: Vec<&str>) -> Result<Option<String>> {
         files::check_name("skill", name)?;
         for path in directories.iter().map(|directory| join(directory, name)) {
@@ -90,13 +91,17 @@ impl<'f> Tiers<'f> {
             false => self.find_in(name, self.directories(tier)).await?,
         };
         let path = path.ok_or_else(|| {
-            Error::not_found("there is no such skill within reach of this key; list them, or give the path of its directory on the node")
-                .with("skill", name)
+            Error::not_found(
+                "there is no such skill that this key can access; list the skills, or give \
+                 the path of the skill's directory in the zone",
+            )
+            .with("skill", name)
         })?;
         Package::read(self.files, path).await
     }
 
-    /// Adds those that they need: from beside them, else from the tiers. What `there` has is left out.
+    /// Adds the dependencies of `packages`. Each is looked up next to the skill that needs it, and
+    /// then in the tiers. Dependencies that exist in the directories `there` are skipped.
     async fn complete(&self, packages: &mut Vec<Package>, there: &[&str]) -> Result<()> {
         let (mut next, given) = (0, packages.len());
         while let Some(package) = packages.get(next) {
@@ -124,14 +129,18 @@ impl<'f> Tiers<'f> {
                     )
                     .await?;
                 let missing = || {
-                    Error::not_found("a skill that it needs is nowhere; install that first")
-                        .with("skill", &skill.name)
-                        .with("needs", name)
+                    Error::not_found(
+                        "a dependency of this skill was not found; install the dependency first",
+                    )
+                    .with("skill", &skill.name)
+                    .with("needs", name)
                 };
                 packages.push(Package::read(self.files, found.ok_or_else(missing)?).await?);
                 if packages.len() > given + NEEDED_MAX {
-                    return Err(Error::limit("it needs more than 64 other skills")
-                        .with("skill", &skill.name));
+                    return Err(
+                        Error::limit("the skill depends on more than 64 other skills")
+                            .with("skill", &skill.name),
+                    );
                 }
             }
             next += 1;
@@ -139,7 +148,8 @@ impl<'f> Tiers<'f> {
         Ok(())
     }
 
-    /// What puts them into a tier, with what they need, and what they are then.
+    /// Returns the batch steps that install the packages and their dependencies in a tier, and the
+    /// packages with their new paths.
     async fn placing(
         &self,
         mut packages: Vec<Package>,
@@ -158,7 +168,11 @@ impl<'f> Tiers<'f> {
             package.path = join(self.directory(tier), package.name());
             if self.files.exists(&package.path, At::Latest).await? {
                 if !replace {
-                    return Err(Error::already_exists("a skill of this name is there; replace it, or give the new one another name").with("path", &package.path));
+                    return Err(Error::already_exists(
+                        "a skill with this name already exists; replace it, or give the new \
+                         skill another name",
+                    )
+                    .with("path", &package.path));
                 }
                 steps.push(BatchStep::Remove {
                     path: package.path.clone(),
@@ -180,7 +194,8 @@ impl<'f> Tiers<'f> {
         if tier != SkillTier::Workspace {
             let others = |_| {
                 Error::denied(
-                    "only an administrator installs for everybody; publish the skill, and have it approved",
+                    "only an administrator can install a skill for everyone; publish the \
+                     skill and have it approved",
                 )
             };
             self.files.check_administers().await.map_err(others)?;
@@ -197,11 +212,11 @@ impl<'f> Tiers<'f> {
     }
 }
 
-/// See [`ListSkills`].
+/// Lists the skills that are available to the caller. See [`ListSkills`].
 ///
 /// # Errors
 ///
-/// Whatever the zone answers.
+/// Fails if the zone cannot be read.
 #[compile_once]
 pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
     let (tiers, mut skills) = (Tiers::of(files, ask.workspace.as_deref()), BTreeMap::new());
@@ -250,11 +265,12 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
     })
 }
 
-/// See [`GetSkill`].
+/// Returns a skill and the list of its files. See [`GetSkill`].
 ///
 /// # Errors
 ///
-/// `NotFound`; `LimitExceeded` for more than 512 files or 16 MiB.
+/// `NotFound` if the skill does not exist, and `LimitExceeded` if it has more than 512 files or 16
+/// MiB.
 #[compile_once]
 pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
@@ -262,7 +278,8 @@ pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
     Ok(package.described(tiers.tier_of(&package.path)))
 }
 
-/// The path of a file, if a valid skill of this name has it. Of the contents, only `SKILL.md` is read.
+/// Returns the path of `file` if it belongs to a valid skill of this name. Only the content of
+/// `SKILL.md` is read.
 #[doc(hidden)]
 #[compile_once]
 pub async fn locate_file(
@@ -281,11 +298,12 @@ pub async fn locate_file(
     Ok(has_it.then(|| join(&package.path, file)))
 }
 
-/// See [`InstallSkill`].
+/// Copies a skill and its dependencies into a tier. See [`InstallSkill`].
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for one that is not valid, `NotFound` for one that it needs, `AlreadyExists`; as a write.
+/// `InvalidArgument` if the skill is invalid, `NotFound` if a dependency is missing,
+/// `AlreadyExists` if the name is taken, and the errors of writing a file.
 #[compile_once]
 pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
@@ -294,11 +312,11 @@ pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {
     tiers.install(vec![package], ask.tier, ask.replace).await
 }
 
-/// Installs a new skill of one file.
+/// Installs a new skill that consists of only a `SKILL.md`.
 ///
 /// # Errors
 ///
-/// As [`install`].
+/// The same as for [`install`].
 #[compile_once]
 pub async fn create(
     files: &Session,
@@ -324,11 +342,11 @@ pub async fn create(
         .await
 }
 
-/// See [`ImportSkills`].
+/// Installs the skills in a ZIP archive. See [`ImportSkills`].
 ///
 /// # Errors
 ///
-/// As [`install`]; `InvalidArgument` for what is no archive of skills.
+/// `InvalidArgument` if the data is not an archive of skills, and the errors of [`install`].
 #[compile_once]
 pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
     let packages = computed(move || archive::unpack(&ask.zip)).await??;
@@ -347,11 +365,11 @@ pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
     }
 }
 
-/// See [`ExportSkill`].
+/// Packs a skill into a ZIP archive. See [`ExportSkill`].
 ///
 /// # Errors
 ///
-/// As [`get`].
+/// The same as for [`get`].
 #[compile_once]
 pub async fn export(files: &Session, ask: ExportSkill) -> Result<SkillArchive> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());

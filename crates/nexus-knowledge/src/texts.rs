@@ -1,4 +1,5 @@
-//! The text of a file, and the store that spares making it twice.
+//! Extracts the text of files, and caches parsed texts and vectors in a store so that they are
+//! computed only once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,29 +15,33 @@ use tokio::sync::RwLock;
 use crate::computed;
 use crate::parser::{Parsed, Parser};
 
-/// The first read of a file takes so much: most are whole then, and of a film little is fetched.
+/// The size of the first read of a file. It covers most files entirely, and fetches little of a
+/// large binary file such as a video.
 const FIRST_BYTES: u64 = 16 * HEAD_BYTES as u64;
-/// Kinds in the store. The number rises when parsers or passages change.
+/// The kinds of entries in the store. Increase the number when a parser or the splitting into
+/// passages changes.
 const TEXT: &str = "text-1";
 pub(crate) const VECTORS: &str = "vectors-1";
 const CONTENTS_PAGE: usize = 1_000;
-/// Far longer than parsing or embedding one file takes.
+/// How long an erased content is kept out of the store. This is far longer than parsing or
+/// embedding one file takes.
 const FORGOTTEN_FOR: Duration = Duration::from_hours(24);
 
 pub(crate) struct Texts {
     parser: Arc<Parser>,
     store: Option<Arc<dyn DerivedStore>>,
-    /// Nothing of these is stored again by who has read them before.
+    /// Prevents a task that read a content before its erasure from storing derived data afterwards.
     forgotten: RwLock<Forgotten>,
 }
 
-/// The contents that were erased lately, and when.
+/// The recently erased contents, each with the time of its erasure.
 #[derive(Default)]
 struct Forgotten(HashMap<Etag, Instant>);
 
 impl Forgotten {
     fn add(&mut self, contents: &[Etag], now: Instant) {
-        // Only before the table would grow, so that a long series of erasures is not quadratic.
+        // Prune only when the table would otherwise grow, so that a long series of erasures does
+        // not take quadratic time.
         if self.0.len() + contents.len() > self.0.capacity() {
             self.0.retain(|_, erased| now - *erased < FORGOTTEN_FOR);
             self.0.reserve(self.0.len());
@@ -45,14 +50,14 @@ impl Forgotten {
     }
 }
 
-/// A file of which the beginning has been read.
+/// A file whose first bytes have been read.
 pub(crate) struct Opened {
     path: String,
     at: At,
     pub stat: Stat,
     pub etag: Etag,
     first: Bytes,
-    /// None if it has no text.
+    /// The file's format, or `None` if it contains no text.
     pub format: Option<Format>,
 }
 
@@ -61,12 +66,13 @@ pub(crate) struct Text {
     pub format: Format,
 }
 
-/// Whatever is known of a content, only who may read it gets past this.
+/// Reads the start of a file as the caller. This is also the permission check that guards cached
+/// data about the content.
 pub(crate) async fn open(files: &Session, path: &str, at: At) -> Result<Opened> {
     let FileBytes { stat, bytes } = files.read_range(path, at.clone(), 0..FIRST_BYTES).await?;
     let etag = stat
         .etag
-        .ok_or_else(|| Error::wrong_type("this is no file").with("path", path))?;
+        .ok_or_else(|| Error::wrong_type("this is not a file").with("path", path))?;
     let format = Format::of(Format::by_name(path), &bytes);
     Ok(Opened {
         path: path.to_owned(),
@@ -87,7 +93,7 @@ impl Opened {
         match file.stat.etag == Some(self.etag) {
             true => Ok(file.bytes),
             false => Err(Error::conflict(
-                "the file changed while it was read; ask again",
+                "the file changed while it was being read; try again",
             )),
         }
     }
@@ -115,7 +121,10 @@ impl Texts {
 
     pub(crate) async fn of(&self, files: &Session, file: Opened) -> Result<Text> {
         let format = file.format.ok_or_else(|| {
-            Error::wrong_type("it has no text: it is a picture, a program, an archive or the like")
+            Error::wrong_type(
+                "the file contains no text; it is an image, a program, an archive or another \
+                 binary file",
+            )
         })?;
         let text = match (format.needs_parser(), file.stat.size) {
             (true, ..=nexus_fs::READ_WHOLE_BYTES_MAX) => self
@@ -124,7 +133,7 @@ impl Texts {
                 .map_err(Error::invalid)?,
             (true, _) => {
                 return Err(Error::limit(
-                    "a document of more than 64 MiB is not parsed; split it",
+                    "documents larger than 64 MiB are not parsed; split the document",
                 ));
             }
             (false, ..=FIRST_BYTES) => nexus_documents::text(format, &file.first)?,
@@ -134,7 +143,7 @@ impl Texts {
             }
             (false, _) => {
                 return Err(Error::limit(
-                    "it has more than 16 MiB of text; split it, or use grep",
+                    "the file has more than 16 MiB of text; split it, or use grep",
                 ));
             }
         };
@@ -151,18 +160,18 @@ impl Texts {
         self.keep(
             etag,
             &kind,
-            serde_json::to_vec(&parsed).expect("it is a text"),
+            serde_json::to_vec(&parsed).expect("a string is always serialisable"),
         )
         .await;
         Ok(parsed)
     }
 
-    /// Whether the store has ever kept anything.
+    /// Returns whether the store has ever held an entry.
     pub(crate) fn is_stored(&self) -> bool {
         self.store.as_ref().is_some_and(|store| store.is_in_use())
     }
 
-    /// Without the store all goes on, more slowly.
+    /// Returns a cached value. A store failure is logged and treated as a cache miss.
     pub(crate) async fn kept(&self, etag: Etag, kind: &str) -> Option<Vec<u8>> {
         let kept = self
             .store
@@ -170,10 +179,8 @@ impl Texts {
             .filter(|store| store.is_in_use())?
             .get(&etag.to_string(), kind)
             .await;
-        kept.inspect_err(
-            |error| tracing::warn!(%error, "what search has worked out cannot be read"),
-        )
-        .ok()?
+        kept.inspect_err(|error| tracing::warn!(%error, "cannot read from the search cache"))
+            .ok()?
     }
 
     pub(crate) async fn keep(&self, etag: Etag, kind: &str, value: Vec<u8>) {
@@ -184,7 +191,7 @@ impl Texts {
             .filter(|_| !forgotten.0.contains_key(&etag))
             && let Err(error) = store.put(&etag.to_string(), kind, value).await
         {
-            tracing::warn!(%error, "what search has worked out cannot be kept");
+            tracing::warn!(%error, "cannot write to the search cache");
         }
     }
 
@@ -200,7 +207,7 @@ impl Texts {
         }
     }
 
-    /// Removes what was made of contents that are not in use.
+    /// Removes the cached data of contents that are no longer in use.
     pub(crate) async fn sweep(&self, is_in_use: impl Fn(Etag) -> bool) -> Result<()> {
         let Some(store) = self.store.as_ref().filter(|store| store.is_in_use()) else {
             return Ok(());

@@ -1,7 +1,8 @@
-//! How much of a model's context a text takes.
+//! Estimates how many tokens a text takes in a model's context.
 
-/// An estimate for any model: English prose has about four characters a token, while digits and punctuation have fewer,
-/// and other scripts about one.
+/// Returns a token estimate that is independent of the model. It assumes four characters per token
+/// for English prose, two for digits, punctuation and alphabets such as Cyrillic, and one for other
+/// scripts.
 pub(crate) fn tokens(text: &str) -> usize {
     let quarters = |character: char| match character {
         'a'..='z' | 'A'..='Z' | ' ' => 1,

@@ -1,6 +1,8 @@
-//! Trajectories: `ID.jsonl` in a personal directory below `trajectories`, with an event on each line.
+//! Trajectories, which record what an agent did for one task. Each is a file `ID.jsonl` with one
+//! event per line, in a personal directory below `trajectories`.
 //!
-//! Earlier versions wrote them directly into `trajectories`, where they are still found.
+//! Earlier versions of Nexus wrote these files directly into `trajectories`, so that directory is
+//! searched too.
 
 use nexus_api::path::join;
 use nexus_api::personal::{AGENTS, USERS};
@@ -23,14 +25,14 @@ const DIRECTORY: &str = "trajectories";
 const EXTENSION: &str = ".jsonl";
 const IN_PROGRESS: &str = "in_progress";
 const EVENT_BYTES_MAX: usize = 256 << 10;
-/// A listing looks at so many of the newest.
+/// A listing examines at most this many of the newest trajectories.
 const LOOKED_AT_MAX: usize = 10_000;
 
 fn own(files: &Session) -> String {
     at_home(files, &format!("{DIRECTORY}/{}", own_directory(files)))
 }
 
-/// Every directory of trajectories that the caller sees.
+/// Returns every trajectory directory that is visible to the caller.
 async fn directories(files: &Session) -> Result<Vec<String>> {
     let root = at_home(files, DIRECTORY);
     let mut all = Vec::new();
@@ -43,7 +45,8 @@ async fn directories(files: &Session) -> Result<Vec<String>> {
     Ok(all)
 }
 
-/// The caller's own comes first, so that nobody can put another trajectory in its place.
+/// Returns the path of a trajectory. The caller's own directory is checked first, so that nobody
+/// else can substitute a trajectory with the same id.
 async fn path_of(files: &Session, id: &str) -> Result<String> {
     check_name("id", id)?;
     let path_in = |directory: &str| format!("{directory}/{id}{EXTENSION}");
@@ -70,11 +73,11 @@ fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
         time: Some(files.now()),
         ..event
     };
-    let line = serde_json::to_string(&event).expect("it is plain data") + "\n";
+    let line = serde_json::to_string(&event).expect("an event is always serialisable") + "\n";
     match line.len() {
         ..=EVENT_BYTES_MAX => Ok(line),
         bytes => Err(
-            Error::limit("an event has at most 256 KiB; write the rest to a file")
+            Error::limit("an event can have at most 256 KiB; write the rest to a file")
                 .with("bytes", bytes),
         ),
     }
@@ -90,7 +93,7 @@ fn events_in(path: &str, text: &str) -> Result<Vec<TrajectoryEvent>> {
         .filter(|(_, line)| !line.trim().is_empty());
     let event = |(number, line): (usize, &str)| {
         serde_json::from_str(line).map_err(|why| {
-            Error::invalid("a line of this trajectory is no event; mend or remove it")
+            Error::invalid("a line of this trajectory is not a valid event; fix or remove the line")
                 .with("path", path)
                 .with("line", number)
                 .with("problem", why)
@@ -125,11 +128,11 @@ fn summarize(id: &str, path: &str, events: Vec<TrajectoryEvent>) -> Trajectory {
 
 #[compile_once]
 impl Knowledge {
-    /// See [`StartTrajectory`].
+    /// Creates a trajectory for a task. See [`StartTrajectory`].
     ///
     /// # Errors
     ///
-    /// As a write.
+    /// The errors of writing a file.
     pub async fn start_trajectory(
         &self,
         files: &Session,
@@ -159,11 +162,13 @@ impl Knowledge {
         parse(&id, &path, &text)
     }
 
-    /// See [`AddToTrajectory`]. The answer has only the new event.
+    /// Appends an event to a trajectory. The returned trajectory lists only the new event. See
+    /// [`AddToTrajectory`].
     ///
     /// # Errors
     ///
-    /// `NotFound`; `Conflict` for a step after its end; as a write.
+    /// `NotFound` if the trajectory does not exist, `Conflict` for a step after it has ended, and
+    /// the errors of writing a file.
     pub async fn add_to_trajectory(
         &self,
         files: &Session,
@@ -178,9 +183,11 @@ impl Knowledge {
             let has_ended = before.iter().any(|event| event.kind == Happened::End);
             *events.lock() = before;
             match kind {
-                Happened::Start => Err(Error::invalid("a trajectory has one start; begin another")),
+                Happened::Start => Err(Error::invalid(
+                    "this trajectory has already started; start a new trajectory instead",
+                )),
                 Happened::Step | Happened::End if has_ended => Err(Error::conflict(
-                    "this trajectory has ended; give feedback, or begin another",
+                    "this trajectory has ended; add feedback, or start a new trajectory",
                 )),
                 _ => Ok(format!("{}\n{line}", text.trim_end())),
             }
@@ -193,27 +200,27 @@ impl Knowledge {
         Ok(trajectory)
     }
 
-    /// See [`nexus_api::GetTrajectory`].
+    /// Returns a trajectory with all its events. See [`nexus_api::GetTrajectory`].
     ///
     /// # Errors
     ///
-    /// As a read; `InvalidArgument` for a line that is no event.
+    /// `InvalidArgument` if a line is not a valid event, and the errors of reading a file.
     pub async fn trajectory(&self, files: &Session, id: &str) -> Result<Trajectory> {
         read(files, id, &path_of(files, id).await?).await
     }
 
-    /// See [`ListTrajectories`].
+    /// Lists trajectories, newest first and without their steps. See [`ListTrajectories`].
     ///
     /// # Errors
     ///
-    /// Whatever the zone answers.
+    /// Fails if the zone cannot be read.
     pub async fn trajectories(
         &self,
         files: &Session,
         ask: ListTrajectories,
     ) -> Result<Trajectories> {
         let (limit, mut trajectories) = (bounded("limit", ask.limit, 50, LIMIT_MAX)?, Vec::new());
-        // An id begins with its time.
+        // An id starts with its creation time, so sorting by id sorts by age.
         let mut newest = Vec::new();
         for directory in directories(files).await? {
             for entry in files::entries(files, &directory).await? {
@@ -226,7 +233,7 @@ impl Knowledge {
         }
         for (id, path) in &newest {
             let found = match read(files, id, path).await {
-                // Asking for that one says why.
+                // Skip an unreadable trajectory. Requesting it by its id reports the error.
                 Err(error)
                     if matches!(error.kind(), Kind::InvalidArgument | Kind::LimitExceeded) =>
                 {

@@ -1,14 +1,16 @@
-//! Whether two texts say the same.
+//! Normalises texts to detect duplicate memories and playbook entries.
 //!
-//! A correction is most like what it corrects: `./build` and `/build`, `-d` and `-D`, "blocking" and "blocked". So no likeness
-//! by numbers decides, and no stem: what is taken for the same is lost.
+//! The comparison is deliberately strict, with no similarity threshold and no stemming. A
+//! correction closely resembles the text that it corrects (`./build` and `/build`, `-d` and `-D`,
+//! "blocking" and "blocked"), and would be lost if it counted as a duplicate.
 
-/// Their absence changes nothing of what is said.
+/// Filler words, which can be dropped without changing the meaning.
 const IDLE: [&str; 9] = [
     "a", "an", "the", "that", "very", "really", "just", "actually", "please",
 ];
 
-/// The same for texts that differ only in spaces, idle words, the case of words, and the punctuation after one.
+/// Returns a normal form that is equal for texts that differ only in white space, filler words, the
+/// case of words, and punctuation after a word.
 pub(crate) fn gist(text: &str) -> String {
     let mut gist = String::new();
     for (number, token) in text.split_whitespace().enumerate() {
@@ -18,7 +20,8 @@ pub(crate) fn gist(text: &str) -> String {
         } else {
             token
         };
-        // Short ones are units and names, like `Mb`, `MB` and plan `A`.
+        // Short words keep their case, because they are often units or names, such as `Mb`, `MB`
+        // and plan `A`.
         let is_prose =
             word.chars().all(char::is_alphabetic) && (number == 0 || word.chars().count() > 2);
         let word = if is_prose {
@@ -34,7 +37,7 @@ pub(crate) fn gist(text: &str) -> String {
     gist
 }
 
-/// With single spaces between its words.
+/// Returns the text with single spaces between its words.
 pub(crate) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

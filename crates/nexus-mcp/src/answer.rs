@@ -1,14 +1,15 @@
-//! What tools answer: text of a bounded length, that says how to go on where it was cut.
+//! Tool results: text of bounded length that explains how to continue if it was truncated, images,
+//! and errors.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use nexus_kernel::{Error, Outcome};
 use rmcp::model::{CallToolResult, ContentBlock};
 
-/// Most bytes of text in an answer: about 15,000 tokens. Programs of agents refuse or cut what is much
-/// longer.
+/// The maximum size of a result's text, which is about 15,000 tokens. MCP clients reject or
+/// truncate much longer results.
 pub(crate) const TEXT_BYTES_MAX: usize = 60_000;
-/// Longest line that is usually shown whole.
+/// The default length at which a line is truncated.
 pub(crate) const LINE_BYTES_MAX: usize = 2_000;
 
 pub(crate) enum Answer {
@@ -29,9 +30,10 @@ impl From<Answer> for CallToolResult {
     }
 }
 
-/// An error as the agent reads it: what failed, on what, and what to do.
+/// Converts an error into a tool result for the agent to read.
 pub(crate) fn refusal(error: &Error) -> CallToolResult {
-    // A model that is given the current etag retries with it, and overwrites content that it has never seen.
+    // Leave out etags. A model that is given the current etag retries with it, and overwrites
+    // content that it has never seen.
     let facts = error
         .context()
         .iter()
@@ -44,7 +46,7 @@ pub(crate) fn refusal(error: &Error) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(shown.to_string())])
 }
 
-/// Lines, as many as fit into an answer.
+/// Collects lines until the result is full.
 #[derive(Default)]
 pub(crate) struct Lines {
     text: String,
@@ -52,12 +54,12 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Adds a line, unless the answer is full.
+    /// Adds a line and returns `true`, or returns `false` if the result is full.
     pub(crate) fn add(&mut self, line: &str) -> bool {
         self.add_up_to(line, LINE_BYTES_MAX)
     }
 
-    /// As [`add`](Self::add), with another limit for the line.
+    /// Like [`add`](Self::add), but truncates the line at `bytes_max`.
     pub(crate) fn add_up_to(&mut self, line: &str, bytes_max: usize) -> bool {
         let shown = shortened(line, bytes_max);
         if self.text.len() + shown.len() > TEXT_BYTES_MAX {
@@ -69,7 +71,7 @@ impl Lines {
         true
     }
 
-    /// The lines with a last one about them.
+    /// Returns the lines followed by a closing note.
     pub(crate) fn and(self, note: &str) -> Answer {
         Answer::Text(self.text_and(note))
     }

@@ -1,7 +1,8 @@
-//! What a client has read, where no session of the protocol remembers it.
+//! Tracks which files a client has read when there is no MCP connection to hold that state.
 //!
-//! Protocol 2026-07-28 has no sessions. A client can name its conversation in a header instead, as `nexus mcp` does
-//! with a name for its process. A key is not enough: two conversations with one key have read different things.
+//! MCP 2026-07-28 is stateless. A client can instead name its conversation in a header, as
+//! `nexus mcp` does with one name per process. The API key alone is not enough, because two
+//! conversations that share a key have read different files.
 
 use std::sync::Arc;
 
@@ -19,12 +20,13 @@ use crate::shares::{self, Shares};
 const CONVERSATION: &str = "x-nexus-conversation";
 const NAME_BYTES_MAX: usize = 256;
 
-/// By owner and name.
+/// The read history of each conversation, keyed by owner and conversation name.
 #[derive(Default)]
 pub(crate) struct Conversations(Mutex<Shares<(String, Vec<u8>), Seen>>);
 
 impl Conversations {
-    /// What the sender of a request has read; none if nothing links this request to earlier ones.
+    /// Returns the read history of a request's sender, or `None` if nothing links the request to
+    /// earlier requests.
     pub(crate) fn of(
         &self,
         context: &Context,
@@ -35,12 +37,13 @@ impl Conversations {
         let name = match (headers.get(CONVERSATION), &context.session) {
             (Some(name), _) if (1..=NAME_BYTES_MAX).contains(&name.len()) => name.as_bytes(),
             (Some(_), _) => {
-                let error = Error::invalid("the name of a conversation must have 1 to 256 bytes");
+                let error = Error::invalid("a conversation name must be 1 to 256 bytes long");
                 return Err(error.with("header", CONVERSATION));
             }
             (None, _) if headers.contains_key(SESSION) => return Ok(Some(Arc::clone(session))),
             (None, Some(run)) => run.as_bytes(),
-            // `write_file` takes no etag and replaces unread files, so the key's reads can only make it safer.
+            // Share one history per key. `write_file` takes no etag and replaces unread files, so
+            // knowing the key's reads can only make it safer.
             (None, None) if profile == Profile::Filesystem => &[],
             (None, None) => return Ok(None),
         };

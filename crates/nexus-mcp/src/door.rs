@@ -1,4 +1,5 @@
-//! The server's side of the protocol.
+//! The MCP server handler, which routes requests for tools, prompts, resources, skills and
+//! subscriptions.
 
 use std::io;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
 use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills, workflows};
 
-/// One session of a client; of a protocol without sessions, one request.
+/// The handler of one MCP connection or, with a stateless protocol version, of one request.
 pub struct Door {
     dispatcher: Arc<dyn Dispatcher>,
     profile: Profile,
@@ -38,7 +39,8 @@ pub struct Door {
 }
 
 impl Door {
-    /// Opens a door for each session, up to `sessions_max` at a time.
+    /// Returns a factory that creates a handler for each MCP connection, up to `sessions_max` at a
+    /// time.
     pub(crate) fn opener(
         dispatcher: Arc<dyn Dispatcher>,
         profile: Profile,
@@ -47,9 +49,9 @@ impl Door {
     ) -> impl Fn() -> io::Result<Self> + Clone {
         let conversations = Arc::<Conversations>::default();
         move || {
-            // Each open door holds one reference.
+            // Each live handler holds one reference.
             if Arc::strong_count(&conversations) > sessions_max {
-                let message = "too many sessions are open; end some, or try later";
+                let message = "too many MCP connections are open; close some, or try again later";
                 return Err(io::Error::other(message));
             }
             Ok(Self {
@@ -88,20 +90,19 @@ impl Door {
         })
     }
 
-    /// The files as the caller of this request sees them.
+    /// Returns a client that accesses the zone as the caller of this request.
     fn files(&self, request: &RequestContext<RoleServer>) -> Result<Files, ErrorData> {
         let (dispatcher, context) = (Arc::clone(&self.dispatcher), caller(request)?.1);
         Ok(Files(ZoneClient::new(dispatcher, context.clone())))
     }
 }
 
-/// The HTTP request of a message, and who sent it.
+/// Returns the HTTP request that carried a message, and the caller's identity.
 fn caller(request: &RequestContext<RoleServer>) -> Result<(&Parts, &Context), ErrorData> {
     let parts = request.extensions.get::<Parts>();
     let caller = parts.and_then(|parts| Some((parts, parts.extensions.get::<Context>()?)));
-    caller.ok_or_else(|| {
-        ErrorData::invalid_request("the request came without the identity of its caller", None)
-    })
+    caller
+        .ok_or_else(|| ErrorData::invalid_request("the request does not identify its caller", None))
 }
 
 impl ServerHandler for Door {
@@ -110,7 +111,7 @@ impl ServerHandler for Door {
             .enable_tools()
             .enable_resources()
             .enable_resources_subscribe();
-        // They speak of tools that the other profiles lack.
+        // The prompts refer to tools that the other profiles lack.
         let mut capabilities = match self.profile {
             Profile::Files => capabilities.enable_prompts().build(),
             _ => capabilities.build(),
@@ -159,7 +160,7 @@ impl ServerHandler for Door {
             })?;
             Box::pin(workflows::run(&call, workflow, arguments))
         };
-        // Who cancels a call, or goes away, wants no more done for it.
+        // Stop the work if the client cancels the call or disconnects.
         let answer = context.ct.run_until_cancelled(work);
         let Some(answer) = answer.await else {
             return Err(ErrorData::internal_error("the call was cancelled", None));
@@ -221,7 +222,7 @@ impl ServerHandler for Door {
         context: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
         let (call, uri) = (self.call(&context)?, &request.uri);
-        // A skill is bounded as a whole.
+        // A skill's files need no size limit here, because the skill as a whole has one.
         let (path, bytes_max) = match uri.starts_with(skills::SCHEME) {
             true => (skills::path(&call, uri).await, u64::MAX),
             false => (resources::path(uri), resources::BYTES_MAX),

@@ -1,4 +1,5 @@
-//! One profile served over HTTP, with a bounded number of sessions.
+//! Serves one tool profile over HTTP, and limits the number of MCP connections by evicting old
+//! ones.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,8 +23,9 @@ use crate::{Operations, Profile, SESSIONS_MAX, Service, config, session_manager}
 
 pub(crate) const SESSION: &str = "mcp-session-id";
 
-/// Like [`service`](crate::service), but a new session is never refused. Many clients never end their sessions, so
-/// beyond [`SESSIONS_MAX`] the key that has the most loses its least recently used one.
+/// An MCP endpoint that, unlike [`service`](crate::service), never refuses a new MCP connection.
+/// Many clients never close their connections, so above [`SESSIONS_MAX`] the key with the most
+/// connections loses its least recently used one.
 #[derive(Clone)]
 pub struct Endpoint {
     service: Service,
@@ -32,7 +34,8 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Serves a zone with these tools until `closing`.
+    /// Creates an endpoint that serves a zone with the tools of `profile` until `closing` is
+    /// cancelled.
     #[must_use]
     pub fn new(
         zone: Zone,
@@ -44,7 +47,7 @@ impl Endpoint {
         Self::with_dispatcher(dispatcher, profile, operations, closing)
     }
 
-    /// The same, for the zone that `dispatcher` answers for.
+    /// Like [`new`](Self::new), but sends the tools' requests to `dispatcher`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_dispatcher(
@@ -62,7 +65,7 @@ impl Endpoint {
         }
     }
 
-    /// Answers a request that has a [`Context`] among its extensions.
+    /// Handles an HTTP request, which must have the caller's [`Context`] among its extensions.
     pub async fn handle(
         &self,
         request: Request<Full<Bytes>>,
@@ -79,7 +82,7 @@ impl Endpoint {
         if ends_session && response.status() == StatusCode::ACCEPTED {
             *response.status_mut() = StatusCode::NO_CONTENT;
         }
-        // The session is busy for as long as the response streams.
+        // The MCP connection counts as busy for as long as the response is streaming.
         response.map(|body| {
             let holding = body.map_err(move |error| {
                 let _held = &busy;
@@ -97,7 +100,8 @@ impl Endpoint {
                 return;
             }
             sessions.retain(|id| open.contains_key(id));
-            // A client that hung up during `initialize` has left a session without an owner.
+            // A client that disconnected during `initialize` has left an MCP connection without an
+            // owner.
             for id in open.keys() {
                 if !sessions.contains(id) {
                     sessions.insert(Arc::clone(id), String::new());
@@ -106,7 +110,7 @@ impl Endpoint {
             std::iter::from_fn(|| sessions.evict(SESSIONS_MAX)).collect()
         };
         for id in evicted {
-            // The session is removed even if its worker cannot be told.
+            // The MCP connection is removed even if its worker cannot be notified.
             _ = self.manager.close_session(&id).await;
         }
     }

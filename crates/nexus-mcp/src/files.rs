@@ -1,4 +1,4 @@
-//! The requests that several tools send.
+//! Helpers for the file requests that several MCP tools send to a zone.
 
 use std::ops::Deref;
 
@@ -16,10 +16,10 @@ use nexus_types::Etag;
 
 use crate::lookalike;
 
-/// The largest page of a listing.
+/// The maximum number of entries in one page of a listing.
 const PAGE_MAX: usize = 10_000;
 
-/// A zone as the caller of one message reaches it.
+/// A client that accesses a zone as the caller of one MCP message.
 pub(crate) struct Files(pub(crate) ZoneClient);
 
 impl Deref for Files {
@@ -40,7 +40,7 @@ impl Files {
         self.call(ask!(StatPath { path, no_follow })).await
     }
 
-    /// All entries of a listing. Its pages are fetched as they are needed.
+    /// Streams all entries of a listing, and fetches pages on demand.
     pub(crate) fn entries(&self, mut listing: ListDirectory) -> BoxStream<'_, Result<DirEntry>> {
         listing.limit = Some(PAGE_MAX);
         Box::pin(try_stream! {
@@ -74,7 +74,8 @@ impl Files {
         self.call(write).await
     }
 
-    /// Creates a file and its directories, unless its name or a lookalike is taken.
+    /// Creates a file and its parent directories. Fails if the name, or a name that looks
+    /// identical, already exists.
     pub(crate) async fn create(&self, path: &str, text: String) -> Result<Changed> {
         lookalike::check_new(self, path).await?;
         let options = ask!(WriteOptions {
@@ -84,7 +85,8 @@ impl Files {
         self.write(path, text.into(), options).await
     }
 
-    /// Writes a content that was made from `base`, and keeps what others have changed since.
+    /// Writes content that was derived from the version `base`, and merges in the changes that
+    /// others have made since.
     pub(crate) async fn merge(&self, path: &str, new: Bytes, base: Etag) -> Result<MergedWrite> {
         let write = ask!(WriteBasedOn {
             path: path.into(),
@@ -94,7 +96,7 @@ impl Files {
         self.call(write).await
     }
 
-    /// Never replaces what is at `to`.
+    /// Renames a file or a directory. Fails if `to` exists.
     pub(crate) async fn rename(&self, from: &str, to: &str, parents: bool) -> Result<Changed> {
         let rename = ask!(Rename {
             from: from.into(),
@@ -105,13 +107,14 @@ impl Files {
         self.call(rename).await
     }
 
-    /// Removes a file or a directory in one commit, so that one undo brings it back.
+    /// Removes a file or a directory in one commit, so that one undo restores it.
     pub(crate) async fn remove(&self, path: &str, recursive: bool) -> Result<Revision> {
         let (is_directory, path) = (self.lstat(path).await?.is_dir(), path.into());
         if !is_directory {
             return Ok(self.call(ask!(Remove { path })).await?.revision);
         }
-        // `Remove` would take a directory of a mounted store apart in many commits. A batch refuses that.
+        // In an attached store, `Remove` would delete a directory in many commits. A batch fails
+        // there instead.
         let steps = vec![BatchStep::Remove {
             path,
             recursive,
@@ -125,7 +128,7 @@ pub(crate) fn etag_of(stat: &Stat) -> Option<Etag> {
     stat.etag.as_ref()?.parse().ok()
 }
 
-/// The etag of the content that a write has left.
+/// Returns the file's etag after a write.
 pub(crate) fn etag_after(changed: &Changed) -> Option<Etag> {
     etag_of(changed.stat.as_ref()?)
 }

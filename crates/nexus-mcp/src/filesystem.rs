@@ -1,8 +1,8 @@
-//! The tools of the reference filesystem server, under its names and with its answers, so that a program or
-//! a prompt that was made for it works on these files unchanged.
+//! The profile that imitates the reference MCP filesystem server. It has the same tool names and
+//! results, so that clients and prompts written for that server work unchanged.
 //!
-//! `tools.json` describes them as `@modelcontextprotocol/server-filesystem` 2026.8.31 does. What the caller's
-//! key is for stands in the place of the allowed directories.
+//! `tools.json` describes the tools as `@modelcontextprotocol/server-filesystem` 2026.8.31 does.
+//! The allowed directories are those that the caller's key is restricted to.
 
 use std::sync::LazyLock;
 
@@ -49,13 +49,13 @@ pub(crate) fn find(name: &str) -> Option<Run> {
     })
 }
 
-/// The arguments of a tool that takes nothing but a path.
+/// The arguments of a tool that takes only a path.
 #[derive(Deserialize)]
 struct OnePath {
     path: String,
 }
 
-/// An answer in both forms, text and JSON.
+/// Returns a result that has the text both as plain content and as structured content.
 fn told(text: impl Into<String>) -> CallToolResult {
     let text = text.into();
     let mut told = CallToolResult::success(vec![ContentBlock::text(&text)]);
@@ -63,7 +63,7 @@ fn told(text: impl Into<String>) -> CallToolResult {
     told
 }
 
-/// The directories that the caller's key is for.
+/// Returns the directories that the caller's key is restricted to.
 fn allowed_directories<'c>(call: &'c Call<'_>) -> Vec<&'c str> {
     let others = call.files.context().principal.prefixes().skip(1);
     std::iter::once(place::home(&call.files))
@@ -71,7 +71,7 @@ fn allowed_directories<'c>(call: &'c Call<'_>) -> Vec<&'c str> {
         .collect()
 }
 
-/// The path that is meant, if the caller may go there.
+/// Resolves a path argument, and checks that it is inside the allowed directories.
 fn path(call: &Call<'_>, asked: &str) -> Result<String> {
     let path = call.path(if asked.is_empty() { "." } else { asked })?;
     let allowed = allowed_directories(call);
@@ -84,8 +84,8 @@ fn path(call: &Call<'_>, asked: &str) -> Result<String> {
     Ok(path)
 }
 
-/// What Node says where nothing is, or something of another kind, as prompts and programs look for it; other
-/// errors stay as they are.
+/// Rewrites errors about a missing, existing or wrongly typed entry in the words of Node.js,
+/// because prompts and clients match on them. Other errors are unchanged.
 fn as_node_says(error: Error, doing: &str, path: &str) -> Error {
     let problem = match error.kind() {
         Kind::NotFound => "ENOENT: no such file or directory",

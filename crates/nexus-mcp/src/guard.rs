@@ -1,6 +1,7 @@
-//! Holds `call_operation` to the rule of the tools: it replaces nothing that the model has not seen.
+//! Applies the file tools' safety rule to `call_operation`: a request never replaces content that
+//! the model has not seen.
 //!
-//! The rule goes into the request as a precondition, so that it is the commit that checks it.
+//! The rule is added to the request as preconditions, so that the commit checks it atomically.
 
 use nexus_api::path::below;
 use nexus_kernel::{Error, Kind, Result};
@@ -11,17 +12,17 @@ use crate::text_file::TextFile;
 use crate::tools::Call;
 use crate::tools::change::{base_of, unread};
 
-/// What has to be done with the answer of a guarded request.
+/// The state that is needed to process the response to a guarded request.
 #[derive(Default)]
 pub(crate) struct Guard {
-    /// The request was told not to replace something that it would have replaced.
+    /// Whether the guard forbade a replacement that the original request allowed.
     is_restricted: bool,
-    /// The steps of a batch that write a file: their index and path.
+    /// The index and the path of each batch step that writes a file.
     writes: Vec<(usize, String)>,
 }
 
 impl Guard {
-    /// Adds preconditions to a request. What is malformed is left for the operation to refuse.
+    /// Adds preconditions to a request. Malformed arguments are left for the operation to reject.
     pub(crate) async fn apply(
         call: &Call<'_>,
         name: &str,
@@ -48,7 +49,7 @@ impl Guard {
     async fn batch(&mut self, call: &Call<'_>, steps: &mut [Value]) -> Result<()> {
         let mut vacated: Vec<String> = Vec::new();
         for (index, step) in steps.iter_mut().enumerate() {
-            // serde would also take a list of the values, which has no names to check.
+            // serde would also accept an array of values, which has no field names to check.
             let step = step.as_object_mut().ok_or_else(|| {
                 Error::invalid("each step of a batch must be an object").with("step", index)
             })?;
@@ -71,7 +72,7 @@ impl Guard {
         Ok(())
     }
 
-    /// An exchange stays possible, as it loses nothing.
+    /// Forbids replacing the destination. An exchange is still allowed, because it loses nothing.
     fn keep_destination(&mut self, request: &mut JsonObject) {
         let replace = request.entry("replace").or_insert_with(|| "allow".into());
         if *replace == "allow" || replace.get("allow").is_some() {
@@ -107,19 +108,21 @@ impl Guard {
         Ok(())
     }
 
-    /// Says why a request failed, if the reason is a precondition that the model did not ask for.
+    /// Adds a hint to an error that was caused by a precondition that the guard added.
     pub(crate) fn explain(&self, error: Error) -> Error {
         if !self.is_restricted || error.kind() != Kind::AlreadyExists {
             return error;
         }
         error.with(
             "hint",
-            "call_operation never replaces what is at a destination, whatever `replace` says; choose another \
-             path, delete what is there first, or read it and use `write`",
+            "call_operation never replaces an existing destination, regardless of \
+             `replace`; choose another path, delete the destination first, or read it and \
+             use `write`",
         )
     }
 
-    /// The model knows the contents that it wrote itself.
+    /// Records the files that a batch wrote as read, because the model knows content that it wrote
+    /// itself.
     pub(crate) fn record_writes(&self, call: &Call<'_>, answer: &str) {
         if self.writes.is_empty() {
             return;

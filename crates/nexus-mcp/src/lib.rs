@@ -1,12 +1,13 @@
-//! The door for agents' programs: the files of a zone as tools of the Model Context Protocol.
+//! A Model Context Protocol (MCP) server that offers the files of a zone to AI agents as tools.
 //! This crate is meant for users who embed Nexus.
 //!
-//! There are few tools, and they take what an agent's own file tools take. Each is a row of the table in
-//! [`tools`]; `tools/list` and `tools/call` both go by it. Who calls is told by the request's
-//! [`Context`](nexus_service_api::Context), which the server in front puts among its extensions. The tools reach the zone
-//! only through its dispatcher, so the zone may be on another node.
+//! The tools are few, and take the same arguments as the file tools that agents already know. One
+//! table in [`tools`] drives both `tools/list` and `tools/call`. The caller is identified by a
+//! [`Context`](nexus_service_api::Context), which the embedding HTTP server must add to each
+//! request's extensions. The tools reach the zone only through its dispatcher, so the zone may be
+//! on another node.
 //!
-//! A whole file is written only over what the caller has read: see [`seen`].
+//! The `write` tool replaces a file only if the caller has read it; see [`seen`].
 #![deny(missing_docs)]
 
 use std::io;
@@ -50,16 +51,19 @@ pub use nexus_api::WorkflowTool;
 pub use operations::{Offered, Operations};
 pub use profile::Profile;
 
-/// Most sessions at a time; versions of the protocol from 2026-07-28 on have none.
+/// The maximum number of open MCP connections. Protocol versions from 2026-07-28 on are stateless
+/// and do not use any.
 pub const SESSIONS_MAX: usize = 1_000;
-/// A session without a request for so long is forgotten: longer than a person thinks.
+/// An MCP connection is closed after this long without a request. The time allows for a person's
+/// long pauses.
 pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 
-/// Answers HTTP requests that have a [`Context`](nexus_service_api::Context).
+/// An HTTP service that handles MCP requests. Each request must have a
+/// [`Context`](nexus_service_api::Context) among its extensions.
 pub type Service = StreamableHttpService<Door, LocalSessionManager>;
 
-/// Serves a zone with these tools until `closing`. It refuses sessions beyond [`SESSIONS_MAX`], where an
-/// [`Endpoint`] evicts old ones.
+/// Creates a service that serves a zone with the tools of `profile` until `closing` is cancelled.
+/// Above [`SESSIONS_MAX`] it refuses new MCP connections, whereas an [`Endpoint`] evicts old ones.
 #[must_use]
 pub fn service(
     zone: Zone,
@@ -79,7 +83,8 @@ fn session_manager() -> Arc<LocalSessionManager> {
     Arc::new(manager)
 }
 
-/// Opens a [`Door`] for each session, up to [`SESSIONS_MAX`].
+/// Returns a factory that creates a [`Door`] for each MCP connection, up to [`SESSIONS_MAX`] at a
+/// time.
 pub fn doors(
     zone: Zone,
     profile: Profile,
@@ -89,16 +94,16 @@ pub fn doors(
     Door::opener(dispatcher, profile, operations, SESSIONS_MAX)
 }
 
-/// How the protocol is served.
+/// Returns the configuration of the MCP HTTP transport.
 #[must_use]
 pub fn config(closing: CancellationToken) -> StreamableHttpServerConfig {
-    // A node may have any name, and who has no key is refused whatever name he calls it by. Pages of other
-    // machines are refused with a key, too.
+    // The `Host` header is not checked, because a node may have any name and every request needs a
+    // key. Requests from web pages on other hosts are refused even with a key.
     StreamableHttpServerConfig::default()
         .disable_allowed_hosts()
         .with_allowed_origins(["http://localhost:*", "http://127.0.0.1:*", "http://[::1]:*"])
         .with_json_response(true)
-        // Who serves this has read the body, within its own limits.
+        // The embedding server has already read the body and applied its own size limit.
         .with_max_request_body_bytes(usize::MAX)
         .with_cancellation_token(closing)
 }

@@ -1,4 +1,5 @@
-//! Line ends, which a model neither sees nor reproduces.
+//! Preserves a file's line endings (LF or CRLF) across edits, because a model neither sees nor
+//! reproduces them.
 
 use std::collections::VecDeque;
 
@@ -7,13 +8,13 @@ use nexus_fs::edit::unified_diff_around;
 const LF: &str = "\n";
 const CRLF: &str = "\r\n";
 
-/// How many lines end with CRLF, and how many with LF alone.
+/// Returns the number of lines that end with CRLF, and the number that end with LF alone.
 fn counts(text: &str) -> (usize, usize) {
     let crlf = text.matches(CRLF).count();
     (crlf, text.matches(LF).count() - crlf)
 }
 
-/// What the lines of a text end with; none if it has no line end.
+/// Returns the name of a text's line ending style, or `None` if the text has no line ending.
 pub(crate) fn name(text: &str) -> Option<&'static str> {
     match counts(text) {
         (0, 0) => None,
@@ -23,8 +24,9 @@ pub(crate) fn name(text: &str) -> Option<&'static str> {
     }
 }
 
-/// Gives `new`, whose lines end with LF, the line ends of `old`. Where those are mixed, an unchanged line keeps its
-/// own, a changed line gets that of the line it replaces, and an added line gets the most common one.
+/// Converts `new`, whose lines end with LF, to the line endings of `old`. If `old` has mixed
+/// endings, an unchanged line keeps its ending, a changed line gets the ending of the line that it
+/// replaces, and an added line gets the most common ending.
 pub(crate) fn restore(old: &str, new: &str) -> String {
     let (crlf, lf) = counts(old);
     match (crlf, lf) {

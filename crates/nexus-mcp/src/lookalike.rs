@@ -1,5 +1,6 @@
-//! Names that look the same and are not: `é` as one character or two, or the narrow space in a Mac's screenshots.
-//! A model cannot see the difference, so it is told the name that exists.
+//! Detects file names that look identical but differ in their bytes, such as `é` as one code point
+//! or two, or the narrow space in the names of macOS screenshots. A model cannot see the
+//! difference, so errors give it the name that exists.
 
 use std::fmt::Write as _;
 
@@ -10,7 +11,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use crate::files::Files;
 
-/// Most entries of one directory that are searched.
+/// The maximum number of entries that are searched in one directory.
 const ENTRIES_MAX: usize = 100_000;
 
 /// Adds a hint to a `NotFound` error if one of the call's `paths` has a lookalike.
@@ -23,21 +24,23 @@ pub(crate) async fn with_hint(files: &Files, paths: &[String], error: Error) -> 
     error
 }
 
-/// Refuses to create a file or directory beside one whose name looks the same.
+/// Refuses to create a file or directory next to an entry whose name looks the same.
 pub(crate) async fn check_new(files: &Files, path: &str) -> Result<()> {
-    // Most new names are plain, and are not worth listing a directory for.
+    // Most new names are plain ASCII, and are not worth a directory listing.
     if path.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Ok(());
     }
     hint(files, path).await.map_or(Ok(()), |hint| {
         let error = Error::conflict(
-            "nothing was created; use the existing name, or one that looks different",
+            "nothing was created, because an existing name looks the same; use the \
+             existing name, or a visibly different name",
         );
         Err(error.with("path", path).with("hint", hint))
     })
 }
 
-/// Names the path that was probably meant, also with escapes that a model can copy.
+/// Returns a hint with the path that was probably meant, both as text and with escapes that a model
+/// can copy.
 pub(crate) async fn hint(files: &Files, path: &str) -> Option<String> {
     let meant = meant(files, path).await;
     (meant != path.trim_end_matches('/')).then(|| {
@@ -54,7 +57,7 @@ pub(crate) async fn hint(files: &Files, path: &str) -> Option<String> {
     })
 }
 
-/// The path with each missing name replaced by an existing one that looks the same.
+/// Returns the path with each missing name replaced by an existing name that looks the same.
 async fn meant(files: &Files, path: &str) -> String {
     let (mut meant, mut exists) = (String::new(), true);
     for name in path.split('/').filter(|name| !name.is_empty()) {
@@ -74,7 +77,8 @@ async fn meant(files: &Files, path: &str) -> String {
     meant
 }
 
-/// A listing shows only what the caller may see, so a hint reveals nothing.
+/// Finds an entry whose name looks like `name`. A listing contains only entries that are visible to
+/// the caller, so a hint reveals nothing hidden.
 async fn entry_like(files: &Files, directory: &str, name: &str) -> Option<String> {
     let (wanted, path) = (folded(name), directory.into());
     let listing = ask!(ListDirectory { path });

@@ -1,8 +1,9 @@
-//! The memory tool that models of Anthropic are trained on, with the answers that its documentation gives:
+//! The profile that implements the memory tool on which Anthropic's models are trained. Its results
+//! follow that tool's documentation:
 //! <https://platform.claude.com/docs/en/agents-and-tools/tool-use/memory-tool>.
 //!
-//! `/memories` is the directory of that name where the caller's key is for, so agents with directories of their
-//! own have memories of their own.
+//! `/memories` maps to `memories` in the directory that the caller's key is restricted to, so
+//! agents with separate directories have separate memories.
 
 use std::collections::BTreeMap;
 
@@ -22,15 +23,15 @@ use crate::{line_ends, place};
 
 tools! { TOOLS:
     memory, Replaces, memory, Ask:
-        "Keep notes that outlast this conversation, as files below /memories. Look what is there before \
-         you begin a task, and write down what you will need again.";
+        "Keep notes across conversations, as files below /memories. Check them before you \
+         begin a task, and write down what you will need again.";
 }
 
 const ROOT: &str = "/memories";
-/// Levels that a listing shows.
+/// The depth of a directory listing.
 const LEVELS: usize = 2;
 const LINES_MAX: usize = 999_999;
-/// Most entries that are looked at for the sizes of directories.
+/// The maximum number of entries that are scanned to compute directory sizes.
 const ENTRIES_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
@@ -45,27 +46,27 @@ enum Command {
     Rename,
 }
 
-/// One object for all commands, as not every program takes a choice of several.
+/// The arguments of all commands, in one object because some clients do not support union schemas.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct Ask {
     command: Command,
-    /// The file or directory, for all commands but `rename`: /memories or below it.
+    /// For all commands except `rename`: the file or directory, at or below /memories.
     path: Option<String>,
-    /// For `view` of a file: the first and last line to show; -1 is the end.
+    /// For `view` of a file: the first and last line to show; -1 means the last line.
     view_range: Option<[i64; 2]>,
     /// For `create`: the whole text.
     file_text: Option<String>,
-    /// For `str_replace`: the passage, which must be there once.
+    /// For `str_replace`: the text to replace, which must occur exactly once.
     old_str: Option<String>,
-    /// For `str_replace`: what to put there; nothing if not given.
+    /// For `str_replace`: the replacement; empty by default.
     new_str: Option<String>,
-    /// For `insert`: the line after which the text comes; 0 is the beginning.
+    /// For `insert`: the line to insert after; 0 inserts at the start.
     insert_line: Option<usize>,
-    /// For `insert`.
+    /// For `insert`: the text to insert.
     insert_text: Option<String>,
-    /// For `rename`.
+    /// For `rename`: the current path.
     old_path: Option<String>,
-    /// For `rename`.
+    /// For `rename`: the new path.
     new_path: Option<String>,
 }
 
@@ -96,7 +97,7 @@ fn given<T>(argument: Option<T>, name: &str) -> Result<T> {
     argument.ok_or_else(|| Error::invalid(format!("this command needs `{name}`")))
 }
 
-/// A path as the model writes it, and where that is.
+/// A path as the model wrote it, and the path in the zone that it maps to.
 struct Place {
     told: String,
     path: String,
@@ -119,7 +120,8 @@ impl Place {
         place::absolute(&self.told, "/") == ROOT
     }
 
-    /// What is said where nothing is, or a directory where a file is meant.
+    /// Replaces a `NotFound` or `WrongType` error with the memory tool's message for a missing
+    /// path.
     fn missing(&self, error: Error, message: impl Fn(&str) -> String) -> Error {
         match error.kind() {
             Kind::NotFound | Kind::WrongType => Error::not_found(message(&self.told)),
@@ -139,7 +141,7 @@ fn no_valid_path(path: &str) -> String {
 async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result<Answer> {
     match call.files.stat(&place.path).await {
         Ok(stat) if stat.is_dir() => return directory(call, place).await,
-        // Nothing was written down yet.
+        // No memory has been written yet.
         Err(error) if error.kind() == Kind::NotFound && place.is_root() => {
             return Ok(Answer::Text(listing(&place.told, &BTreeMap::new())));
         }
@@ -168,7 +170,8 @@ async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result
     ));
     for number in first..=last {
         if !lines.add(&numbered(number, all[number - 1])) {
-            let note = format!("[the file goes on; view it with view_range [{number}, -1]]");
+            let note =
+                format!("[the file continues; view the rest with view_range [{number}, -1]]");
             return Ok(lines.and(&note));
         }
     }
@@ -189,7 +192,7 @@ async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
     while let Some(entry) = entries.try_next().await? {
         seen += 1;
         if seen > ENTRIES_MAX {
-            let message = "too much is in there to list; view a directory below it";
+            let message = "the directory has too many entries to list; view a subdirectory";
             return Err(Error::limit(message));
         }
         let below = entry.path[place.path.len()..].trim_start_matches('/');
@@ -200,7 +203,7 @@ async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
         }
         let is_directory = entry.kind == FileKind::Directory;
         let size = entry.stat.as_ref().map_or(0, |stat| stat.size);
-        // What is deeper counts for the directories above it.
+        // Deeper entries add to the sizes of the listed directories above them.
         for level in 0..=names.len().min(LEVELS) {
             let is_above = level < names.len() || is_directory;
             let end = if is_above && level > 0 { "/" } else { "" };
@@ -210,7 +213,8 @@ async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
     Ok(Answer::Text(listing(&place.told, &sizes)))
 }
 
-/// Sizes by the path below a directory, whose own is empty.
+/// Formats a listing. `sizes` is keyed by relative path, and the empty path is the directory
+/// itself.
 fn listing(directory: &str, sizes: &BTreeMap<String, u64>) -> String {
     let own = sizes.get("").copied().unwrap_or_default();
     let mut text = format!(
@@ -248,7 +252,7 @@ async fn create(call: &Call<'_>, place: &Place, text: String) -> Result<String> 
 async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result<String> {
     let path = &place.told;
     let change = |stored: &str| {
-        // A passage that is quoted with carriage returns is looked for with them.
+        // If the old text contains carriage returns, match it without normalising line endings.
         let is_verbatim = old.contains('\r');
         let text = match is_verbatim {
             true => stored.to_owned(),
@@ -265,7 +269,8 @@ async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result
                     lines.join(", ")
                 ),
             };
-            // The one sentence goes on after a comma, the other is by itself.
+            // The first message continues the sentence after a comma, and the second is a sentence
+            // of its own.
             let joint = if lines.is_empty() { ", " } else { ". " };
             let problem = format!("No replacement was performed{joint}{problem}");
             return Err(Error::conflict(problem));
@@ -285,7 +290,7 @@ async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result
     ))
 }
 
-/// A line with two before and after it.
+/// Returns a line with two lines of context on each side, all numbered.
 fn around(text: &str, line: usize) -> String {
     let lines = text.split('\n').enumerate();
     let near = lines
@@ -322,7 +327,7 @@ async fn insert(call: &Call<'_>, place: &Place, line: usize, text: &str) -> Resu
 async fn delete(call: &Call<'_>, place: &Place) -> Result<String> {
     if place.is_root() {
         return Err(Error::denied(format!(
-            "Error: {ROOT} itself cannot be deleted; delete what is in it"
+            "Error: {ROOT} itself cannot be deleted; delete its contents instead"
         )));
     }
     let removed = call.files.remove(&place.path, true).await;

@@ -1,4 +1,5 @@
-//! What a node can do beyond the tools: found by words, and called by name.
+//! The tools `find_operation` and `call_operation`, which let a model search for and call the API
+//! operations that have no tool of their own.
 
 use std::cmp::Reverse;
 
@@ -15,15 +16,15 @@ use crate::answer::{Answer, Lines, TEXT_BYTES_MAX};
 use crate::guard::Guard;
 use crate::tools::Call;
 
-/// Most operations that are told whole.
+/// The maximum number of operations that one result describes in full.
 const TOLD_MAX: usize = 5;
 
-/// The operations of a node, as its other doors offer them.
+/// Access to a node's API operations, which are the same that its other protocols offer.
 pub trait Operations: Send + Sync + 'static {
-    /// All of them.
+    /// Returns all operations that can be called.
     fn all(&self) -> &[Offered];
 
-    /// Does one, and answers its JSON.
+    /// Calls an operation as `context`, and returns its response as JSON.
     fn call(
         &self,
         context: &Context,
@@ -31,26 +32,28 @@ pub trait Operations: Send + Sync + 'static {
         request: JsonObject,
     ) -> BoxFuture<'_, Result<Bytes>>;
 
-    /// Hears of a tool that has failed, for the trail of refusals.
+    /// Reports that the tool `what` failed, so that refusals can be recorded in the audit trail.
     fn failed(&self, context: &Context, what: &str, error: &nexus_kernel::Error) {
         let _ = (context, what, error);
     }
 
-    /// The workflows that a caller is offered as tools; `run_workflow` starts them.
+    /// Returns the workflows that are offered to a caller as tools. The operation `run_workflow`
+    /// starts them.
     fn workflows<'a>(&'a self, context: &'a Context) -> BoxFuture<'a, Vec<crate::WorkflowTool>> {
         let _ = context;
         Box::pin(async { Vec::new() })
     }
 }
 
-/// An operation that can be called.
+/// The description of an API operation that can be called.
 #[derive(Clone, Debug)]
 pub struct Offered {
-    /// Its name.
+    /// The operation's name.
     pub name: &'static str,
-    /// What it does: a line, and more after an empty one.
+    /// The operation's description: a summary line, optionally followed by a blank line and
+    /// details.
     pub help: String,
-    /// What it takes, as a schema of JSON.
+    /// The JSON Schema of the operation's request.
     pub request: Value,
 }
 
@@ -65,7 +68,7 @@ impl Offered {
         each(&self.request, "required").any(|name| name == argument)
     }
 
-    /// How many of these words it is about; its name counts twice.
+    /// Scores how well the operation matches `words`. A match in its name counts double.
     fn fits(&self, words: &[String]) -> usize {
         let help = self.help.to_lowercase();
         let fits = |word: &&String| help.contains(word.as_str());
@@ -77,7 +80,7 @@ impl Offered {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Find {
-    /// A few words on what you want to do, like `merge a fork`; without any, all are listed.
+    /// A few words about your goal, such as `merge a fork`. Omit to list all operations.
     #[serde(default)]
     about: String,
 }
@@ -91,7 +94,7 @@ pub(crate) async fn find(call: &Call<'_>, ask: Find) -> Result<Answer> {
         for one in all {
             lines.add(&format!("{}: {}", one.name, first_line(&one.help)));
         }
-        return Ok(lines.and("[ask about some of them to see what they take]"));
+        return Ok(lines.and("[search for an operation by name to see its arguments]"));
     }
     let mut found: Vec<_> = all.iter().map(|one| (one.fits(&words), one)).collect();
     found.retain(|(fits, _)| *fits > 0);
@@ -99,7 +102,7 @@ pub(crate) async fn find(call: &Call<'_>, ask: Find) -> Result<Answer> {
     let told = found.iter().take(TOLD_MAX).map(|(_, one)| one.told());
     let told: String = told.collect();
     let note = match told.is_empty() {
-        true => "[nothing is about that; try other words, or none to see all]",
+        true => "[no operation matches; try other words, or omit `about` to list all]",
         false => "[call them with call_operation]",
     };
     Ok(Answer::Text(told + note))
@@ -112,15 +115,16 @@ fn first_line(help: &str) -> &str {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Named {
-    /// The operation, as find_operation names it.
+    /// The operation's name, from find_operation.
     name: String,
-    /// What it takes.
+    /// The operation's arguments.
     #[serde(default)]
     arguments: JsonObject,
 }
 
 pub(crate) async fn call(call: &Call<'_>, mut ask: Named) -> Result<Answer> {
-    // Beside a `path`, or without a `to`, `from` is a version or a revision.
+    // Decide which arguments are paths. If an operation has a `path` or lacks a `to`, its `from` is
+    // a version or a revision.
     let paths: &[&str] = match offered(call)?.all().iter().find(|one| one.name == ask.name) {
         Some(one) if one.request["properties"].get("path").is_some() => &["path"],
         Some(one) if one.needs("from") && one.needs("to") => &["from", "to"],
@@ -131,10 +135,11 @@ pub(crate) async fn call(call: &Call<'_>, mut ask: Named) -> Result<Answer> {
     let answer = offered(call)?.call(call.files.context(), &ask.name, ask.arguments);
     let answer = answer.await.map_err(|error| guard.explain(error))?;
     let mut answer = String::from_utf8_lossy(&answer).into_owned();
-    // Many operations answer with etags, and not with the contents.
+    // Many operations return etags without the matching content.
     call.seen.distrust_etags();
     guard.record_writes(call, &answer);
-    // `edit` reports its refusal as an answer, and no refusal may carry the current etag.
+    // `edit` reports a failure in a normal response, and a failure must never reveal the current
+    // etag.
     if ask.name == "edit"
         && let Ok(mut edited) = answer.parse::<Value>()
         && edited["applied"] == false
@@ -146,12 +151,12 @@ pub(crate) async fn call(call: &Call<'_>, mut ask: Named) -> Result<Answer> {
         return Ok(Answer::Text(answer));
     }
     let end = answer.floor_char_boundary(TEXT_BYTES_MAX);
-    let note =
-        "[cut here; ask for less with `limit`, and go on with `cursor` if the operation takes one]";
+    let note = "[truncated; request less with `limit`, and continue with `cursor` if the \
+         operation has one]";
     Ok(Answer::Text(format!("{}\n{note}", &answer[..end])))
 }
 
-/// Does an operation for one of the tools.
+/// Calls an API operation on behalf of a tool.
 pub(crate) async fn ask(call: &Call<'_>, name: &str, request: Value) -> Result<Value> {
     let Value::Object(mut request) = request else {
         unreachable!("a request is an object")
@@ -161,10 +166,10 @@ pub(crate) async fn ask(call: &Call<'_>, name: &str, request: Value) -> Result<V
         .call(call.files.context(), name, request)
         .await?;
     serde_json::from_slice(&answer)
-        .map_err(|why| Error::corrupt("an operation answered with no JSON").because(why))
+        .map_err(|why| Error::corrupt("an operation returned invalid JSON").because(why))
 }
 
-/// Those in a field of an answer.
+/// Iterates over an array field of a response.
 pub(crate) fn each<'v>(
     answer: &'v Value,
     field: &str,
@@ -172,7 +177,7 @@ pub(crate) fn each<'v>(
     answer[field].as_array().into_iter().flatten()
 }
 
-/// The text in a field of an answer.
+/// Returns a string field of a response, or an empty string.
 pub(crate) fn text<'v>(answer: &'v Value, field: &str) -> &'v str {
     answer[field].as_str().unwrap_or_default()
 }

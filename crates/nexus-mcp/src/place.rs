@@ -1,15 +1,16 @@
-//! Paths as programs write them: relative ones, too, and with `.` and `..`.
+//! Resolves the paths in tool arguments, which may be relative and may contain `.`, `..` or `~`.
 
 use nexus_api::path::{below, is_within};
 use nexus_dispatch::{SYSTEM_DIRECTORY, ZoneClient};
 use nexus_fs::PathPattern;
 
-/// The directory that the caller's key is for; the first, if there are several.
+/// Returns the caller's home directory: the first directory that its key is restricted to, or the
+/// root.
 pub(crate) fn home(files: &ZoneClient) -> &str {
     files.context().principal.prefixes().next().unwrap_or("/")
 }
 
-/// The absolute path that a caller means. A relative path, and `~`, begin at [`home`].
+/// Returns the absolute form of a caller's path. Relative paths and `~` start at [`home`].
 pub(crate) fn resolve(files: &ZoneClient, path: &str) -> String {
     let path = match path {
         "~" => ".",
@@ -18,8 +19,9 @@ pub(crate) fn resolve(files: &ZoneClient, path: &str) -> String {
     absolute(path, home(files))
 }
 
-/// Where a search begins, and the glob relative to that. Without a `directory`, a glob that names directories begins
-/// at [`home`], and any other search covers all that the caller may see.
+/// Returns the directory in which a search starts, and the glob relative to that directory. Without
+/// a `directory`, a relative glob starts at [`home`] unless it matches at any depth, and any other
+/// search covers everything that is visible to the caller.
 pub(crate) fn search_base(
     files: &ZoneClient,
     directory: Option<String>,
@@ -34,7 +36,7 @@ pub(crate) fn search_base(
         false => home(files),
     };
     let mut directory = directory.unwrap_or_else(|| usual.to_owned());
-    // A longer glob is refused by the search.
+    // A longer glob is left unchanged, because the search rejects it.
     while glob.len() <= PathPattern::BYTES_MAX
         && let Some((step @ ("." | ".."), rest)) = glob.split_once('/')
     {
@@ -43,7 +45,8 @@ pub(crate) fn search_base(
     (directory, glob.to_owned())
 }
 
-/// Whether `path` has a component `.git` below `directory`. Recursive listings skip those.
+/// Returns whether `path` has a `.git` component below `directory`. Recursive listings skip such
+/// paths.
 pub(crate) fn is_in_git(path: &str, directory: &str) -> bool {
     names_git(below(path, directory).unwrap_or(path))
 }
@@ -52,7 +55,8 @@ pub(crate) fn names_git(path: &str) -> bool {
     path.split('/').any(|name| name == ".git")
 }
 
-/// `path` seen from the directory `base`, with each `..` taken back as text.
+/// Resolves `path` against the directory `base`. `..` is resolved lexically, without following
+/// symbolic links.
 pub(crate) fn absolute(path: &str, base: &str) -> String {
     let base = if path.starts_with('/') { "" } else { base };
     let mut names = Vec::new();

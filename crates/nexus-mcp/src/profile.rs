@@ -1,33 +1,35 @@
-//! Which tools a program is given.
+//! The tool profiles, each of which is a set of tools that an MCP client can be offered.
 
 use rmcp::model::Tool;
 
 use crate::tools::{self, Row, Run};
 use crate::{filesystem, memory};
 
-/// A set of tools.
+/// A set of tools that an MCP endpoint offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
-    /// Those that agents have for files of their own, and history and undo.
+    /// File tools like those built into coding agents, plus search, memories, history and undo.
     Files,
-    /// Those of the reference filesystem server, for what was made for that.
+    /// The tools of the reference MCP filesystem server, for clients and prompts that were written
+    /// for it.
     Filesystem,
-    /// The one tool for memories that models of Anthropic know.
+    /// The single memory tool on which Anthropic's models are trained.
     Memory,
 }
 
-const FILES: &str = "Files that several agents and people share. Every change is recorded and can be undone: \
-                     `history` shows who changed what, `undo` takes it back. A relative path begins at the \
-                     directory that your key is for. Read a file before you write it whole; use `edit` for small changes.";
+const FILES: &str = "Files shared by several agents and people. Every change is recorded: `history` shows who \
+     changed what, and `undo` reverts it. Relative paths start at your key's directory. Read \
+     a file before you overwrite it; use `edit` for small changes.";
 const FILESYSTEM: &str =
-    "Files that several agents and people share. Every change is recorded and can be undone.";
-const MEMORY: &str = "Notes that outlast a conversation. View /memories before you begin a task.";
+    "Files shared by several agents and people. Every change is recorded and can be undone.";
+const MEMORY: &str =
+    "Notes that persist across conversations. View /memories before you begin a task.";
 
 impl Profile {
-    /// All there are.
+    /// All profiles.
     pub const ALL: [Self; 3] = [Self::Files, Self::Filesystem, Self::Memory];
 
-    /// Its name in addresses and options.
+    /// Returns the profile's name, as used in URLs and command-line options.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

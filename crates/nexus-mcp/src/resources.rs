@@ -1,4 +1,4 @@
-//! Files as resources: `nexus://files/notes/today.md`.
+//! Serves files as MCP resources, with URIs such as `nexus://files/notes/today.md`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,14 +10,14 @@ use rmcp::model::{ReadResourceResult, ResourceContents, ResourceTemplate};
 use crate::files::Files;
 
 const FILES: &str = "nexus://files";
-/// What is written as it is in an address.
+/// The characters that are percent-encoded in a resource URI.
 pub(crate) const NOT_PLAIN: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
-/// Largest file that is sent as a resource, which has no way to ask for a part.
+/// The maximum size of a file that is sent as a resource. MCP cannot request part of a resource.
 pub(crate) const BYTES_MAX: u64 = 4 << 20;
 
 pub(crate) fn files() -> ResourceTemplate {
@@ -25,25 +25,28 @@ pub(crate) fn files() -> ResourceTemplate {
         .with_description("A file by its path")
 }
 
-/// The resource that a file or directory is.
+/// Returns the resource URI of a file or directory.
 pub(crate) fn uri(path: &str) -> String {
     format!("{FILES}{}", utf8_percent_encode(path, NOT_PLAIN))
 }
 
-/// The path of a resource.
+/// Returns the path that a resource URI refers to.
 pub(crate) fn path(uri: &str) -> Result<String> {
     let path = uri.strip_prefix(FILES).filter(|path| path.starts_with('/'));
     let path = path.ok_or_else(|| {
-        Error::not_found(format!("a resource is {FILES}/ and a path"))
-            .with("uri", uri.escape_debug())
+        Error::not_found(format!(
+            "a resource URI must be {FILES}/ followed by a path"
+        ))
+        .with("uri", uri.escape_debug())
     })?;
     let path = percent_decode_str(path).decode_utf8();
-    let path =
-        path.map_err(|_| Error::invalid("the path of a resource is UTF-8, percent-encoded"))?;
+    let path = path
+        .map_err(|_| Error::invalid("the path in a resource URI must be percent-encoded UTF-8"))?;
     Ok(path.into_owned())
 }
 
-/// An error outside of tools, where programs see it and not the agent.
+/// Converts an error into an MCP protocol error. Unlike a tool result, it is read by the client
+/// program and not by the model.
 pub(crate) fn told(error: Error) -> ErrorData {
     let message = error.to_string();
     match error.kind() {

@@ -1,4 +1,5 @@
-//! Whole texts: read, and changed as what others do meanwhile allows.
+//! Reads whole files, and performs read-modify-write edits that retry when another writer comes
+//! first.
 
 use nexus_api::{WriteOptions, ask};
 use nexus_kernel::{Error, Kind, Result};
@@ -8,17 +9,17 @@ use crate::files::{etag_after, etag_of};
 use crate::text_file::{TextFile, not_text};
 use crate::tools::Call;
 
-/// Largest text or medium that is taken whole.
+/// The maximum size of a text or media file that is read whole.
 pub(crate) const WHOLE_BYTES_MAX: u64 = 16 << 20;
-/// Tries of a change that keeps losing races.
+/// The maximum number of attempts at a change that keeps conflicting with other writers.
 pub(crate) const TRIES_MAX: usize = 32;
 
-/// A file's bytes, unless there are too many.
+/// Returns a file's content and etag. Fails if the file is too large.
 pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, Option<Etag>)> {
     let size = call.files.stat(path).await?.size;
     if size > WHOLE_BYTES_MAX {
         let error =
-            Error::limit("the file is too large to be taken whole; search it, or read a part");
+            Error::limit("the file is too large to load whole; search it, or read part of it");
         return Err(error
             .with("path", path)
             .with("bytes", size)
@@ -30,14 +31,14 @@ pub(crate) async fn whole(call: &Call<'_>, path: &str) -> Result<(bytes::Bytes, 
     Ok((file.bytes, etag))
 }
 
-/// As [`whole`], for a file that is about to be edited.
+/// Like [`whole`], but fails unless the file is editable text.
 pub(crate) async fn whole_text(call: &Call<'_>, path: &str) -> Result<TextFile> {
     let (bytes, etag) = whole(call, path).await?;
     TextFile::decode(&bytes, etag).ok_or_else(|| not_text(path))
 }
 
-/// Replaces a text by what `change` makes of it, from the start again where others were first. Answers what
-/// else `change` says.
+/// Replaces a file's text with the result of `change`, and starts again if another writer came
+/// first. Returns the second value from `change`.
 pub(crate) async fn rewrite<T>(
     call: &Call<'_>,
     path: &str,
@@ -66,5 +67,6 @@ pub(crate) async fn rewrite<T>(
 }
 
 pub(crate) fn busy(path: &str) -> Error {
-    Error::conflict("others keep changing the file; try again in a moment").with("path", path)
+    Error::conflict("other writers keep changing the file; try again in a moment")
+        .with("path", path)
 }

@@ -1,10 +1,10 @@
-//! Input schemas in a form that the SDKs of all model vendors accept.
+//! Rewrites the input schemas of tools into a form that the SDKs of all model vendors accept.
 
 use rmcp::model::JsonObject;
 use serde_json::Value;
 
-/// Removes `true` and `false` where they stand for a schema, because Google's Python SDK then rejects every tool of
-/// the server. Unknown arguments are still refused when a tool is called.
+/// Removes boolean subschemas, because Google's Python SDK rejects all of a server's tools if it
+/// finds one. Unknown arguments are still rejected when a tool is called.
 pub(crate) fn make_portable(schema: &mut JsonObject) {
     if schema
         .get("additionalProperties")

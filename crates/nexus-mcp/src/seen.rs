@@ -1,9 +1,10 @@
-//! What a session has read: so that a whole file is never written over what its writer does not know.
+//! Tracks which files an MCP client has read, so that it never overwrites content that it has not
+//! seen.
 //!
-//! An agent that rewrites a file does so from the copy in its context. If others have changed the file
-//! since, that copy is stale, and writing it would take their work away without a word. So the content
-//! that a session read last of a path is what its next write stands on. A look at some lines of a newer
-//! content, or an edit of it, does not renew that copy.
+//! An agent rewrites a file from the copy in its context. If others have changed the file since,
+//! that copy is stale, and writing it would silently discard their work. The next write to a path
+//! is therefore based on the content that the client last read in full. Reading some lines of a
+//! newer version, or editing that version, does not refresh the agent's copy.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,25 +12,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use nexus_types::Etag;
 use quick_cache::sync::Cache;
 
-/// Most paths that are remembered. One that was forgotten has to be read again.
+/// The maximum number of tracked paths. A file that was evicted must be read again.
 const PATHS_MAX: usize = 10_000;
 
-/// The content that a session knows of each path.
+/// The read history of one client: the content that it knows at each path.
 pub(crate) struct Seen {
     paths: Cache<String, Known>,
-    /// The session may have been given an etag without its content.
+    /// Whether the client may have received an etag without the matching content.
     distrusts_etags: AtomicBool,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Known {
-    /// None until the session has been shown all of one content.
+    /// The content on which the next write is based. It is `None` until the client has been shown
+    /// one version in full.
     base: Option<Etag>,
-    /// Whether `base` was really shown, which in the filesystem profile it need not be.
+    /// How much of `base` was actually shown. In the filesystem profile, this can be less than all
+    /// of it.
     view: View,
-    /// The session has been told to read it again.
+    /// Whether the client has been asked to read the file again.
     is_outdated: bool,
-    /// A newer content, and how many lines of it were shown from its beginning on.
+    /// A newer version, and how many of its lines have been shown without gaps from the start.
     newer: Option<(Etag, usize)>,
 }
 
@@ -37,7 +40,7 @@ struct Known {
 enum View {
     #[default]
     Nothing,
-    /// Only the first or last lines, which a model may take for the whole file.
+    /// Only the first or last lines, which a model may mistake for the whole file.
     Excerpt,
     Whole,
 }
@@ -62,7 +65,7 @@ impl Default for Seen {
 }
 
 impl Seen {
-    /// What a write stands on; none if the file has to be read first.
+    /// Returns the etag on which a write is based, or `None` if the file must be read first.
     pub(crate) fn of(&self, path: &str) -> Option<Etag> {
         self.paths
             .get(path)
@@ -70,9 +73,10 @@ impl Seen {
             .and_then(|known| known.base)
     }
 
-    /// Whether a write may stand on an etag that it names. A session that has handed out no etag without its content
-    /// takes any: it comes from a read in an earlier session, as after a restart, or with a client that starts a new
-    /// session for each call.
+    /// Returns whether a write may be based on the etag that it supplies. Any etag is accepted
+    /// unless this client was given an etag without its content. An unknown etag then comes from a
+    /// read in an earlier MCP connection, as after a restart or with a client that reconnects for
+    /// each call.
     pub(crate) fn accepts(&self, path: &str, etag: Etag) -> bool {
         !self.distrusts_etags.load(Ordering::Relaxed)
             || self
@@ -81,12 +85,13 @@ impl Seen {
                 .is_some_and(|known| known.base == Some(etag))
     }
 
-    /// From now on a write may name only the etag of what this session has read.
+    /// From now on, accepts only the etags of content that this client has read.
     pub(crate) fn distrust_etags(&self) {
         self.distrusts_etags.store(true, Ordering::Relaxed);
     }
 
-    /// The session knows all of this content. None if the file is no longer what it knows.
+    /// Records that the client knows the whole content with this etag. `None` records that its copy
+    /// is out of date.
     pub(crate) fn is(&self, path: &str, etag: Option<Etag>) {
         if let Some(etag) = etag {
             self.paths.insert(path.to_owned(), Known::new(etag));
@@ -95,7 +100,7 @@ impl Seen {
         }
     }
 
-    /// The session was shown these of `all` lines, counted from 0.
+    /// Records that the client was shown `lines`, counted from 0, of a file that has `all` lines.
     pub(crate) fn shown(&self, path: &str, etag: Option<Etag>, lines: Range<usize>, all: usize) {
         let Some(etag) = etag else {
             return self.is(path, None);
@@ -114,7 +119,7 @@ impl Seen {
         });
     }
 
-    /// As [`shown`](Self::shown), for the `head` or `tail` of the filesystem profile.
+    /// Like [`shown`](Self::shown), but for `head` or `tail` in the filesystem profile.
     pub(crate) fn shown_excerpt(
         &self,
         path: &str,
@@ -135,7 +140,8 @@ impl Seen {
             .is_some_and(|known| known.view == View::Excerpt && !known.is_outdated)
     }
 
-    /// Makes this content the base, without the session having been shown any more of the file.
+    /// Makes this content the base of the next write, without recording that more of the file was
+    /// shown.
     pub(crate) fn rebase(&self, path: &str, etag: Option<Etag>) {
         match etag {
             Some(_) => self.update(path, |known| known.base = etag),
@@ -143,8 +149,9 @@ impl Seen {
         }
     }
 
-    /// The session was shown some of it. This is for the profile whose `write_file` replaces unread files: even a
-    /// partly read content is a base that protects later changes of others.
+    /// Records that the client was shown part of a file. This serves the filesystem profile, whose
+    /// `write_file` replaces unread files: even a partly read version is a base that protects later
+    /// changes by others.
     pub(crate) fn glimpsed(&self, path: &str, etag: Option<Etag>) {
         match self.paths.get(path) {
             Some(_) => self.shown(path, etag, 0..0, usize::MAX),

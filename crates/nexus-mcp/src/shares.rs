@@ -1,4 +1,4 @@
-//! A bounded table in which each key has a fair share, so that one key cannot push out the others.
+//! A bounded map with fair eviction, so that one API key cannot push out the entries of other keys.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use nexus_service_api::Context;
 
-/// The owner of a caller's entries: its key, or the user if it came with a token.
+/// Returns the owner of a caller's entries: its API key, or its user if it authenticated with a
+/// token.
 pub(crate) fn owner(context: &Context) -> String {
     let principal = &context.principal;
     principal
@@ -16,10 +17,11 @@ pub(crate) fn owner(context: &Context) -> String {
         .unwrap_or_else(|| principal.actor())
 }
 
-/// An entry counts as busy while a clone of its value exists.
+/// A map whose entries each have an owner. An entry counts as busy while a clone of its value
+/// exists.
 pub(crate) struct Shares<K, V> {
     entries: HashMap<K, Entry<V>>,
-    /// Counts uses, to order them.
+    /// A counter that orders the entries by their last use.
     uses: u64,
 }
 
@@ -71,8 +73,8 @@ impl<K: Clone + Eq + Hash, V: Default> Shares<K, V> {
         self.entries.retain(|key, _| keep(key));
     }
 
-    /// If there are more than `max` entries, removes one of the owner that has the most: the least recently used,
-    /// and a busy one only if all are busy.
+    /// If there are more than `max` entries, removes the least recently used entry of the owner
+    /// that has the most. A busy entry is removed only if all of that owner's entries are busy.
     pub(crate) fn evict(&mut self, max: usize) -> Option<K> {
         if self.entries.len() <= max {
             return None;

@@ -1,6 +1,8 @@
-//! The extension `io.modelcontextprotocol/skills`: skills as `skill://TIER/NAME/SKILL.md`.
+//! The MCP extension `io.modelcontextprotocol/skills`, which serves skills at URIs such as
+//! `skill://TIER/NAME/SKILL.md`.
 //!
-//! See <https://github.com/modelcontextprotocol/ext-skills>. Only valid ones are served, as it demands.
+//! See <https://github.com/modelcontextprotocol/ext-skills>. As the extension requires, only valid
+//! skills are served.
 
 use nexus_dispatch::requests::LocateSkillFile;
 use nexus_kernel::{Error, Kind, Result};
@@ -15,12 +17,13 @@ use crate::tools::Call;
 pub(crate) const EXTENSION: &str = "io.modelcontextprotocol/skills";
 pub(crate) const SCHEME: &str = "skill://";
 const MAIN: &str = "SKILL.md";
-/// An entry has the hash of every file, so all of them are read for it.
+/// The number of skills in one page. It is small, because listing a skill reads and hashes all its
+/// files.
 const PAGE: usize = 50;
 
 pub(crate) async fn get(call: &Call<'_>, uri: &str) -> Result<GetSkillResult> {
     let entry = entry(&find(call, uri).await?).filter(|entry| entry.uri == uri);
-    // They differ from caller to caller, and change at any time.
+    // Skills differ between callers and can change at any time, so the result must not be cached.
     Ok(GetSkillResult::new(entry.ok_or_else(|| unknown(uri))?)
         .with_ttl_ms(0)
         .with_cache_scope(CacheScope::Private))
@@ -44,15 +47,15 @@ pub(crate) async fn list(call: &Call<'_>, after: &str) -> Result<ListSkillsResul
     Ok(page)
 }
 
-/// Where the file of a skill is.
+/// Returns the path in the zone of the skill file that `uri` refers to.
 pub(crate) async fn path(call: &Call<'_>, uri: &str) -> Result<String> {
-    // Skills are served only along with the operations.
+    // Skills are served only if API operations are available.
     let place = parse(uri).filter(|_| call.operations.is_some());
     let place = place.ok_or_else(|| unknown(uri))?;
     or_unknown(call.files.call(place).await, uri)
 }
 
-/// The valid skill that `uri` points into, with the hashes of all its files.
+/// Returns the valid skill that `uri` points into, with the hashes of all its files.
 async fn find(call: &Call<'_>, uri: &str) -> Result<Value> {
     let LocateSkillFile { tier, name, .. } = parse(uri).ok_or_else(|| unknown(uri))?;
     let skill = ask(call, "skill", json!({"name": name, "tier": tier})).await;
@@ -79,7 +82,7 @@ fn or_unknown<T>(found: Result<Option<T>>, uri: &str) -> Result<T> {
 }
 
 fn unknown(uri: &str) -> Error {
-    Error::invalid("this is no file of a valid skill; see skills/list")
+    Error::invalid("this URI does not refer to a file of a valid skill; see skills/list")
         .with("uri", uri.escape_debug())
 }
 
@@ -92,7 +95,8 @@ fn uri(skill: &Value, file: &str) -> String {
     format!("{SCHEME}{}", utf8_percent_encode(&place, NOT_PLAIN))
 }
 
-/// None for one that the protocol's library would refuse, and the whole list with it.
+/// Converts a skill to an MCP entry. Returns `None` if the MCP library would reject the entry,
+/// which would fail the whole list.
 fn entry(skill: &Value) -> Option<Skill> {
     let file = |file: &Value| json!({"uri": uri(skill, text(file, "path")), "digest": format!("sha256:{}", text(file, "sha256")), "size": file["size"]});
     let entry = json!({"uri": uri(skill, MAIN), "frontmatter": skill["front_matter"], "resources": each(skill, "files").map(file).collect::<Vec<_>>()});

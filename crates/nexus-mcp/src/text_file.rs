@@ -1,4 +1,5 @@
-//! Which files a model may replace with text, and what of their form has to survive that.
+//! Decides which files a model may overwrite with text, and preserves their encoding, byte order
+//! mark and line endings.
 
 use bytes::Bytes;
 use nexus_api::Precondition;
@@ -11,26 +12,27 @@ use crate::line_ends;
 
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// How UTF-16 writes a code unit.
+/// A function that encodes a UTF-16 code unit in one byte order.
 type ByteOrder = fn(u16) -> [u8; 2];
 
-/// A file that holds its text as it is, so that writing the text back loses nothing.
+/// A plain text file, whose text can be written back without loss.
 pub(crate) struct TextFile {
-    /// With its byte order mark, if it has one.
+    /// The text, including its byte order mark if it has one.
     pub(crate) text: String,
     pub(crate) etag: Option<Etag>,
     utf16: Option<ByteOrder>,
 }
 
 impl TextFile {
-    /// None for a document, any other binary file, and text in an encoding other than UTF-8 and UTF-16.
+    /// Decodes a file. Returns `None` for a document, any other binary file, or text in an encoding
+    /// other than UTF-8 and UTF-16.
     pub(crate) fn decode(bytes: &[u8], etag: Option<Etag>) -> Option<Self> {
         let wide = |unit: fn([u8; 2]) -> u16| {
             let (units, rest) = bytes.as_chunks();
             let text: Option<String> = char::decode_utf16(units.iter().copied().map(unit))
                 .map(std::result::Result::ok)
                 .collect();
-            // UTF-32 has the same beginning, followed by a zero.
+            // A UTF-32 byte order mark starts with the same bytes, followed by a zero.
             text.filter(|text| rest.is_empty() && !text.starts_with("\u{feff}\0"))
         };
         let (text, utf16): (_, Option<ByteOrder>) = match bytes {
@@ -49,7 +51,7 @@ impl TextFile {
         Self::decode(&file.bytes, etag_of(&file.stat)).ok_or_else(|| not_text(path))
     }
 
-    /// As [`read`](Self::read); none if the file does not exist.
+    /// Like [`read`](Self::read), but returns `None` if the file does not exist.
     pub(crate) async fn read_if_exists(files: &Files, path: &str) -> Result<Option<Self>> {
         none_if(Kind::NotFound, Self::read(files, path).await)
     }
@@ -66,8 +68,9 @@ impl TextFile {
         }
     }
 
-    /// The bytes that replace this file, in its encoding, and a sentence on whatever the model could not see happen.
-    /// With `keeps_line_ends`, a `text` without CRLF gets the file's line ends.
+    /// Encodes `text` to replace this file. Returns the bytes, and notes about effects on the
+    /// encoding and line endings, which the model cannot see. With `keeps_line_ends`, a `text`
+    /// without CRLF gets the file's line endings.
     pub(crate) fn replacement(&self, text: &str, keeps_line_ends: bool) -> (Bytes, String) {
         let mut notes = String::new();
         let mut text = text.to_owned();
@@ -81,10 +84,10 @@ impl TextFile {
         }
         match (line_ends::name(&self.text), line_ends::name(&text)) {
             (Some(old), Some(new)) if Some(new) != given => {
-                notes.push_str(&format!(" The file keeps its {old} line ends."));
+                notes.push_str(&format!(" The file keeps its {old} line endings."));
             }
             (Some(old), Some(new)) if old != new => {
-                notes.push_str(&format!(" The line ends changed from {old} to {new}."));
+                notes.push_str(&format!(" The line endings changed from {old} to {new}."));
             }
             _ => {}
         }
@@ -94,9 +97,10 @@ impl TextFile {
 
 pub(crate) fn not_text(path: &str) -> Error {
     Error::unsupported(
-        "the file is a document, another binary file, or text in an encoding other than UTF-8 or UTF-16, and was \
-         left as it is; reading it shows at most a conversion, and storing that would destroy the original; put your \
-         text into a new file, such as a .md file beside it",
+        "the file was not changed, because it is a document, another binary file, or text \
+         in an encoding other than UTF-8 or UTF-16; reading it shows at most a \
+         conversion, and storing that would destroy the original; write your text to a \
+         new file, such as a .md file next to it",
     )
     .with("path", path)
 }

@@ -1,4 +1,4 @@
-//! The tools of the profile `files`: one table lists them and runs them.
+//! The tools of the `files` profile, and the table that both describes and dispatches them.
 
 use std::sync::Arc;
 
@@ -22,24 +22,25 @@ mod knowledge;
 pub(crate) mod read;
 mod undo;
 
-/// Who calls, and what the session knows.
+/// The context of one tool call: the caller's access to the zone, and its read history.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Call<'c> {
     pub(crate) files: Files,
     pub(crate) seen: Arc<Seen>,
-    /// Whether later calls share `seen`. If not, a write has to name its etag.
+    /// Whether later calls share `seen`. If they do not, a write must supply an etag.
     pub(crate) has_session: bool,
-    /// The paths that this call has named, for a hint if one is not found.
+    /// The paths that this call has used, kept for a hint if one is not found.
     pub(crate) paths: Mutex<Vec<String>>,
     pub(crate) operations: Option<&'c dyn Operations>,
 }
 
 impl Call<'_> {
-    /// The absolute path that an argument means.
+    /// Resolves a path argument to an absolute path.
     pub(crate) fn path(&self, asked: &str) -> Result<String> {
         if asked.is_empty() {
             return Err(Error::invalid(
-                "the path is empty; name a file or directory, or `.` for the key's directory",
+                "the path is empty; give a file or directory, or `.` for the key's \
+                 directory",
             ));
         }
         let path = place::resolve(&self.files, asked);
@@ -48,7 +49,7 @@ impl Call<'_> {
         Ok(path)
     }
 
-    /// Makes these arguments of an operation absolute, where they are relative paths.
+    /// Makes the named arguments of a request absolute if they are relative paths.
     pub(crate) fn resolve_paths(&self, request: &mut JsonObject, names: &[&str]) -> Result<()> {
         for name in names {
             if let Some(Value::String(path)) = request.get_mut(*name)
@@ -66,7 +67,7 @@ impl Call<'_> {
     }
 }
 
-/// What a tool does to the files.
+/// A tool's effect on files, from which its MCP annotations are derived.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Reads,
@@ -74,10 +75,10 @@ pub(crate) enum Effect {
     Replaces,
 }
 
-/// What a tool does with its arguments.
+/// The function that runs a tool with JSON arguments.
 pub(crate) type Run = for<'a> fn(&'a Call<'a>, JsonObject) -> BoxFuture<'a, Result<CallToolResult>>;
 
-/// The [`Run`] of a function of a call and what it asks for.
+/// Wraps a function that takes a call and typed arguments as a [`Run`].
 macro_rules! run {
     ($run:path) => {{
         let run: $crate::tools::Run = |call, arguments| {
@@ -88,7 +89,7 @@ macro_rules! run {
 }
 pub(crate) use run;
 
-/// A row of the table.
+/// The descriptor of one tool.
 pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) help: &'static str,
@@ -114,36 +115,42 @@ pub(crate) use tools;
 
 tools! { FILES:
     read, Reads, read::read, read::Read:
-        "Read a file: text with line numbers, a document converted to text, or an image. Long files come in parts; \
-         the last line says how to go on.";
+        "Read a file as text with line numbers, a document converted to text, or an \
+         image. Long files are paged; the last line says how to continue.";
     write, Replaces, change::write, change::Write:
-        "Write a whole text file. To replace one, read all of it first and pass the etag that `read` showed as \
-         `based_on`. What others have changed since is merged by lines, or the write is refused.";
+        "Write a whole text file. To replace a file, first read all of it and pass the \
+         etag from `read` as `based_on`. Changes by others since then are merged by line, \
+         or the write is refused.";
     edit, Replaces, change::edit, change::Edit:
-        "Replace a passage of a text file. It must be there once, unless `replace_all` is set.";
+        "Replace a string in a text file. The string must occur exactly once, unless \
+         `replace_all` is set.";
     list, Reads, find::list, find::List: "List a directory; directories end with /. A recursive listing skips .git.";
-    glob, Reads, find::glob, find::Glob: "Find files by name, the newest first. Skips .git unless it is named.";
-    grep, Reads, find::grep, find::Grep: "Find lines by a regular expression, as path:line: text.";
+    glob, Reads, find::glob, find::Glob: "Find files by name, newest first. Skips .git unless the pattern or path includes it.";
+    grep, Reads, find::grep, find::Grep: "Find lines that match a regular expression, shown as path:line: text.";
     search, Reads, knowledge::search, knowledge::Search:
-        "Find the passages that answer a question, in texts, code, PDFs and documents of Office.";
+        "Find passages that answer a question in text, code, PDFs and Office documents.";
     recall, Reads, knowledge::recall, knowledge::Recall:
-        "Recall what you and others have learned that bears on a question. Do so before a task.";
+        "Recall memories, yours and shared ones, that are relevant to a question. Use \
+         this before a task.";
     remember, Adds, knowledge::remember, knowledge::Remember:
-        "Remember one thing that will be of use in later tasks. What is known is not stored twice.";
+        "Store one fact that will be useful in later tasks. Duplicates are not stored \
+         twice.";
     r#move, Adds, change::rename, change::Move:
-        "Move or rename a file or directory. What is at the new path is never replaced.";
+        "Move or rename a file or directory. Fails if the destination exists.";
     delete, Replaces, change::delete, change::Delete:
-        "Delete a file, or a directory with all that it holds. `undo` brings it back.";
+        "Delete a file, or a directory and its contents. `undo` restores it.";
     history, Reads, history::history, history::History:
-        "Show who changed what and when: the versions of a file, or the operations below a directory. With \
-         `version` the difference that version made.";
+        "Show who changed what and when: the versions of a file, or the operations below \
+         a directory. With `version`, show that version's diff.";
     undo, Replaces, undo::undo, undo::Undo:
-        "Take back an operation, or all of one run of an agent. What others have made since stays.";
+        "Revert one operation, or everything in one agent session. Later changes by \
+         others are kept.";
     find_operation, Reads, operations::find, operations::Find:
-        "Find what else can be done here: locks, snapshots, forks and merges, tags, lineage, keys and more. \
-         Tells what each takes.";
+        "Find other operations and their arguments: locks, snapshots, forks and merges, \
+         tags, lineage, keys and more.";
     call_operation, Replaces, operations::call, operations::Named:
-        "Call an operation that find_operation told. `copy` and `rename` never replace their destination.";
+        "Call an operation found with find_operation. `copy` and `rename` never replace \
+         their destination.";
 }
 
 pub(crate) fn find(table: &[Row], name: &str) -> Option<Run> {
@@ -151,7 +158,7 @@ pub(crate) fn find(table: &[Row], name: &str) -> Option<Run> {
 }
 
 impl Row {
-    /// Some names are keywords of the language.
+    /// Returns the tool's name without the `r#` prefix that a Rust keyword such as `move` needs.
     fn name(&self) -> &'static str {
         self.name.trim_start_matches("r#")
     }
@@ -167,8 +174,9 @@ impl Row {
 
 pub(crate) fn parse<T: DeserializeOwned>(arguments: JsonObject) -> Result<T> {
     serde_path_to_error::deserialize(Value::from(arguments)).map_err(|error| {
-        let mut refused = Error::invalid("the arguments do not fit; see the tool's schema");
-        // A dot stands for all of them: the problem names the one that is missing or unknown.
+        let mut refused = Error::invalid("invalid arguments; see the tool's schema");
+        // A path of `.` means the whole object. The problem then names the missing or unknown
+        // argument.
         if error.path().to_string() != "." {
             refused = refused.with("argument", error.path());
         }

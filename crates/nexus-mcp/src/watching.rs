@@ -1,4 +1,4 @@
-//! Resources whose changes a session is told, out of the change feed of the zone.
+//! MCP resource subscriptions, which notify a client of changes from the zone's change feed.
 
 use std::collections::HashMap;
 
@@ -15,15 +15,16 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::resources;
 
-/// Most resources that one session, or one call of a protocol without sessions, is told of.
+/// The maximum number of subscriptions for one MCP connection, or for one request of a stateless
+/// protocol version.
 pub(crate) const WATCHED_MAX: usize = 64;
 
-/// What a session has subscribed to; it ends with the session.
+/// The subscriptions of one MCP connection. They end when the connection ends.
 #[derive(Default)]
 pub(crate) struct Watched(Mutex<HashMap<String, DropGuard>>);
 
 impl Watched {
-    /// Tells of the changes of a resource from now on.
+    /// Starts notifying the client of changes to a resource.
     pub(crate) async fn add(
         &self,
         files: &ZoneClient,
@@ -36,7 +37,8 @@ impl Watched {
             let mut watched = self.0.lock();
             if watched.len() >= WATCHED_MAX && !watched.contains_key(&uri) {
                 return Err(Error::limit(
-                    "the session watches too many resources; unsubscribe from some, or watch a directory",
+                    "this MCP connection has too many subscriptions; unsubscribe from \
+                     some, or subscribe to a directory",
                 )
                 .with("resources_max", WATCHED_MAX));
             }
@@ -59,7 +61,8 @@ impl Watched {
     }
 }
 
-/// Tells of the changes of all resources that a call asked for, until it is cancelled.
+/// Notifies the client of changes to all resources that a request listed, until the request is
+/// cancelled.
 pub(crate) async fn listen(files: &ZoneClient, call: &SubscriptionContext) -> Result<()> {
     let uris = call.accepted().resource_subscriptions.clone();
     let mut all = Vec::new();
@@ -73,21 +76,21 @@ pub(crate) async fn listen(files: &ZoneClient, call: &SubscriptionContext) -> Re
                 return;
             }
         }
-        // There is nothing to tell, and still somebody who listens.
+        // All feeds have ended, but keep the request open for as long as the client listens.
         std::future::pending::<()>().await;
     };
     call.request_context().ct.run_until_cancelled(telling).await;
     Ok(())
 }
 
-/// The resource's name each time that it, or something below it, has changed.
+/// Returns a stream that yields `uri` whenever the resource, or anything below it, changes.
 async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, String>> {
     let path = resources::path(&uri)?;
-    // Without a pattern it is told of everything.
+    // A watch without patterns reports every change.
     let mut watch = Watch::default();
     watch.query.patterns = Vec::from_iter((path != "/").then(|| literal(&path)));
     let feed = files.call(watch).await?;
-    // It ends when the key is no longer in force, and when the zone is closed.
+    // The feed ends when the key is no longer valid or the zone is closed.
     let batches = stream::unfold((feed, uri), |(mut feed, uri)| async {
         feed.next().await.ok()?;
         Some((uri.clone(), (feed, uri)))
@@ -95,7 +98,7 @@ async fn changes(files: &ZoneClient, uri: String) -> Result<BoxStream<'static, S
     Ok(batches.boxed())
 }
 
-/// The glob that stands for this path and all below it.
+/// Escapes a path, to form a glob that matches the path and everything below it.
 fn literal(path: &str) -> String {
     let mut glob = String::new();
     for c in path.chars() {

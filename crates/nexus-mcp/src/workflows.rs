@@ -1,4 +1,4 @@
-//! Workflows that offer themselves as tools.
+//! Exposes workflows as MCP tools, and runs them when they are called.
 
 use nexus_api::WorkflowTool;
 use nexus_kernel::{Error, Result};
@@ -9,7 +9,8 @@ use crate::answer::Answer;
 use crate::operations::{ask, text};
 use crate::tools::Call;
 
-/// Programs of agents give a tool a minute.
+/// How long a call waits for the workflow to finish. MCP clients time out a tool call after one
+/// minute.
 const WAIT_MS: u64 = 50_000;
 
 pub(crate) fn described(tool: WorkflowTool) -> Tool {
@@ -25,11 +26,12 @@ pub(crate) async fn run(
     let run = ask(call, "run_workflow", request).await?;
     let id = &run["id"];
     let report = match (text(&run, "state"), text(&run, "reason")) {
-        ("succeeded", _) => format!("run {id} succeeded\n{}", run["outputs"]),
+        ("succeeded", _) => format!("execution {id} succeeded\n{}", run["outputs"]),
         (state, "") => format!(
-            "run {id} is {state}; call_operation get_workflow_run with its id tells its end"
+            "execution {id} is {state}; to get its result, use call_operation \
+             get_workflow_run with this id"
         ),
-        (state, reason) => return Err(Error::invalid(format!("run {id} {state}: {reason}"))),
+        (state, reason) => return Err(Error::invalid(format!("execution {id} {state}: {reason}"))),
     };
     Ok(Answer::Text(report).into())
 }

@@ -1,26 +1,29 @@
-//! The index of one text: which terms its passages have.
+//! The inverted index of one text, which records the terms in each of its passages.
 
 use std::ops::Range;
 
 use crate::terms::{Analyzer, Term, terms_of};
 
-/// A posting is a term, a passage and a count in one number, so that sorting brings those of a term together.
+/// A posting packs a term, a passage number and a count into one integer, so that sorting groups
+/// the postings by term.
 const COUNT_BITS: u32 = 4;
 const TERM_SHIFT: u32 = 64 - Term::BITS;
 const PASSAGES_MAX: usize = 1 << (TERM_SHIFT - COUNT_BITS);
 const COUNT_MAX: usize = (1 << COUNT_BITS) - 1;
-/// How many passages before and after one are its surroundings, within its section.
+/// The number of passages on each side of a passage, within the same section, that count as its
+/// neighbourhood.
 const REACH: u8 = 2;
 
-/// The index of one text.
+/// The inverted index of one text.
 #[derive(Clone, Copy, Debug)]
 pub struct Digest<Numbers = Box<[u64]>> {
-    /// The shapes of its passages, and then its postings: one allocation, since a question looks at every digest.
+    /// The packed `Shape` of each passage, followed by the postings. They share one allocation,
+    /// because a query visits every digest.
     numbers: Numbers,
-    /// A bit for each of its terms, which rules out most others in a short text.
+    /// A Bloom filter with one bit per term. For a short text, it rules out most absent terms.
     signature: Signature,
     passages: u32,
-    /// Terms in all passages.
+    /// The total number of terms in all passages.
     pub(crate) length: u32,
 }
 
@@ -35,18 +38,19 @@ impl Signature {
     }
 }
 
-/// What ranking needs of a passage.
+/// The length and the neighbourhood of a passage, as ranking needs them.
 #[derive(Clone, Copy)]
 pub(crate) struct Shape {
     pub length: u16,
-    /// Of it and its surroundings, on average.
+    /// The average passage length in the neighbourhood, including the passage itself.
     pub length_around: u16,
     before: u8,
     after: u8,
 }
 
 impl Shape {
-    /// The passage that has this shape, with its surroundings.
+    /// Returns the range of passages in the neighbourhood of `passage`, which must be the passage
+    /// with this shape.
     pub(crate) fn around(self, passage: usize) -> Range<usize> {
         passage - usize::from(self.before)..passage + usize::from(self.after) + 1
     }
@@ -59,7 +63,7 @@ impl Shape {
     }
 }
 
-/// In which passage a term is, and how often.
+/// Returns a posting's passage number and term count.
 pub(crate) fn unpacked(posting: u64) -> (usize, f32) {
     (
         (posting >> COUNT_BITS) as usize % PASSAGES_MAX,
@@ -68,19 +72,20 @@ pub(crate) fn unpacked(posting: u64) -> (usize, f32) {
 }
 
 impl Digest {
-    /// How many passages it has.
+    /// Returns the number of passages.
     #[must_use]
     pub fn passages(&self) -> usize {
         self.passages as usize
     }
 
-    /// How much memory it takes.
+    /// Returns the size of the digest's heap allocation in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         size_of_val(&*self.numbers)
     }
 
-    /// The same, for who must not fetch this again each time. It has the terms of the name too.
+    /// Returns a borrowed copy, which saves ranking a pointer dereference on each use. Its
+    /// signature also covers the terms of `name`.
     #[inline]
     pub(crate) fn at_hand(&self, name: &Name) -> Digest<&[u64]> {
         let signature = name.0.iter().fold(self.signature, |signature, term| {
@@ -104,7 +109,7 @@ impl<'d> Digest<&'d [u64]> {
         self.signature.with(term.0) == self.signature
     }
 
-    /// Reads a number of each of its first lines of memory.
+    /// Reads one value from each of the first cache lines, to prefetch them.
     pub(crate) fn touch(&self) -> u64 {
         self.numbers
             .iter()
@@ -123,7 +128,7 @@ impl<'d> Digest<&'d [u64]> {
         }
     }
 
-    /// Those of a term, in the order of the passages.
+    /// Returns the postings of a term, in passage order.
     pub(crate) fn postings(&self, term: Term) -> &'d [u64] {
         let all = &self.numbers[self.passages()..];
         let from = &all[all.partition_point(|posting| posting >> TERM_SHIFT < term.0)..];
@@ -134,7 +139,7 @@ impl<'d> Digest<&'d [u64]> {
     }
 }
 
-/// Makes a [`Digest`], passage by passage.
+/// Builds a [`Digest`], one passage at a time.
 #[derive(Default)]
 pub struct DigestBuilder {
     postings: Vec<u64>,
@@ -143,7 +148,8 @@ pub struct DigestBuilder {
 }
 
 impl DigestBuilder {
-    /// Adds the next passage, which is found by the words of all these texts. Those after the first million are not found.
+    /// Adds the next passage, and indexes it under the words of all `texts`. Passages after about
+    /// the first million are ignored.
     pub fn passage(&mut self, analyzer: &mut Analyzer, section: usize, texts: &[&str]) {
         if self.passages.len() == PASSAGES_MAX {
             return;
@@ -163,7 +169,7 @@ impl DigestBuilder {
         ));
     }
 
-    /// After the last passage.
+    /// Returns the digest of the passages that have been added.
     #[must_use]
     pub fn finish(mut self) -> Digest {
         self.postings.sort_unstable();
@@ -172,7 +178,8 @@ impl DigestBuilder {
             .chunk_by(|a, b| a == b)
             .map(|same| same[0] | same.len().min(COUNT_MAX) as u64);
         let shapes = (0..self.passages.len()).map(|at| self.shape(at).packed());
-        // Of its exact size at once: shrinking would leave a hole behind each.
+        // Allocate the exact size at once, because shrinking would leave a gap in the heap after
+        // each digest.
         let mut numbers = Vec::with_capacity(self.passages.len() + counted.clone().count());
         numbers.extend(shapes.chain(counted));
         Digest {
@@ -213,12 +220,13 @@ impl DigestBuilder {
     }
 }
 
-/// The first words of a file's name. It is no part of the digest, which copies share.
+/// The first terms of a file's name. They are kept outside the digest, because copies of a file
+/// share one digest.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Name([u32; 6]);
 
 impl Name {
-    /// Of a name, without its extension.
+    /// Extracts the terms of a file name, without its extension.
     #[must_use]
     pub fn of(name: &str) -> Self {
         let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);

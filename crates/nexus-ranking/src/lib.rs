@@ -1,9 +1,11 @@
-//! Which passages answer a question. This crate is internal to Nexus.
+//! Ranks passages against a search query, by keywords (BM25) and by meaning (vector similarity).
+//! This crate is internal to Nexus.
 //!
-//! Each text has an index of its own, a [`Digest`] and maybe [`Vectors`], which never changes. A question is put to the
-//! [`Candidate`]s that its asker may see, and all statistics are of those. An index of all texts together, as FTS5 or
-//! Lucene have, would let the others count in every score and in the time that an answer takes. The price is a look at
-//! each candidate, which comparing vectors takes anyway.
+//! Each text has its own immutable index: a [`Digest`] and optionally [`Vectors`]. A query is
+//! evaluated against only the [`Candidate`]s that its caller may read, and all statistics come from
+//! those candidates. With one shared index, as in FTS5 or Lucene, hidden files would influence
+//! every score and the response time. The cost is a visit to every candidate, which vector
+//! comparison needs anyway.
 #![deny(missing_docs)]
 
 mod digest;

@@ -1,29 +1,30 @@
-//! A question as the words that matter in it.
+//! Parses a search query into its significant terms.
 
 use crate::terms::{Term, as_read, term, terms_of, words};
 
-/// Most words that count; the first ones do.
+/// The maximum number of terms in a query. Later terms are ignored.
 const WORDS_MAX: usize = 64;
-/// What English questions are made of, whatever they are about. In other languages being common makes a word count little.
+/// English stop words. Other languages rely on common words having a low inverse document
+/// frequency.
 const FILLERS: &str = "a about an and are as at be been being but by can could did do does for from had has have he her him his how i in is it \
                        its me my of on or our s she should t that the their them these they this those to us was we were what when where which \
                        who whom why will with would you your";
 
-/// What is looked for.
+/// The distinct terms of a search query.
 #[derive(Clone, Debug)]
 pub struct Query {
     pub(crate) terms: Vec<Term>,
-    /// Each as it was typed.
+    /// The word that each term came from, as it was typed.
     words: Vec<String>,
 }
 
 impl Query {
-    /// None if it has no word.
+    /// Parses a query. Returns `None` if the text contains no words.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let (text, mut all) = (as_read(text), Vec::new());
         words(&text, |word| all.push(word));
-        // `IT` and `US` are no fillers.
+        // Acronyms such as `IT` and `US` are not stop words.
         let is_filler = |word: &&str| {
             let is_short_form =
                 word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
@@ -49,7 +50,7 @@ impl Query {
         (!query.terms.is_empty()).then_some(query)
     }
 
-    /// Those of its words that one of these texts has, in whichever form.
+    /// Returns the query's words that occur in any of `texts`, in any inflected form.
     #[must_use]
     pub fn found_in(&self, texts: &[&str]) -> Vec<String> {
         let there: Vec<Term> = texts.iter().flat_map(|text| terms_of(text)).collect();

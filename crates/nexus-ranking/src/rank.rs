@@ -1,23 +1,27 @@
-//! Scores: BM25 of a passage, of its surroundings and of its file, and the cosine of the first two.
+//! Scores passages. A score combines BM25 for the passage, its neighbourhood and its file with
+//! cosine similarity for the passage and its neighbourhood.
 //!
-//! A passage often answers what only its neighbours name, as a reply does. Each kind of evidence is scaled by the best of
-//! its kind and then added, which keeps a weak kind from outvoting a strong one as a fusion of ranks would.
+//! The neighbourhood matters because a passage, such as a reply, often answers a question whose
+//! words appear only in nearby passages. Each signal is normalised by its highest value, and the
+//! signals are then added. Unlike rank fusion, this keeps a weak signal from outvoting a strong
+//! one.
 
 use crate::digest::{Digest, Name, unpacked};
 use crate::query::Query;
 use crate::vectors::{Meaning, Vectors};
 
-/// The parameters of BM25, as Anserini has them.
+/// The BM25 parameters `k1` and `b`, with Anserini's default values.
 const SATURATION: f32 = 0.9;
 const BY_LENGTH: f32 = 0.4;
-/// How much the passage before counts; the passage, its surroundings, its file and both cosines count 1.
+/// The weight of the preceding passage. The passage, its neighbourhood, its file and both cosines
+/// each have weight 1.
 const BEFORE: f32 = 0.3;
-/// So many times a word of the name counts, as if it were in the first passage.
+/// A term in the file's name counts as this many occurrences in the first passage.
 const NAMED: f32 = 2.0;
-/// Without a word in common, a passage is found from this cosine on.
+/// The minimum cosine at which a passage matches without sharing a word with the query.
 const SIMILAR: f32 = 0.25;
 
-/// A file that may be found.
+/// A file to rank.
 #[derive(Clone, Copy)]
 pub struct Candidate<'c> {
     digest: Digest<&'c [u64]>,
@@ -27,7 +31,7 @@ pub struct Candidate<'c> {
 }
 
 impl<'c> Candidate<'c> {
-    /// Its scores are multiplied by `weight`.
+    /// Creates a candidate whose scores are multiplied by `weight`.
     #[must_use]
     #[inline]
     pub fn new(
@@ -45,33 +49,33 @@ impl<'c> Candidate<'c> {
     }
 }
 
-/// What is asked for.
+/// A ranking request.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    /// None to go by meaning alone.
+    /// The query's terms, or `None` to rank by meaning only.
     pub words: Option<Query>,
-    /// None to go by words alone.
+    /// The query's vector, or `None` to rank by keywords only.
     pub meaning: Option<Meaning>,
-    /// Most passages.
+    /// The maximum number of passages to return.
     pub limit: usize,
-    /// Only the best of each file.
+    /// Whether to return only the best passage of each file.
     pub one_per_file: bool,
 }
 
-/// A passage that was found.
+/// A passage that matched, and its score.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Ranked {
-    /// Which of the candidates.
+    /// The index of the passage's file among the candidates.
     pub candidate: usize,
-    /// Which of its passages.
+    /// The index of the passage within its file.
     pub passage: usize,
-    /// Only its order among the others means something.
+    /// The score, which is meaningful only relative to the other scores of the same query.
     pub score: f32,
-    /// Its cosine to the question.
+    /// The cosine similarity of the passage to the query, if both have vectors.
     pub similarity: Option<f32>,
 }
 
-/// The best passages, the best first; of equal ones, the earlier.
+/// Returns the best passages, best first. Of passages with equal scores, the earlier comes first.
 #[must_use]
 pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
     let passages = candidates
@@ -126,24 +130,24 @@ struct OfPassage {
     cosine: f32,
 }
 
-/// For all passages of all candidates, in order.
+/// The raw signals for all passages and files of all candidates, in order.
 struct Evidence {
     passages: Vec<OfPassage>,
     files: Vec<f32>,
 }
 
-/// A term in a candidate.
+/// The occurrences of one query term in one candidate.
 struct Match<'c> {
     term: usize,
     candidate: usize,
-    /// Where its passages begin among all.
+    /// The index of the candidate's first passage among the passages of all candidates.
     start: usize,
     postings: &'c [u64],
     is_named: bool,
 }
 
 impl Match<'_> {
-    /// Passages in order, each with how often it has the term.
+    /// Returns the passages that contain the term, in order, each with its number of occurrences.
     fn counts(&self) -> impl Iterator<Item = (usize, f32)> {
         let mut counts = self.postings.iter().copied().map(unpacked).peekable();
         let first = self.is_named.then(|| {
@@ -162,7 +166,7 @@ impl Match<'_> {
 impl Evidence {
     fn by_words(&mut self, candidates: &[Candidate<'_>], query: &Query) {
         let (matches, length) = matches(candidates, query);
-        // In how many passages and files each term is.
+        // Count the passages and the files that contain each term.
         let mut having = vec![(0, 0); query.terms.len()];
         for found in &matches {
             having[found.term].0 += found.postings.len().max(1);
@@ -199,7 +203,8 @@ impl Evidence {
         }
     }
 
-    /// Answers the least and the greatest cosine, if there is any.
+    /// Computes the cosine of every passage that has a vector. Returns the minimum and the maximum,
+    /// if there are any.
     fn by_meaning(
         &mut self,
         candidates: &[Candidate<'_>],
@@ -230,7 +235,7 @@ impl Evidence {
     }
 }
 
-/// In the order of the candidates; and how many terms those have in all.
+/// Returns the matches in candidate order, and the total number of terms in all candidates.
 fn matches<'c>(candidates: &[Candidate<'c>], query: &Query) -> (Vec<Match<'c>>, f32) {
     let (mut matches, mut start, mut length) = (Vec::new(), 0, 0_u64);
     for (number, Candidate { digest, name, .. }) in
@@ -262,8 +267,8 @@ fn matches<'c>(candidates: &[Candidate<'c>], query: &Query) -> (Vec<Match<'c>>, 
     (matches, length.max(1) as f32)
 }
 
-/// Goes over things that lie all over memory. `touch` reads a little of some dozens at once, so that the processor waits
-/// for them together, and not for each in turn.
+/// Iterates over items whose data is scattered in memory, with prefetching. `touch` reads a little
+/// of an item's data and is called for 64 items at a time, so that their cache misses overlap.
 pub fn fetched_ahead<T>(all: &[T], touch: impl Fn(&T) -> u64) -> impl Iterator<Item = &T> {
     all.chunks(64).flat_map(move |some| {
         std::hint::black_box(some.iter().fold(0, |all, one| all ^ touch(one)));
@@ -271,7 +276,8 @@ pub fn fetched_ahead<T>(all: &[T], touch: impl Fn(&T) -> u64) -> impl Iterator<I
     })
 }
 
-/// Passages come nearly in order, so one that is there already is among the last.
+/// Adds to a passage's count. Passages arrive nearly in order, so an existing entry is near the
+/// end.
 fn count_near(counts: &mut Vec<(usize, f32)>, passage: usize, count: f32) {
     let mut latest = counts
         .iter_mut()
@@ -287,17 +293,18 @@ fn rarity(having: usize, all: usize) -> f32 {
     ((all as f32 + 1.0) / (having as f32 + 0.5)).ln()
 }
 
-/// `length` is 1 for an average one.
+/// Returns BM25's saturated term frequency. `length` is relative to the average length.
 fn saturated(count: f32, length: f32) -> f32 {
     count / (count + SATURATION * (1.0 - BY_LENGTH + BY_LENGTH * length))
 }
 
-/// What makes the best of each kind of evidence 1.
+/// The factors that normalise the highest value of each signal to 1.
 struct Scales {
     own: f32,
     around: f32,
     file: f32,
-    /// What is taken off a cosine first, and the factor. Some models give any two texts 0.7.
+    /// The offset to subtract from a cosine, and the factor. The offset is needed because some
+    /// models give any two texts a cosine of 0.7.
     cosine: Option<(f32, f32)>,
 }
 
@@ -320,7 +327,7 @@ impl Scales {
     }
 
     fn score(&self, candidate: &Candidate<'_>, own: &[OfPassage], at: usize, file: f32) -> f32 {
-        // Most memories are one passage, and their digests need not be fetched again.
+        // Most memories have only one passage, so avoid reading their digests again.
         let around = if own.len() == 1 {
             0..1
         } else {
@@ -343,11 +350,11 @@ impl Scales {
     }
 }
 
-/// Keeps the best of what it is offered.
+/// Collects the passages with the highest scores.
 struct Best {
     found: Vec<Ranked>,
     limit: usize,
-    /// What is no better than this is not among them.
+    /// The score that a passage must exceed to be kept.
     bar: f32,
 }
 

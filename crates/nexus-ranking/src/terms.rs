@@ -1,4 +1,5 @@
-//! Words as they are compared: without case, accents and English endings.
+//! Splits text into words and normalises them into search terms, by folding case, removing accents
+//! and stemming as English.
 
 use std::borrow::Cow;
 
@@ -6,11 +7,11 @@ use rust_stemmers::{Algorithm, Stemmer};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// Longer words are data, and count as they stand.
+/// Longer words are treated as data, and are not normalised.
 const WORD_BYTES_MAX: usize = 64;
 const REMEMBERED: usize = 1 << 16;
 
-/// A word by 40 bits of its hash.
+/// A normalised word, represented by 40 bits of its hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Term(pub(crate) u64);
 
@@ -22,7 +23,7 @@ impl Term {
     }
 }
 
-/// FNV-1a, and a last mix for its high bits.
+/// FNV-1a, followed by a mixing step that improves the high bits.
 fn hash(word: &str) -> u64 {
     let hash = word.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -30,7 +31,8 @@ fn hash(word: &str) -> u64 {
     (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Finds the terms of many texts. It remembers those of common words, by their hashes alone.
+/// Converts texts into terms. It caches the terms of recent words, and stores only hashes of the
+/// words.
 pub struct Analyzer(Box<[(u64, Term)]>);
 
 impl Default for Analyzer {
@@ -52,17 +54,17 @@ impl Analyzer {
     }
 }
 
-/// The terms of a text, in order.
+/// Returns the terms of a text, in order.
 pub(crate) fn terms_of(text: &str) -> Vec<Term> {
     let mut terms = Vec::new();
     words(&as_read(text), |word| terms.push(term(word)));
     terms
 }
 
-/// Without what splits a word only in the bytes: soft hyphens, a hyphen at the end of a line, colours of a terminal, and
-/// Korean as macOS spells it.
+/// Undoes what splits a word in the bytes but not for a reader: soft hyphens, hyphens at the end of
+/// a line, terminal colour codes, and Korean in the decomposed form that macOS uses.
 pub(crate) fn as_read(text: &str) -> Cow<'_, str> {
-    // Their first bytes.
+    // As a fast path, look for the first bytes of those sequences.
     if !text
         .bytes()
         .fold(false, |any, byte| any | matches!(byte, 0x1b | 0xc2 | 0xe1))
@@ -82,7 +84,7 @@ pub(crate) fn as_read(text: &str) -> Cow<'_, str> {
         .filter(|character| *character != '\u{ad}')
         .nfc()
         .collect();
-    // The parts count too: it may be a hyphen that is meant.
+    // Append the joined word and keep its parts too, because the hyphen may be intentional.
     let joined = text.match_indices("-\n").map(|(at, _)| {
         let before = text[..at]
             .rsplit(|it: char| !it.is_alphabetic())
@@ -105,7 +107,7 @@ pub(crate) fn term(word: &str) -> Term {
     if word.len() > WORD_BYTES_MAX {
         return Term::of(word);
     }
-    // Also the vowels of Hebrew and Arabic, which are mostly left out.
+    // This includes the vowel marks of Hebrew and Arabic, which are usually omitted in writing.
     let is_accent = |character: &char| matches!(*character as u32, 0x300..=0x36f | 0x591..=0x5c7 | 0x640 | 0x64b..=0x65f);
     let mut plain = String::with_capacity(word.len());
     for character in word
@@ -128,8 +130,8 @@ pub(crate) fn term(word: &str) -> Term {
     Term::of(&Stemmer::create(Algorithm::English).stem(&plain))
 }
 
-/// The words of a text. `rotateKeys` is itself and its two parts. Scripts without spaces give each character, and each
-/// pair of neighbours.
+/// Calls `take` for each word of a text. `rotateKeys` yields itself and its two parts. Scripts
+/// without spaces yield each character and each pair of adjacent characters.
 pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
     let (bytes, mut at) = (text.as_bytes(), 0);
     while at < bytes.len() {
@@ -162,7 +164,7 @@ pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
 fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str)) {
     let (bytes, mut start) = (word.as_bytes(), 0);
     for at in 1..bytes.len() {
-        // The second is for `HTTPServer`, and not for `URLs`.
+        // `begins_word` splits `HTTPServer` but not `URLs`.
         let begins_word = bytes
             .get(at + 1..at + 3)
             .is_some_and(|next| next.iter().all(u8::is_ascii_lowercase));
@@ -176,7 +178,8 @@ fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str)) {
     }
 }
 
-/// Takes the first character, and says how long it is.
+/// If the first character belongs to a script without spaces, emits it alone and paired with the
+/// next character. Returns the first character's length in bytes.
 fn unspaced<'t>(text: &'t str, take: &mut impl FnMut(&'t str)) -> usize {
     let mut characters = text.chars();
     let first = characters.next().unwrap_or_default();
@@ -190,7 +193,8 @@ fn unspaced<'t>(text: &'t str, take: &mut impl FnMut(&'t str)) -> usize {
     length
 }
 
-/// Thai, Lao, Myanmar, Khmer, kana, Han; and Hangul, whose words carry their particles.
+/// Returns whether a character is Thai, Lao, Myanmar, Khmer, kana or Han. Hangul is included too,
+/// because Korean attaches particles to words.
 const fn is_unspaced(character: char) -> bool {
     matches!(character as u32, 0xe00..=0xeff | 0x1000..=0x109f | 0x1780..=0x17ff | 0x3041..=0x30fa | 0x30fc..=0x30ff | 0x3400..=0x9fff | 0xac00..=0xd7af | 0xf900..=0xfaff | 0xff66..=0xff9f | 0x2_0000..=0x3_ffff)
 }

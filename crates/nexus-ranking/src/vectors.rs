@@ -1,34 +1,36 @@
-//! What passages mean, with a byte for each dimension.
+//! Embedding vectors, quantised to one byte per dimension, and their cosine similarity.
 
-/// Each vector begins with the factor that gives it a length of 1.
+/// Each stored vector begins with the factor that normalises it to unit length.
 const FACTOR_BYTES: usize = size_of::<f32>();
 
-/// A vector for each passage of a text.
+/// The quantised vectors of a text, one for each passage.
 #[derive(Debug)]
 pub struct Vectors(pub(crate) Box<[u8]>);
 
 impl Vectors {
-    /// Adds a vector of any length to the bytes that such are made from, and stored as.
+    /// Quantises a vector, which need not be normalised, and appends it to `bytes` in the stored
+    /// form that [`from_bytes`](Self::from_bytes) reads.
     pub fn append(bytes: &mut Vec<u8>, vector: &[f32]) {
         let (factor, rounded) = rounded(vector);
         bytes.extend(factor.to_le_bytes());
         bytes.extend(rounded.into_iter().map(|number| number as u8));
     }
 
-    /// How much memory they take.
+    /// Returns the size of the vectors in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.0.len()
     }
 
-    /// None unless these are so many vectors of that dimension.
+    /// Reads vectors in their stored form. Returns `None` unless `bytes` holds exactly `count`
+    /// vectors of this dimension.
     #[must_use]
     pub fn from_bytes(bytes: &[u8], count: usize, dimension: usize) -> Option<Self> {
         (bytes.len() == count * (FACTOR_BYTES + dimension)).then(|| Self(bytes.into()))
     }
 }
 
-/// The vector of a question.
+/// The quantised vector of a query.
 #[derive(Clone, Debug)]
 pub struct Meaning {
     factor: f32,
@@ -36,14 +38,14 @@ pub struct Meaning {
 }
 
 impl Meaning {
-    /// Of a vector of any length.
+    /// Quantises a query's vector, which need not be normalised.
     #[must_use]
     pub fn new(vector: &[f32]) -> Self {
         let (factor, numbers) = rounded(vector);
         Self { factor, numbers }
     }
 
-    /// The cosine to each of these vectors.
+    /// Returns the query's cosine similarity to each of the stored vectors.
     pub(crate) fn similarities<'v>(&'v self, vectors: &'v [u8]) -> impl Iterator<Item = f32> + 'v {
         let rows = vectors.chunks_exact(FACTOR_BYTES + self.numbers.len());
         let cosine = |(factor, numbers): (&[u8; FACTOR_BYTES], _)| {
@@ -56,7 +58,8 @@ impl Meaning {
 fn product(one: &[u8], other: &[i16]) -> i32 {
     let wide = |byte: u8| i16::from(byte as i8);
     let ((ones, one_rest), (others, other_rest)) = (one.as_chunks::<32>(), other.as_chunks::<32>());
-    // In this shape the compiler multiplies and adds eight at a time: nearly three times as fast as one loop.
+    // In this form the compiler vectorises eight multiply-adds at a time, which is nearly three
+    // times as fast as a single loop.
     let whole = ones.iter().zip(others).map(|(one, other)| {
         let one = one.map(wide);
         (0..32)
@@ -70,7 +73,8 @@ fn product(one: &[u8], other: &[i16]) -> i32 {
     whole.sum::<i32>() + rest.sum::<i32>()
 }
 
-/// Within 127 either way, and the factor to a length of 1.
+/// Quantises a vector to integers from -127 to 127. Returns the factor that normalises them to unit
+/// length, and the integers.
 fn rounded(vector: &[f32]) -> (f32, Vec<i16>) {
     let scale = 127.0
         / vector

@@ -1,4 +1,4 @@
-//! The names of a zone as of one revision.
+//! The catalog: an in-memory tree of a zone's directories and files at one revision.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::room::Taken;
 pub(super) struct Catalog {
     pub root: Directory,
     pub revision: Revision,
-    /// Why files are missing from it.
+    /// The reason why files are missing from the catalog, if any are.
     pub lack: Option<String>,
-    /// Since the last edits.
+    /// The erasures since edits were last applied.
     erased: Vec<Erased>,
 }
 
@@ -24,13 +24,14 @@ pub(super) struct Catalog {
 pub(super) struct Directory {
     pub ino: u64,
     pub directories: BTreeMap<Box<str>, Directory>,
-    /// Shared only with those who hold the catalog, so that they can take it to another thread.
+    /// Shared only with holders of the catalog's read lock, so that they can move it to another
+    /// thread.
     pub files: Arc<Files>,
 }
 
 #[derive(Default)]
 pub(super) struct Files {
-    /// The path of their directory; empty for the root.
+    /// The path of the directory that contains the files, which is empty for the root.
     pub directory: Box<str>,
     pub by_name: BTreeMap<Box<str>, File>,
 }
@@ -52,7 +53,7 @@ pub(super) enum Edit {
 impl Directory {
     fn files_mut(&mut self) -> &mut BTreeMap<Box<str>, File> {
         &mut Arc::get_mut(&mut self.files)
-            .expect("who reads files holds the catalog")
+            .expect("files are shared only while the catalog's read lock is held")
             .by_name
     }
 }
@@ -71,7 +72,7 @@ impl Catalog {
             .try_fold(&self.root, |above, name| above.directories.get(name))
     }
 
-    /// Those on the way are made.
+    /// Returns the directory at `path`, and creates it and its ancestors if necessary.
     fn made(&mut self, path: &str) -> &mut Directory {
         let (mut directory, mut end) = (&mut self.root, 0);
         for name in path.split('/').filter(|name| !name.is_empty()) {
@@ -94,7 +95,7 @@ impl Catalog {
         directory
     }
 
-    /// Answers what it has taken out, which may take long to drop.
+    /// Applies an edit. Returns any directory that was removed, because dropping it can be slow.
     pub(super) fn apply(&mut self, edit: Edit) -> Option<Directory> {
         match edit {
             Edit::Gone(path, true) if path == "/" => return Some(std::mem::take(&mut self.root)),
@@ -103,7 +104,8 @@ impl Catalog {
                 self.directory(above)?;
                 let above = self.made(above);
                 above.files_mut().remove(name);
-                // One that stays is told again, and one that has gone was empty.
+                // A directory that still exists is reported again by a later edit, and a directory
+                // that was removed was empty.
                 let is_empty =
                     |it: &Directory| it.directories.is_empty() && it.files.by_name.is_empty();
                 if with_all_below || above.directories.get(name).is_some_and(is_empty) {
@@ -126,7 +128,8 @@ impl Catalog {
         self.erased.push(erased);
     }
 
-    /// After edits that may have been read before an erasure.
+    /// Repeats recent erasures. Call this after applying edits, which may have been read before an
+    /// erasure.
     pub(super) fn erase_again(&mut self) {
         std::mem::take(&mut self.erased)
             .iter()
@@ -145,7 +148,7 @@ impl Catalog {
         }
     }
 
-    /// Some path that has this content.
+    /// Returns the path of any file that has this content.
     pub(super) fn path_of(&self, content: &Arc<Content>) -> Option<String> {
         let mut directories = vec![&self.root];
         while let Some(directory) = directories.pop() {

@@ -1,4 +1,5 @@
-//! What is known of one content, wherever it is.
+//! The index data of one file content: its terms, vectors and memory attributes. Files with
+//! identical contents share it.
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,20 +12,20 @@ use crate::note::{self, Facts};
 use crate::room::{Room, Taken};
 use crate::texts::Text;
 
-/// What of front matter finds a text.
+/// The front matter fields whose values are searchable.
 const KEYWORDS: [&str; 4] = ["title", "description", "tags", "entities"];
 
-/// Filled in by the workers, once.
+/// The index data of one content. The workers set `reading` and `vectors` once each.
 pub(crate) struct Content {
     pub reading: OnceLock<Reading>,
-    /// Or why it gets none.
+    /// The vectors of the passages, or the reason why they cannot be computed.
     pub(super) vectors: OnceLock<Result<(Vectors, Taken), Box<str>>>,
     pub etag: Etag,
     pub(super) named: Format,
     pub(super) size: u64,
-    /// Where it was first seen.
+    /// The path and the revision at which the content was first seen.
     pub(super) origin: (Box<str>, Revision),
-    /// What is made of it takes from the same room.
+    /// The content's memory reservation. Its terms and vectors are charged to the same budget.
     pub(super) taken: Taken,
 }
 
@@ -36,7 +37,7 @@ pub(crate) enum Reading {
 
 pub(crate) struct Read {
     pub digest: Digest,
-    /// As a memory; or what is wrong with it as one.
+    /// The text's attributes as a memory, or the reason why its front matter is invalid.
     pub facts: Result<Facts, Box<str>>,
     _room: Taken,
 }
@@ -75,7 +76,7 @@ impl Content {
             .map(|(vectors, _)| vectors)
     }
 
-    /// Reads a little of each part of it.
+    /// Reads a little of each allocation, to prefetch the content into the CPU cache.
     pub(crate) fn touch(&self) -> u64 {
         let of_text = self.read().map_or(0, |read| {
             read.digest.bytes() + usize::from(read.facts.as_ref().is_ok_and(|facts| facts.pinned))
@@ -83,11 +84,11 @@ impl Content {
         (of_text + self.vectors().map_or(0, Vectors::bytes)) as u64
     }
 
-    /// Why it is not searched, or not by meaning.
+    /// Returns the reason why the content cannot be searched, or cannot be searched by meaning.
     pub(crate) fn problem(&self) -> Option<String> {
         match (self.reading.get()?, self.vectors.get()) {
             (Reading::Failed(why), _) => Some(why.to_string()),
-            (_, Some(Err(why))) => Some(format!("it is found by words only: {why}")),
+            (_, Some(Err(why))) => Some(format!("it is found by keyword search only: {why}")),
             _ => None,
         }
     }
@@ -123,7 +124,7 @@ impl Read {
         for passage in passages {
             digest.passage(
                 analyzer,
-                // Neighbours end with a section, and with a page.
+                // Passages count as neighbours only within the same section and page.
                 passage.section + passage.page.unwrap_or_default() as usize,
                 &[
                     &text[passage.bytes],

@@ -1,4 +1,5 @@
-//! Keeps the catalog up with the zone.
+//! The background tasks that apply a zone's changes to the catalog and purge unused search data,
+//! and the throttle that makes indexing yield to writers.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -12,11 +13,12 @@ use tokio::time::{Instant, sleep};
 use super::Index;
 use super::catalog::Edit;
 
-/// Changes gather so long before they are taken together, unless somebody waits.
+/// Changes are collected for this long and then applied as a batch, unless a query is waiting.
 const TICK: Duration = Duration::from_millis(20);
-/// With so many commits in a tick, writers are busy.
+/// Writers count as busy at this many commits per tick.
 const BUSY: u64 = 20;
-/// While they are, the index rests so many times as long as it has worked, but no longer than this.
+/// While writers are busy, the indexer pauses `REST` times as long as it has worked, up to
+/// `REST_MAX`.
 const REST: u32 = 40;
 const REST_MAX: Duration = Duration::from_secs(10);
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
@@ -28,7 +30,7 @@ pub(super) async fn follow(index: Arc<Index>) {
         match step(&index, reached).await {
             Ok(revision) => reached = Some(revision),
             Err(error) => {
-                tracing::warn!(%error, "the index of search gets no further");
+                tracing::warn!(%error, "cannot update the search index");
                 index
                     .progress
                     .send_modify(|progress| progress.problem = Some(crate::why(&error)));
@@ -74,21 +76,21 @@ async fn step(index: &Index, after: Option<Revision>) -> Result<Revision> {
     Ok(revision)
 }
 
-/// Takes out of the store what no file has any more.
+/// Periodically removes stored texts and vectors that no longer belong to any file.
 pub(super) async fn sweep(index: Arc<Index>) {
     while index.progress.borrow().revision.is_none() {
         sleep(AFTER_FAILURE).await;
     }
     loop {
         if let Err(error) = index.sweep_store().await {
-            tracing::warn!(%error, "what search has worked out cannot be cleared away");
+            tracing::warn!(%error, "cannot purge unused texts and vectors from the search cache");
         }
         sleep(SWEEP_EVERY).await;
     }
 }
 
 impl Index {
-    /// Needs a complete catalog.
+    /// Removes stored texts and vectors that no indexed content uses. The catalog must be complete.
     pub(super) async fn sweep_store(&self) -> Result<()> {
         let used: HashSet<_> = self
             .contents
@@ -105,7 +107,8 @@ impl Index {
             .any(|name| self.means.skipped.iter().any(|skipped| skipped == name))
     }
 
-    /// Rests a tick, and on while writers are busy; not when somebody waits.
+    /// Pauses for one tick, and then for as long as writers are busy, up to `most`. Returns at once
+    /// if a query is waiting.
     async fn make_way(&self, most: Duration) {
         let until = Instant::now() + most;
         let mut before = self.newest().await;
@@ -121,7 +124,7 @@ impl Index {
         }
     }
 
-    /// Does a piece of work, and then makes way for writers if they were busy meanwhile.
+    /// Runs `work`, and then pauses if writers were busy in the meantime.
     pub(super) async fn paced<T>(&self, work: impl Future<Output = T>) -> T {
         let (began, before) = (Instant::now(), self.newest().await);
         let done = work.await;

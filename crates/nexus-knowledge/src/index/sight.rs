@@ -1,4 +1,4 @@
-//! The part of the catalog that one caller may read.
+//! Views of the search catalog, each of which contains only the files that one caller may read.
 
 use std::sync::Arc;
 
@@ -13,23 +13,24 @@ use super::catalog::{Catalog, Directory, Edit, File, Files};
 use super::{Content, Index, Read};
 use crate::files::if_there;
 
-/// The catalog does not change while there is one.
+/// The files that one caller may read. A view holds the catalog's read lock, so the catalog cannot
+/// change while the view exists.
 pub(crate) struct Sight {
-    /// Dropped before the catalog is let go of.
+    /// Declared before `catalog`, so that it is dropped before the lock is released.
     pub shelves: Vec<Shelf>,
-    /// What any answer from it lacks.
+    /// The reasons why any result from this view is incomplete.
     pub missing: Vec<String>,
     catalog: OwnedRwLockReadGuard<Catalog>,
 }
 
-/// The files of one directory.
+/// The visible files of one directory.
 pub(crate) struct Shelf {
     files: Arc<Files>,
-    /// For each, whether it is seen; none if all are.
+    /// Whether each file is visible, or `None` if all are.
     seen: Option<Vec<bool>>,
 }
 
-/// A file on a shelf.
+/// A file in a view.
 #[derive(Clone, Copy)]
 pub(crate) struct Seen<'s> {
     pub shelf: &'s Shelf,
@@ -56,12 +57,12 @@ impl Sight {
 }
 
 impl Shelf {
-    /// Empty for the root.
+    /// Returns the directory's path, which is empty for the root.
     pub(crate) fn directory(&self) -> &str {
         &self.files.directory
     }
 
-    /// No fewer than are seen.
+    /// Returns an upper bound on the number of visible files.
     pub(crate) fn len(&self) -> usize {
         self.files.by_name.len()
     }
@@ -93,7 +94,8 @@ impl<'s> Seen<'s> {
 }
 
 impl Index {
-    /// The catalog may be a moment behind, but the rights are those of now. What is not there is left out.
+    /// Returns the caller's view of the current catalog. The catalog may lag slightly, but current
+    /// permissions apply. Paths that do not exist are skipped.
     pub(super) async fn sight(&self, files: &Session, paths: &[String]) -> Result<Sight> {
         let mut places = Vec::new();
         for path in paths {
@@ -108,16 +110,15 @@ impl Index {
                 .as_ref()
                 .map(|why| format!("the index is behind: {why}")),
         );
-        missing.extend(
-            (catalog.root.ino == 0)
-                .then(|| "the index is still being made; ask again, or wait for it".to_owned()),
-        );
+        missing.extend((catalog.root.ino == 0).then(|| {
+            "the index is still being built; try again, or wait for the index".to_owned()
+        }));
         missing.extend(
             places
                 .iter()
                 .filter(|(path, _)| self.skips(path))
                 .map(|(path, _)| {
-                    format!("{path} is left out by the setting `search.skip`; use grep")
+                    format!("{path} is excluded by the setting `search.skip`; use grep")
                 }),
         );
         let mut sight = Sight {
@@ -127,7 +128,8 @@ impl Index {
         };
         let tops: Vec<String> = places.iter().map(|(path, _)| path.clone()).collect();
         for (number, (path, inodes)) in places.into_iter().enumerate() {
-            // Links may lead to one place twice.
+            // Symbolic links can make two paths resolve to the same place, which must be added only
+            // once.
             let covers = |(other, top): (usize, &String)| {
                 below(&path, top).is_some_and(|rest| other < number || !rest.is_empty())
             };
@@ -138,7 +140,8 @@ impl Index {
         Ok(sight)
     }
 
-    /// With a catalog of its own, from what the caller can list as of then.
+    /// Returns a view of a past revision. It builds a temporary catalog from what the caller can
+    /// list at that revision.
     pub(super) async fn sight_of_the_past(
         &self,
         files: &Session,
@@ -199,7 +202,8 @@ impl Index {
     }
 }
 
-/// Enters no directory that is hidden.
+/// Adds the visible files at or below `path`, without descending into directories that are hidden
+/// from the caller.
 async fn shelve(
     files: &Session,
     catalog: &Catalog,

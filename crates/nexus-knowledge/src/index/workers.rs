@@ -1,4 +1,5 @@
-//! Those who read what is new in the catalog.
+//! The background workers that index new contents: one for plain text, one for documents that need
+//! a parser, and one for vectors.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -22,19 +23,20 @@ pub(super) const TEXTS: usize = 0;
 const DOCUMENTS: usize = 1;
 const VECTORS: usize = 2;
 
-/// Most files in one piece of work, and the bytes after which it takes no more.
+/// The maximum number of files in one batch, and the size at which a batch is full.
 const FILES_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: u64 = 1 << 20;
-/// Most texts in one call of a quick model, and of another.
+/// The maximum number of texts in one call to a fast model and to a slow model.
 const QUICK_AT_ONCE: usize = 1_024;
 const SLOW_AT_ONCE: usize = 16;
 
-/// What waits for a worker. The newest is first, and what no file has any more drops out.
+/// A worker's queue of contents. The newest content is taken first, and contents that no longer
+/// belong to any file are dropped.
 #[derive(Default)]
 pub(super) struct Lane {
     waiting: Mutex<Vec<Weak<Content>>>,
     filled: Notify,
-    /// Whether its worker has some in hand.
+    /// Whether the worker is processing a batch.
     is_busy: AtomicBool,
 }
 
@@ -73,7 +75,7 @@ impl Lane {
         }
     }
 
-    /// They come again, after all others.
+    /// Queues the contents again, behind all others.
     async fn retry(&self, contents: &[Arc<Content>]) {
         if !contents.is_empty() {
             self.waiting
@@ -101,7 +103,7 @@ pub(super) fn spawn_on(index: &Arc<Index>, tasks: &mut JoinSet<()>) {
         tasks.spawn(async move {
             loop {
                 if let Err(error) = index.embed_next(&model).await {
-                    tracing::debug!(%error, "no vectors are made for now");
+                    tracing::debug!(%error, "cannot compute vectors; will retry");
                     index.progress.send_modify(|_| {});
                     sleep(TRY_AGAIN).await;
                 }
@@ -111,7 +113,8 @@ pub(super) fn spawn_on(index: &Arc<Index>, tasks: &mut JoinSet<()>) {
 }
 
 impl Index {
-    /// Answers those whose store is away.
+    /// Reads and indexes the contents. Returns those that must be retried because their store is
+    /// unavailable.
     async fn read(
         self: &Arc<Self>,
         lane: usize,
@@ -166,9 +169,10 @@ impl Index {
         }
     }
 
-    /// Where it was first seen; if history has let go of that, where it is.
+    /// Opens a content at the path and revision where it was first seen or, if that revision has
+    /// been pruned, at its current path.
     async fn open(&self, content: &Arc<Content>) -> Result<Opened> {
-        let gone = || Error::not_found("its content is not kept any more");
+        let gone = || Error::not_found("the file's content is no longer stored");
         let same = |file: Opened| {
             if file.etag == content.etag {
                 Ok(file)
@@ -206,7 +210,7 @@ impl Index {
             .as_ref()
             .is_err_and(|error| error.kind() != Kind::Unavailable)
         {
-            // One of them is refused: which?
+            // One content in the batch was rejected. Retry each separately to find it.
             done = Ok(());
             for content in contents.iter().filter(|content| !content.is_finished(true)) {
                 match self
@@ -271,7 +275,8 @@ impl Index {
         };
         let (contents, mut vectors): (Vec<_>, Vec<_>) = new.into_iter().unzip();
         let done = model.complete(&mut vectors, passages, at_once).await;
-        // Vectors cost money, so those that arrived before a failure are stored too. The next attempt continues there.
+        // Vectors cost money, so those that arrived before a failure are stored too. The next
+        // attempt resumes after them.
         for (content, bytes) in contents.into_iter().zip(vectors) {
             let complete = vectors_of(content, &bytes);
             if is_stored && !bytes.is_empty() {
@@ -280,7 +285,11 @@ impl Index {
             match complete {
                 Some(vectors) => Self::hold(content, vectors),
                 None if done.is_err() => {}
-                None => return Err(Error::invalid("the model gave no vector for each passage")),
+                None => {
+                    return Err(Error::invalid(
+                        "the model did not return a vector for every passage",
+                    ));
+                }
             }
         }
         done
@@ -295,7 +304,8 @@ impl Index {
     }
 }
 
-/// Each below its heading, with the number of its text.
+/// Returns the passages of all texts, each prefixed with its heading and paired with the index of
+/// its text.
 fn passages_of(texts: &[Text]) -> Vec<(usize, String)> {
     let mut all = Vec::new();
     for (number, Text { text, format }) in texts.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Erasing memories: when somebody says so, and when their time is over.
+//! Erases memories, on request and when they expire.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,20 +19,23 @@ const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 
 #[compile_once]
 impl Knowledge {
-    /// See [`nexus_api::Forget`].
+    /// Permanently erases a memory and its history. See [`nexus_api::Forget`].
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a path that is not among memories; as [`Session::erase`].
+    /// `InvalidArgument` if the path is outside the memory directories, and the errors of
+    /// [`Session::erase`].
     pub async fn forget(&self, files: &Session, path: &str) -> Result<Forgotten> {
         let roots = self.roots(files).await?;
         roots.check(path)?;
-        // A link among memories may lead to a directory elsewhere.
+        // Check the resolved path too, because a symbolic link in a memory directory may point
+        // elsewhere.
         let (directory, name) = path.rsplit_once('/').unwrap_or_default();
         let path = join(&files.locate(directory, At::Latest).await?.0, name);
         roots.check(&path)?;
         let (index, files) = (Arc::clone(&self.index), files.clone());
-        // The purge follows the commit even if the caller has gone.
+        // Use a separate task, so that the index is purged after the commit even if the caller
+        // disconnects.
         let forgetting = tokio::spawn(async move {
             let bounds = files.check_administers().await.err().map(|_| &roots.0[..]);
             let erased = files.erase(&path, bounds, None).await?;
@@ -44,17 +47,21 @@ impl Knowledge {
             })
         });
         forgetting.await.map_err(|why| {
-            nexus_kernel::Error::unavailable("the node is stopping; forget it again").because(why)
+            nexus_kernel::Error::unavailable(
+                "the node is stopping; repeat the request to forget this memory",
+            )
+            .because(why)
         })?
     }
 }
 
-/// They are not recalled from their time on. This takes their files.
+/// Periodically removes the files of expired memories. Recall already omits a memory from the
+/// moment it expires.
 pub(crate) async fn forget_what_expires(index: Arc<Index>, registered: Arc<dyn ServiceRows>) {
     loop {
         let _ = timeout(LOOK_EVERY, index.has_expired.notified()).await;
         if let Err(error) = forget_expired(&index, &*registered).await {
-            tracing::warn!(%error, "memories whose time is over cannot be forgotten");
+            tracing::warn!(%error, "cannot erase expired memories");
         }
     }
 }
@@ -71,7 +78,8 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
         )
         .await?;
     for shelf in &sight.shelves {
-        // Keys for a directory have their memories in it. Nobody has vouched for those, so they keep their history.
+        // A key that is restricted to a directory keeps its memories in that directory. No
+        // administrator has registered those memories, so they are deleted but keep their history.
         if roots.within(shelf.directory()).is_some()
             || shelf.directory().split('/').any(|name| name == NAME)
         {
@@ -95,7 +103,8 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
     for (path, etag) in expired {
         let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {
             Ok(erased) => index.forget(&erased).await,
-            // A line of front matter erases no more than its writer could.
+            // An expiry time in front matter must not erase more than the file's writer could, so
+            // fall back to an ordinary deletion.
             Err(error) if error.kind() == Kind::PermissionDenied => {
                 let options = RemoveOptions {
                     if_match: Some(etag),
@@ -105,7 +114,7 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
             }
             Err(error) => Err(error),
         };
-        // What is gone, changed or open by now is judged the next time.
+        // A file that has since been removed, changed or opened is reconsidered in the next pass.
         if !forgotten
             .as_ref()
             .is_err_and(|error| matches!(error.kind(), Kind::NotFound | Kind::Conflict))

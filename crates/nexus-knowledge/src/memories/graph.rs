@@ -1,4 +1,5 @@
-//! What memories are about, as a graph. It is worked out when it is asked for, so it knows nothing that they do not.
+//! The graph of the entities and relations that memories mention. It is computed from the memories
+//! for each request and is not stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +16,11 @@ const DEPTH_MAX: usize = 10;
 
 #[compile_once]
 impl Knowledge {
-    /// See [`GetMemoryGraph`].
+    /// Returns the entities and relations in the memories of a scope. See [`GetMemoryGraph`].
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a depth beyond 10.
+    /// `InvalidArgument` if the depth is not between 1 and 10.
     pub async fn memory_graph(&self, asker: &Asker, ask: GetMemoryGraph) -> Result<MemoryGraph> {
         let depth = bounded("depth", ask.depth, 2, DEPTH_MAX)?;
         let choice = self
@@ -76,7 +77,8 @@ fn ends(told: &ToldRelation) -> [String; 2] {
     [&told.relation.subject, &told.relation.object].map(|name| name.to_lowercase())
 }
 
-/// Along relations either way.
+/// Returns the entities within `depth` relations of `entity`, following relations in both
+/// directions.
 fn near(entity: String, depth: usize, relations: &[ToldRelation]) -> BTreeSet<String> {
     let mut near = BTreeSet::from([entity]);
     for _ in 0..depth {

@@ -1,4 +1,5 @@
-//! Finding memories.
+//! Recalls memories: filters them, ranks them against a query, and returns as many as fit in a
+//! token budget.
 
 use std::cmp::Reverse;
 
@@ -18,24 +19,24 @@ use crate::tokens::tokens;
 use crate::{Asker, Knowledge, bounded, computed};
 
 const TOKENS: usize = 2_000;
-/// Of a longer memory only a passage is recalled.
+/// For a memory longer than this, recall returns only one passage.
 const WHOLE_BYTES_MAX: usize = 2_000;
 
-/// Which memories count.
+/// The criteria that select memories.
 pub(super) struct Choice {
     pub roots: Roots,
     pub own: Own,
     pub now: Timestamp,
     pub ask: Recall,
-    /// Also those that wait for approval.
+    /// Whether to include memories in every state, including those that await approval.
     pub in_any_state: bool,
 }
 
-/// What was met besides.
+/// The problems that were noticed while scanning memories.
 #[derive(Default)]
 pub(super) struct Met {
     lack: Lack,
-    /// How many have front matter that cannot be read, and the first.
+    /// The number of memories with invalid front matter, and the error of the first.
     wrong: Option<(u64, String)>,
     has_expired: bool,
 }
@@ -105,7 +106,8 @@ impl Choice {
             })
     }
 
-    /// Without a question, the newest.
+    /// Returns the memories that best match the query. Without a query, returns pinned memories
+    /// first and then the newest.
     fn best(&self, sight: &Sight, wanted: Option<&Wanted>, limit: usize) -> (Vec<Chosen>, Met) {
         let count = sight.shelves.iter().map(Shelf::len).sum();
         let (mut all, mut candidates) = (
@@ -114,7 +116,8 @@ impl Choice {
         );
         let met = self.each(sight, |seen, read, facts| {
             all.push((seen, facts));
-            // Importance decides between memories that fit about equally, and lifts none that does not.
+            // Importance only breaks near-ties in relevance. It does not promote an irrelevant
+            // memory.
             candidates.extend(wanted.map(|_| {
                 seen.candidate(
                     read,
@@ -185,7 +188,8 @@ impl Knowledge {
             .await
     }
 
-    /// Answers also as of which revision, what is missing, and the choice.
+    /// Selects the best memories. Also returns the index's revision, notes about incomplete
+    /// results, and the filter that was passed in.
     pub(super) async fn choose(
         &self,
         sight: Sight,
@@ -203,18 +207,21 @@ impl Knowledge {
             self.index.has_expired.notify_one();
         }
         missing.extend(met.lack.told(by_meaning));
-        missing.extend(
-            met.wrong
-                .map(|(count, first)| format!("{count} left out for a mistake, like {first}")),
-        );
+        missing.extend(met.wrong.map(|(count, first)| {
+            format!(
+                "memories left out because of invalid front matter: {count}; for example, \
+                     {first}"
+            )
+        }));
         Ok((chosen, revision, missing, choice))
     }
 
-    /// See [`Recall`].
+    /// Returns the memories that match a query and filters. See [`Recall`].
     ///
     /// # Errors
     ///
-    /// As [`search`](Self::search); `InvalidArgument` for a directory that has no memories.
+    /// `InvalidArgument` if the directory is not a memory directory, and the errors of
+    /// [`search`](Self::search).
     pub async fn recall(&self, asker: &Asker, mut ask: Recall) -> Result<Recollection> {
         let (limit, budget) = (
             bounded("limit", ask.limit, 10, Recall::LIMIT_MAX)?,
@@ -231,7 +238,8 @@ impl Knowledge {
                 .map(|(wanted, _, missing)| (Some(wanted), missing))?,
             None => (None, Vec::new()),
         };
-        // Who approves them is not who wrote them.
+        // Pending memories are approved by someone other than their author, so list those of all
+        // scopes.
         if ask.state == MemoryState::Pending && ask.scope == MemoryScope::Mine {
             ask.scope = MemoryScope::All;
         }

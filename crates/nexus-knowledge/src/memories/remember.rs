@@ -1,4 +1,4 @@
-//! Writing memories, each thing once.
+//! Stores memories, and merges a new memory into an existing memory that has the same text.
 
 use std::time::Duration;
 
@@ -24,20 +24,21 @@ const TEXT_BYTES_MAX: usize = 32 << 10;
 const FRONT_BYTES_MAX: usize = 24 << 10;
 const SOURCES_MAX: usize = 20;
 const WORDING_BYTES_MAX: usize = 1_000;
-/// So many of the most similar memories are compared with a new one.
+/// The number of most similar memories that a new memory is compared with.
 const COMPARED: usize = 8;
 const INDEXED_WITHIN: Patience = Patience::Words(Duration::from_secs(10));
-/// So many lines of a text may be recalled ones.
+/// The number of lines at the start of a text that are checked for quotations of recalled memories.
 const CITED_MAX: usize = 200;
 const LABELS_MAX: usize = 500;
 const ATTEMPTS_MAX: usize = 16;
 
-/// A file as it is, and as it is to be.
+/// A memory file's current state and its intended content.
 struct Draft {
     path: String,
     before: Option<Stat>,
     note: Note,
-    /// It is for more readers than the telling was.
+    /// Whether the existing memory must stay unchanged, because its scope is wider than the
+    /// request's.
     is_fixed: bool,
 }
 
@@ -54,11 +55,12 @@ impl Draft {
 
 #[compile_once]
 impl Knowledge {
-    /// See [`Remember`].
+    /// Stores a memory, or merges it into an existing duplicate. See [`Remember`].
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a text without a word, `LimitExceeded` for a long one; as a write.
+    /// `InvalidArgument` if the text contains no words, `LimitExceeded` if it is too long, and the
+    /// errors of writing a file.
     pub async fn remember(&self, asker: &Asker, mut ask: Remember) -> Result<Remembered> {
         let files = &asker.files;
         check(&ask, files)?;
@@ -70,7 +72,7 @@ impl Knowledge {
                 outcome: RememberOutcome::Recalled,
             });
             return recalled
-                .ok_or_else(|| Error::invalid("there is no word in what is to be remembered"));
+                .ok_or_else(|| Error::invalid("the text to remember contains no words"));
         };
         ask.text = text;
         let name = ask
@@ -83,7 +85,8 @@ impl Knowledge {
             let directory = ask.directory.as_deref();
             if let Some(inner) = directory.filter(|it| roots.within(it) != Some("")) {
                 return Err(Error::invalid(
-                    "a personal memory would not be private there; name /memories or a registered directory, or use the scope zone",
+                    "a personal memory would not be private in this directory; use \
+                     /memories or a registered directory, or the scope `zone`",
                 )
                 .with("directory", inner.escape_debug()));
             }
@@ -102,11 +105,12 @@ impl Knowledge {
             }
         }
         Err(Error::conflict(
-            "others kept changing the same memory first; try again",
+            "other writers kept changing the same memory at the same time; try again",
         ))
     }
 
-    /// The memory that says it already, for the same readers or more; else a new one.
+    /// Returns a draft of an existing memory with the same text in the same or a wider scope, or
+    /// otherwise a draft of a new memory.
     async fn unnamed(
         &self,
         asker: &Asker,
@@ -137,7 +141,8 @@ impl Knowledge {
             MemoryScope::Zone => 2,
             _ => 3,
         };
-        // Nothing of a narrower scope is written to a wider one, so there it must be all that is to be said.
+        // Nothing from a narrower scope is written to a wider one, so a wider memory counts as a
+        // duplicate only if the request adds no attributes.
         let says_more = ask.pinned
             || ask.importance.is_some()
             || ask.forget_after.is_some()
@@ -172,24 +177,26 @@ fn check(ask: &Remember, files: &Session) -> Result<()> {
     check_share("importance", ask.importance)?;
     if ask.text.len() > TEXT_BYTES_MAX {
         return Err(Error::limit(
-            "a memory has at most 32 KiB; write the rest to a file, and remember where it is",
+            "a memory can have at most 32 KiB; write the rest to a file, and remember the \
+             file's path",
         )
         .with("bytes", ask.text.len()));
     }
     if ask.tags.len() + ask.entities.len() + ask.relations.len() > LABELS_MAX {
         return Err(Error::limit(
-            "a memory has at most 500 tags, entities and relations",
+            "a memory can have at most 500 tags, entities and relations in total",
         ));
     }
     match ask.forget_after.is_some_and(|end| end <= files.now()) {
         true => Err(Error::invalid(
-            "the time at which it is to be forgotten has passed",
+            "the memory's expiry time (`forget_after`) is in the past",
         )),
         false => Ok(()),
     }
 }
 
-/// Takes out lines as [`Memory::cited`] makes them, and answers the memory of one.
+/// Removes the lines that quote an existing memory in the form of [`Memory::cited`]. Returns the
+/// remaining text and the last memory that was quoted.
 async fn without_recalled(
     files: &Session,
     roots: &Roots,
@@ -216,7 +223,8 @@ async fn without_recalled(
     Ok((rest.trim().to_owned(), recalled))
 }
 
-/// The whole text, or a passage that is marked as one. With a word more or less it is a correction.
+/// Returns whether `said` repeats the whole memory, or a passage that is marked as an excerpt. A
+/// text with a word added or removed counts as a correction instead.
 fn is_as_recalled(said: &str, known: &str) -> bool {
     match said
         .trim_start_matches(['-', '*', ' '])
@@ -233,7 +241,8 @@ fn is_as_recalled(said: &str, known: &str) -> bool {
     }
 }
 
-/// None if that is no memory as this writes them.
+/// Reads a memory, or returns `None` unless it is a valid `.md` file no larger than those that
+/// `remember` writes.
 async fn short_memory(files: &Session, path: &str) -> Result<Option<(Note, Stat)>> {
     let read = async {
         let is_short = files.stat(path, At::Latest).await?.size
@@ -260,7 +269,7 @@ async fn named(files: &Session, path: &str) -> Result<(Draft, RememberOutcome)> 
     Ok((Draft::new(path, before), outcome))
 }
 
-/// With the end of what it supersedes, in one commit.
+/// Writes the memory and, in the same commit, ends the validity of the memory that it supersedes.
 async fn write(
     files: &Session,
     roots: &Roots,
@@ -297,11 +306,12 @@ async fn write(
         .collect();
     if Value::from(draft.note.front.clone()).to_string().len() > FRONT_BYTES_MAX {
         return Err(Error::limit(
-            "tags, entities, relations and sources of a memory have at most 24 KiB together",
+            "a memory's tags, entities, relations and sources can have at most 24 KiB in \
+             total",
         ));
     }
     match files.batch(steps, Durability::Sync).await {
-        // It is known, though not this caller's to add to.
+        // The memory already exists, but this caller may not add to it. Return it unchanged.
         Err(error)
             if error.kind() == Kind::PermissionDenied
                 && outcome == RememberOutcome::Merged
@@ -320,7 +330,8 @@ async fn write(
     )
 }
 
-/// What a telling adds. The same teller again adds no source, so that a loop keeps nothing fresh.
+/// Merges a request's attributes into a memory. A repetition by the same caller from the same
+/// source is not recorded, so that an agent in a loop cannot keep a memory from decaying.
 fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
     let facts = Facts::of(&note.front)?;
     let relations = ask
@@ -353,7 +364,8 @@ fn add(note: &mut Note, ask: &Remember, files: &Session) -> Result<()> {
             .reduce(f64::max),
     );
     note.set("pinned", facts.pinned || ask.pinned);
-    // Who alone has told it may give it an end. Else it lasts as long as anybody asked.
+    // A memory's sole author may set its expiry time. With several authors, the latest expiry time
+    // applies.
     let by = files.context().principal.actor();
     let is_own = note.list("sources").iter().all(|source| source["by"] == by);
     let longest = facts
@@ -406,14 +418,16 @@ async fn superseded(
     let (mut note, stat) = read(files, path).await?;
     let (facts, end) = (Facts::of(&note.front)?, ask.valid_from.unwrap_or(now));
     let refusal = match note.front.get("superseded_by") {
-        Some(other) => Error::conflict("it is superseded already; supersede the later one")
-            .with("by", other.as_str().unwrap_or_default()),
-        None if path == new.path || ask.pending => {
-            Error::invalid("only another memory, and one that needs no approval, can supersede it")
+        Some(other) => {
+            Error::conflict("this memory is already superseded; supersede its replacement instead")
+                .with("by", other.as_str().unwrap_or_default())
         }
-        None if end < facts.valid_from(stat.modified) => {
-            Error::invalid("it would cease to hold before it began to; name a later time")
-        }
+        None if path == new.path || ask.pending => Error::invalid(
+            "a memory cannot be superseded by itself, or by a memory that awaits approval",
+        ),
+        None if end < facts.valid_from(stat.modified) => Error::invalid(
+            "the superseded memory's validity would end before it began; give a later time",
+        ),
         None => {
             note.set_time("valid_from", Some(facts.valid_from(stat.modified)));
             note.set_time("valid_until", Some(end));

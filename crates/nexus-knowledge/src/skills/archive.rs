@@ -1,4 +1,5 @@
-//! Skills in a zip archive: each a directory, or one at its top.
+//! Packs and unpacks ZIP archives of skills. An archive has a directory for each skill, or a single
+//! skill at its top level.
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read, Write};
@@ -63,11 +64,13 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
                 .to_owned(),
             files: own.collect(),
         };
-        // One within another is a part of that.
+        // A skill that is nested in another skill has already been taken as part of the outer
+        // skill.
         if package.files.is_empty() {
             continue;
         }
-        // The archive of a repository has a directory like `name-main`, or none.
+        // Prefer the name in the front matter, because a repository's archive has a top directory
+        // such as `name-main`, or none.
         let named = package
             .note()
             .ok()
@@ -76,8 +79,10 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
             .filter(|name| check_name("name", name).is_ok())
             .unwrap_or(package.path);
         if packages.iter().any(|other| other.path == package.path) {
-            return Err(Error::invalid("the archive has two skills of one name")
-                .with("skill", package.path));
+            return Err(
+                Error::invalid("the archive contains two skills with the same name")
+                    .with("skill", package.path),
+            );
         }
         packages.push(package);
     }
@@ -92,7 +97,7 @@ fn files_in(bytes: &[u8]) -> Result<BTreeMap<String, (Bytes, bool)>> {
     let (mut files, mut room) = (BTreeMap::new(), BYTES_MAX);
     for number in 0..zip.len() {
         let entry = zip.by_index(number).map_err(damaged)?;
-        // As Windows and macOS make them.
+        // Accept archives that were created on Windows and macOS.
         let name = entry
             .name()
             .map_err(damaged)?
@@ -107,10 +112,11 @@ fn files_in(bytes: &[u8]) -> Result<BTreeMap<String, (Bytes, bool)>> {
             continue;
         }
         if entry.is_symlink() || name.split('/').any(|part| ["", ".", ".."].contains(&part)) {
-            return Err(
-                Error::invalid("an entry of the archive is a link, or leads out of it")
-                    .with("entry", name.escape_debug()),
-            );
+            return Err(Error::invalid(
+                "an entry in the archive is a symbolic link, or has a path that leads \
+                     outside the archive",
+            )
+            .with("entry", name.escape_debug()));
         }
         let (runs, mut content) = (
             entry.unix_mode().is_some_and(|mode| mode & 0o100 != 0),
@@ -130,6 +136,8 @@ fn files_in(bytes: &[u8]) -> Result<BTreeMap<String, (Bytes, bool)>> {
 }
 
 fn damaged(cause: impl std::fmt::Display) -> Error {
-    Error::invalid("this is no zip archive that opens without a password; make it anew")
-        .with("cause", cause)
+    Error::invalid(
+        "this is not a valid ZIP archive, or it needs a password; create the archive again",
+    )
+    .with("cause", cause)
 }

@@ -1,4 +1,4 @@
-//! What <https://agentskills.io/specification> asks of `SKILL.md`.
+//! Validates the front matter of `SKILL.md` against <https://agentskills.io/specification>.
 
 use serde_json::{Map, Value};
 
@@ -11,7 +11,8 @@ const FIELDS: [&str; 6] = [
     "allowed-tools",
 ];
 
-/// What is wrong with the front matter of the skill in a directory of this name: what no program gets past, and the rest.
+/// Validates the front matter of the skill in the directory called `directory`. Returns the errors,
+/// which make the skill unusable, and the warnings.
 pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<String>, Vec<String>) {
     let text = |name: &str| front.get(name).and_then(Value::as_str);
     let has_length = |name, most| {
@@ -28,36 +29,38 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<Stri
     let needed = [
         (
             has_length("name", 64) && name.split('-').all(is_word),
-            "`name` must have 1 to 64 small letters and digits, with single hyphens between them",
+            "`name` must be 1 to 64 lower-case letters and digits, optionally separated \
+             by single hyphens",
         ),
         (
             name.is_empty() || name == directory,
-            "`name` must be that of the skill's directory",
+            "`name` must match the name of the skill's directory",
         ),
         (
             has_length("description", 1_024),
-            "`description` must be a text of 1 to 1024 characters",
+            "`description` must be a string of 1 to 1024 characters",
         ),
     ];
     let others = [
         (
             !front.contains_key("compatibility") || has_length("compatibility", 500),
-            "`compatibility` must be a text of 1 to 500 characters",
+            "`compatibility` must be a string of 1 to 500 characters",
         ),
         (
             is_absent_or("license", Value::is_string),
-            "`license` must be a text",
+            "`license` must be a string",
         ),
         (
             is_absent_or("allowed-tools", Value::is_string),
-            "`allowed-tools` must be one text, with spaces between the tools",
+            "`allowed-tools` must be one string, with spaces between the tools",
         ),
         (
             is_absent_or("metadata", |all| {
                 all.as_object()
                     .is_some_and(|all| all.values().all(Value::is_string))
             }),
-            "`metadata` must have only texts as values; put quotes around numbers, and spaces between dependencies",
+            "`metadata` must have only strings as values; put quotes around numbers, and \
+             spaces between dependencies",
         ),
     ];
     let unknown = front
@@ -65,7 +68,8 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<Stri
         .filter(|field| !FIELDS.contains(&field.as_str()));
     let unknown = unknown.map(|field| {
         format!(
-            "`{}` is no field of the format; other programs expect it below `metadata`, as a text",
+            "`{}` is not a field of the skill format; other programs expect it as a \
+             string under `metadata`",
             field.escape_debug()
         )
     });
@@ -80,7 +84,7 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<Stri
     )
 }
 
-/// The names of the skills that it needs.
+/// Returns the names of the skills that this skill depends on.
 pub(super) fn dependencies(front: &Map<String, Value>) -> Vec<String> {
     let named = crate::note::words(
         front

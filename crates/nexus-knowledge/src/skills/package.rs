@@ -1,4 +1,4 @@
-//! The files of one skill, in memory.
+//! `Package`: the files of one skill, held in memory for validation, copying and hashing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,23 +15,24 @@ use crate::files;
 use crate::note::Note;
 
 pub(super) const MAIN: &str = "SKILL.md";
-/// What every program has to load, by the skills extension of MCP.
+/// The size limits of a skill. The MCP skills extension requires every client to load skills up to
+/// this size.
 pub(super) const FILES_MAX: usize = 512;
 pub(super) const BYTES_MAX: u64 = 16 << 20;
-/// So much of `SKILL.md` holds its front matter.
+/// The number of bytes at the start of `SKILL.md` that are read to get its front matter.
 const HEAD_BYTES: u64 = 80 << 10;
 
 pub(super) struct Package {
-    /// Its directory.
+    /// The skill's directory.
     pub path: String,
-    /// The directory that it was read from, if it is from the zone.
+    /// The directory that the skill was read from, if it came from the zone.
     pub source: Option<String>,
-    /// By their paths in it, each with whether it can be run.
+    /// The content and the executable flag of each file, keyed by its path within the skill.
     pub files: BTreeMap<String, (Bytes, bool)>,
 }
 
 pub(super) fn too_large() -> Error {
-    Error::limit("a skill, and an archive of skills, has at most 512 files and 16 MiB")
+    Error::limit("a skill or an archive of skills can have at most 512 files and 16 MiB")
 }
 
 impl Package {
@@ -43,7 +44,7 @@ impl Package {
         }
     }
 
-    /// Enough to describe it.
+    /// Reads only the start of `SKILL.md`, which is enough to describe the skill.
     pub(super) async fn read_main(files: &Session, path: &str) -> Result<Self> {
         Ok(Self::of_main(
             path.to_owned(),
@@ -54,7 +55,8 @@ impl Package {
         ))
     }
 
-    /// As of one revision. Links in it are left out, since they lead to what is not the skill's.
+    /// Reads all files of a skill at one revision. Symbolic links are skipped, because their
+    /// targets may not belong to the skill.
     pub(super) async fn read(files: &Session, path: String) -> Result<Self> {
         let (mut package, at) = Self::list(files, path).await?;
         package.fill(files, &at, |_| true).await?;
@@ -115,8 +117,9 @@ impl Package {
         Ok((package, at))
     }
 
-    /// Once it is written: who can read its files, and could not read them where they came from. It goes by the directories
-    /// of the files that were copied, so it names none that is hidden from the caller.
+    /// Returns warnings about who can read the written copy but could not read the source. It
+    /// checks only the directories of the copied files, so it never reveals a directory that is
+    /// hidden from the caller.
     pub(super) async fn new_readers(&self, files: &Session) -> Vec<String> {
         let Some(source) = &self.source else {
             return Vec::new();
@@ -152,7 +155,7 @@ impl Package {
         let (main, _) = self
             .files
             .get(MAIN)
-            .ok_or_else(|| Error::invalid("it has no SKILL.md"))?;
+            .ok_or_else(|| Error::invalid("the skill has no SKILL.md"))?;
         match nexus_documents::text(Format::Plain, main)? {
             text if nexus_documents::front_matter(&text).is_some() => Note::parse(&text),
             _ => Err(Error::invalid(
@@ -173,7 +176,7 @@ impl Package {
         }
     }
 
-    /// The description without the list of files, which takes hashing them.
+    /// Describes the skill without its list of files, which would require hashing them.
     pub(super) fn summary(&self, tier: Option<SkillTier>) -> Skill {
         let (front, (mut problems, warnings)) = match self.note() {
             Ok(Note { front, .. }) => (front.clone(), format::problems(&front, self.name())),
@@ -226,7 +229,7 @@ impl Package {
         Ok(())
     }
 
-    /// Of the names and contents of its files.
+    /// Returns a hash of the names, executable flags and contents of the skill's files.
     pub(super) fn hash(&self) -> String {
         let mut hash = blake3::Hasher::new();
         for (path, (bytes, runs)) in &self.files {

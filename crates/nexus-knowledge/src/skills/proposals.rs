@@ -1,4 +1,5 @@
-//! The way into the shared tier: `/skills/proposed/ID` has a copy of the skill, and a file that says how it stands.
+//! Proposals to add a skill to the shared tier. `/skills/proposed/ID` holds a copy of the skill,
+//! and `proposal.json` with the proposal's status.
 
 use nexus_api::{DecideSkill, PublishSkill, SkillProposal, SkillProposals, SkillTier};
 use nexus_fs::{BatchStep, Session, Stat};
@@ -15,11 +16,11 @@ use crate::search::LIMIT_MAX;
 const DIRECTORY: &str = "/skills/proposed";
 const PENDING: &str = "pending";
 
-/// Who proposed it is who made the file.
+/// The content of `proposal.json`. The file's owner is the proposer.
 #[derive(Serialize, Deserialize)]
 struct Standing {
     status: String,
-    /// The user behind who proposed it.
+    /// The user on whose behalf the skill was proposed.
     user: Option<String>,
     comment: Option<String>,
     decided_by: Option<String>,
@@ -31,7 +32,7 @@ impl Standing {
         check_name("id", id)?;
         let (text, stat) = files::read(files, &Self::path(id)).await?;
         let standing = serde_json::from_str(&text).map_err(|why| {
-            Error::wrong_type("this is no proposal of a skill")
+            Error::wrong_type("this file is not a valid skill proposal")
                 .with("path", Self::path(id))
                 .with("problem", why)
         })?;
@@ -77,7 +78,8 @@ fn id_of(package: &Package) -> String {
     format!("{}-{}", package.name(), package.hash())
 }
 
-/// What it needs must have passed approval itself.
+/// Checks that the skill is valid, and that each of its dependencies is already in the shared or
+/// system tier.
 async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
     package.check()?;
     for name in package.summary(None).dependencies {
@@ -88,7 +90,7 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
                 .is_none()
         {
             return Err(Error::not_found(
-                "a skill that it needs is not shared; publish that first",
+                "a dependency of this skill is not shared; publish the dependency first",
             )
             .with("skill", package.name())
             .with("needs", name));
@@ -97,11 +99,13 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
     Ok(())
 }
 
-/// See [`PublishSkill`]. The same files again are the same proposal.
+/// Proposes a skill for the shared tier. Publishing identical files again returns the existing
+/// proposal. See [`PublishSkill`].
 ///
 /// # Errors
 ///
-/// `InvalidArgument` for a skill that is not valid, `NotFound` for one that it needs; as a write.
+/// `InvalidArgument` if the skill is invalid, `NotFound` if a dependency is not shared, and the
+/// errors of writing a file.
 #[compile_once]
 pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> {
     let (files, tiers) = (
@@ -137,11 +141,11 @@ pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> 
     })
 }
 
-/// See [`nexus_api::ListSkillProposals`].
+/// Lists the proposals. See [`nexus_api::ListSkillProposals`].
 ///
 /// # Errors
 ///
-/// Whatever the zone answers.
+/// Fails if the zone cannot be read.
 #[compile_once]
 pub async fn proposals(files: &Session) -> Result<SkillProposals> {
     let mut proposals = Vec::new();
@@ -159,25 +163,29 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
     Ok(SkillProposals { proposals })
 }
 
-/// See [`DecideSkill`].
+/// Approves or rejects a proposal. Approval installs the skill in the shared tier. See
+/// [`DecideSkill`].
 ///
 /// # Errors
 ///
-/// `PermissionDenied` for who proposed it; `Conflict` if it is decided, or its files have changed; as a write.
+/// `PermissionDenied` if a caller other than an administrator approves their own proposal.
+/// `Conflict` if the proposal is already decided or its files have changed. Also the errors of
+/// writing a file.
 #[compile_once]
 pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
     let (files, me) = (&asker.files, asker.files.context().principal.actor());
     let (mut standing, stat) = Standing::read(files, &ask.id).await?;
     if standing.status != PENDING {
         return Err(Error::conflict(
-            "this proposal is decided; change the skill and publish it again",
+            "this proposal has already been decided; change the skill and publish it again",
         )
         .with("status", standing.status));
     }
     let is_own = stat.owner == me || standing.user.is_some() && standing.user == asker.user;
     if ask.approve && is_own && files.check_administers().await.is_err() {
         return Err(Error::denied(
-            "a skill is approved by somebody else than who proposed it, their user and their agents",
+            "a skill cannot be approved by its proposer, the proposer's user or that \
+             user's agents; ask someone else to approve it",
         ));
     }
     (standing.decided_by, standing.reason) = (Some(me), ask.reason);
@@ -191,7 +199,8 @@ pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
         );
         if id_of(&package) != ask.id {
             return Err(Error::conflict(
-                "its files have changed since it was proposed; have it published again",
+                "the skill's files have changed since it was proposed; it must be \
+                 published again",
             )
             .with("path", proposal.path));
         }

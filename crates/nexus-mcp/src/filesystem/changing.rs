@@ -1,4 +1,4 @@
-//! Changes of files and directories.
+//! The filesystem profile's tools `write_file`, `create_directory` and `move_file`.
 
 use nexus_api::{MakeDirectory, Precondition, WriteOptions, ask};
 use nexus_kernel::{Error, Kind, Result};
@@ -18,8 +18,8 @@ pub(super) struct Write {
     content: String,
 }
 
-/// Replaces a text file, as this tool promises. But over a file that the session has read, what others have
-/// written since is kept or the write refused, until it is read again.
+/// Replaces a text file. If this client has read the file and others have changed it since, their
+/// changes are merged in, or the write is refused until the file is read again.
 pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     for _ in 0..TRIES_MAX {
@@ -36,17 +36,19 @@ pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult>
     Err(busy(&path))
 }
 
-/// Returns what the answer has to add, or none if the file changed between the check and the write.
+/// Tries the write once. Returns notes to append to the result, or `None` if the file changed
+/// between the check and the write.
 async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<String>> {
     let current = TextFile::read_if_exists(&call.files, path).await?;
     if current.is_some() && call.seen.has_only_an_excerpt(path) {
         let error = Error::conflict(
-            "only the first or last lines of the file were read, and writing it would drop the others: read all of \
-             it first, or change a part of it with `edit_file`",
+            "only the first or last lines of the file were read, and writing it would \
+             drop the other lines; read the whole file first, or change part of it with \
+             `edit_file`",
         );
         return Err(error.with("path", path));
     }
-    // Unlike `read`, this profile shows line ends as they are, so it also stores them as they are given.
+    // Unlike `read`, this profile shows line endings unchanged, so it also stores them as given.
     let ((bytes, mut notes), precondition) = match &current {
         Some(current) => (current.replacement(content, false), current.unchanged()),
         None => {
@@ -59,7 +61,9 @@ async fn try_write(call: &Call<'_>, path: &str, content: &str) -> Result<Option<
     let changed = match call.seen.of(path).filter(|_| current.is_some()) {
         Some(base) => match call.files.merge(path, bytes, base).await {
             Ok(written) if written.merged => {
-                notes.push_str(" It has the lines that others wrote since you read it, too.");
+                notes.push_str(
+                    " The file also keeps the changes that others made since you read it.",
+                );
                 return Ok(Some(notes));
             }
             Err(error) if error.kind() == Kind::NotFound => return Ok(None),

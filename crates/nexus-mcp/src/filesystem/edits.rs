@@ -1,4 +1,5 @@
-//! `edit_file`, which takes a passage whose white space is not quite the file's, too.
+//! The filesystem profile's `edit_file` tool, which also matches text whose white space differs
+//! from the file's.
 
 use std::fmt::Write as _;
 
@@ -12,7 +13,7 @@ use crate::line_ends;
 use crate::rewrite::{rewrite, whole_text};
 use crate::tools::Call;
 
-/// Lines around a change.
+/// The number of context lines around each change in the diff.
 const CONTEXT_LINES: usize = 4;
 
 #[derive(Deserialize)]
@@ -68,8 +69,8 @@ fn edited(text: &str, edits: &[Edit]) -> Result<String> {
     Ok(text)
 }
 
-/// Replaces the first lines that are the same but for white space around them, and indents the new ones as
-/// the old were.
+/// Replaces the first sequence of lines that matches `old` apart from leading and trailing white
+/// space, and indents the new lines like the replaced lines.
 fn loosely(text: &str, old: &str, new: &str) -> Option<String> {
     let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
     let old: Vec<&str> = old.split('\n').collect();
@@ -78,7 +79,7 @@ fn loosely(text: &str, old: &str, new: &str) -> Option<String> {
         pairs.all(|(line, old)| line.trim() == old.trim())
     };
     let at = lines.windows(old.len()).position(same)?;
-    // Of each old line that is not blank: its indentation in the edit, and in the file.
+    // For each non-blank old line, its indentation in the edit and in the file.
     let pairs = old.iter().zip(&lines[at..]);
     let indents: Vec<_> = pairs
         .map(|(old, line)| (!old.trim().is_empty()).then(|| (indent(old), indent(line))))
@@ -100,7 +101,8 @@ fn loosely(text: &str, old: &str, new: &str) -> Option<String> {
     Some(lines.join("\n"))
 }
 
-/// The file's way to write an indentation, judged by how it writes those that the edit quoted.
+/// Converts an indentation from the edit's style to the file's, judging by the lines that the edit
+/// quoted.
 fn translated(given: &str, indents: &[Option<(&str, &str)>]) -> String {
     let known = || {
         indents
@@ -127,7 +129,7 @@ fn indent(line: &str) -> &str {
     &line[..line.len() - line.trim_start().len()]
 }
 
-/// The difference as the package `diff` of npm prints it, fenced.
+/// Formats a diff as the npm package `diff` does, inside a code fence.
 fn difference(old: &str, new: &str, path: &str) -> String {
     let mut text = format!("Index: {path}\n{}\n", "=".repeat(67));
     _ = write!(text, "--- {path}\toriginal\n+++ {path}\tmodified\n");
@@ -151,7 +153,7 @@ fn difference(old: &str, new: &str, path: &str) -> String {
     format!("{fence}diff\n{text}{fence}\n\n")
 }
 
-/// The lines of a hunk, with their count also where it is one.
+/// Returns a hunk's line range with an explicit count, even if the count is 1.
 fn counted(lines: &str) -> String {
     match lines.contains(',') {
         true => lines.to_owned(),

@@ -1,4 +1,4 @@
-//! Directories with all that is below them.
+//! The filesystem profile's recursive tools, `directory_tree` and `search_files`.
 
 use futures::future::BoxFuture;
 use nexus_api::FileKind;
@@ -23,7 +23,7 @@ struct Node {
     path: String,
 }
 
-/// A directory to look through, and what is left out.
+/// The state of a recursive directory walk, including the patterns to exclude.
 struct Walk<'a> {
     call: &'a Call<'a>,
     root: &'a str,
@@ -33,7 +33,7 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// All below a directory, in the order of names.
+    /// Returns the tree below a directory, sorted by name.
     fn below<'a>(&'a mut self, directory: &'a str) -> BoxFuture<'a, Result<Vec<Node>>> {
         Box::pin(async move {
             let mut nodes = Vec::new();
@@ -60,7 +60,7 @@ impl Walk<'_> {
     }
 }
 
-/// The path below `root`, which globs are compared with, as if that were the top.
+/// Returns `path` relative to `root`, with a leading slash, for matching against globs.
 fn relative<'p>(path: &'p str, root: &str) -> &'p str {
     path.strip_prefix(root.trim_end_matches('/'))
         .unwrap_or(path)
@@ -83,7 +83,7 @@ pub(super) async fn tree(call: &Call<'_>, ask: Tree) -> Result<CallToolResult> {
     let mut excluded = Vec::new();
     for glob in &ask.exclude_patterns {
         excluded.push(pattern(glob)?);
-        // A plain name is left out wherever it is.
+        // A pattern without `*` is excluded at any depth.
         if !glob.contains('*') {
             excluded.push(pattern(&format!("**/{glob}"))?);
         }
@@ -97,7 +97,7 @@ pub(super) async fn tree(call: &Call<'_>, ask: Tree) -> Result<CallToolResult> {
     };
     let nodes = walk.below(&root).await?;
     let json = serde_json::to_string_pretty(&nodes);
-    Ok(told(json.expect("names are text")))
+    Ok(told(json.expect("a tree of names is always serialisable")))
 }
 
 #[derive(Deserialize)]

@@ -1,4 +1,4 @@
-//! What directories hold, and what is known of a file.
+//! The filesystem profile's tools that list directories and report file metadata.
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;
@@ -12,13 +12,15 @@ use serde::Deserialize;
 use super::{OnePath, allowed_directories, as_node_says, path, told};
 use crate::tools::Call;
 
-/// Most entries of one answer.
+/// The maximum number of entries in one result.
 pub(super) const ENTRIES_MAX: usize = 100_000;
 
-/// As large as a small directory is on a disk, which is its place among files by size.
+/// The size of a small directory on disk. Directories are sorted among files as if they had this
+/// size.
 const DIRECTORY_BYTES: u64 = 4_096;
 
-/// A directory's entries by name, and how many of the most there may be are left.
+/// Lists a directory by name, and subtracts the number of entries from the remaining allowance,
+/// `left`.
 pub(super) async fn entries(
     call: &Call<'_>,
     path: &str,
@@ -33,7 +35,7 @@ pub(super) async fn entries(
     let mut entries = Vec::new();
     while let Some(entry) = found.try_next().await? {
         *left = left.checked_sub(1).ok_or_else(|| {
-            Error::limit("too much is in there for one answer; name a directory below it")
+            Error::limit("the directory has too many entries for one result; choose a subdirectory")
                 .with("path", path)
                 .with("entries_max", ENTRIES_MAX)
         })?;
@@ -78,7 +80,7 @@ pub(super) async fn sizes(call: &Call<'_>, ask: Sizes) -> Result<CallToolResult>
     let mut entries = Vec::with_capacity(found.len());
     for entry in found {
         let size = match entry.kind {
-            // A link is as large as what it leads to.
+            // A symbolic link is shown with the size of its target.
             FileKind::Symlink => call.files.stat(&entry.path).await.ok(),
             _ => entry.stat.clone(),
         };
@@ -108,8 +110,8 @@ pub(super) async fn sizes(call: &Call<'_>, ask: Sizes) -> Result<CallToolResult>
     Ok(told(text))
 }
 
-/// Signs before digits before letters, and of the same letters the small before the capital: as people sort
-/// names, in English.
+/// Returns a sort key for English collation: punctuation, then digits, then letters, with lower
+/// case before upper case for the same letters.
 fn alphabetic(name: &str) -> (Vec<u32>, Vec<bool>) {
     const FIRST: &str = " _-,;:!?.'\"()[]{}@*/\\&#%`^+<=>|~$0123456789";
     let rank = |c: char| match FIRST.chars().position(|first| first == c) {
@@ -149,7 +151,7 @@ pub(super) async fn info(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult
     Ok(told(lines.join("\n")))
 }
 
-/// A time as JavaScript prints it.
+/// Formats a time as JavaScript prints a `Date`.
 fn date(time: Timestamp) -> String {
     let time = jiff::Timestamp::from_nanosecond(i128::from(time.0)).unwrap_or_default();
     let format = "%a %b %d %Y %H:%M:%S GMT+0000 (Coordinated Universal Time)";

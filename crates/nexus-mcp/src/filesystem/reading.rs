@@ -1,4 +1,4 @@
-//! Contents of files.
+//! The filesystem profile's tools that read text files, media files and several files at once.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ use crate::tools::Call;
 use crate::tools::read::{Converted, convert};
 use crate::{lookalike, resources};
 
-/// By the end of a name in lower case.
+/// Media types by lower-case file extension.
 const MEDIA: [(&str, &str); 11] = [
     ("png", "image/png"),
     ("jpg", "image/jpeg"),
@@ -38,7 +38,7 @@ pub(super) struct Text {
 }
 
 pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
-    // Zero lines are all of them, as if no number were given.
+    // A count of zero means all lines, as if no count were given.
     let lines = |count: Option<f64>| Some(count.filter(|count| *count != 0.0)? as usize);
     let path = path(call, &ask.path)?;
     let (head, tail) = (lines(ask.head), lines(ask.tail));
@@ -68,7 +68,7 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
 }
 
 struct Fetched {
-    /// A line to show first if `text` is not what the file holds; else empty.
+    /// A line to show first if `text` is a conversion of the file's content. Otherwise it is empty.
     note: String,
     text: String,
     etag: Option<Etag>,
@@ -86,7 +86,7 @@ async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
         Some(file) => (String::new(), file.text),
         None => match convert(call, path, None).await {
             Ok(Converted { text, note }) => (format!("[{note}]\n"), text),
-            // The reference server shows any file like this.
+            // The reference server shows every file as lossy UTF-8.
             Err(error) if error.kind() == Kind::Unsupported => (
                 "[this is a lossy conversion of a binary file, which cannot be edited or written back]\n".to_owned(),
                 String::from_utf8_lossy(&bytes).into_owned(),
@@ -102,7 +102,7 @@ fn first(text: &str, count: usize) -> String {
     lines.take(count).collect::<Vec<_>>().join("\n")
 }
 
-/// The end of the last line counts as one more.
+/// Returns the last `count` lines. A trailing newline counts as one more, empty line.
 fn last(text: &str, count: usize) -> String {
     let text = text.replace("\r\n", "\n");
     let lines: Vec<&str> = text.split('\n').collect();
@@ -136,12 +136,12 @@ pub(super) async fn several(call: &Call<'_>, ask: Several) -> Result<CallToolRes
             Err(error) => format!("{asked}: Error - {error}"),
         };
         left = left.checked_sub(text.len() as u64).ok_or_else(|| {
-            Error::limit("the files are too large for one answer; read fewer at a time")
+            Error::limit("the files are too large for one result; read fewer at a time")
                 .with("bytes_max", crate::rewrite::WHOLE_BYTES_MAX)
         })?;
         texts.push(text);
     }
-    // Only now is it certain that the model gets them.
+    // Record the files as read only now, when it is certain that the model receives them.
     for (path, etag) in shown {
         call.seen.is(&path, etag);
     }

@@ -1,4 +1,4 @@
-//! Tools that change files.
+//! The tools that change files: `write`, `edit`, `move` and `delete`.
 
 use nexus_api::{Changed, EditFile, ask};
 use nexus_kernel::{Error, Kind, Result};
@@ -14,13 +14,13 @@ use crate::text_file::TextFile;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Write {
-    /// The file. Missing directories are made.
+    /// The file. Missing directories are created.
     path: String,
     /// The whole new text.
     content: String,
-    /// The etag of the content that this was made from, as `read` showed it. Not needed for a new file.
+    /// The etag from your `read` of the file. Omit for a new file.
     based_on: Option<String>,
-    /// Store the line ends as they are in `content`. Otherwise a file with CRLF line ends keeps them.
+    /// Store line endings exactly as in `content`. By default, a CRLF file stays CRLF.
     #[serde(default)]
     exact_line_ends: bool,
 }
@@ -45,11 +45,11 @@ pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
     })?;
     let revision = written.changed.revision;
     if written.merged {
-        // The session does not know what the others have written.
+        // The client has not seen the lines that were merged in.
         call.seen.is(&path, None);
         return Ok(Answer::Text(format!(
-            "Written as revision {revision}.{notes} Others had changed the file since it was read, and their lines \
-             are in it too: read it again before you write it whole."
+            "Written as revision {revision}.{notes} Changes that others made since you \
+             read the file were merged in; read it again before you overwrite it."
         )));
     }
     let next = record_own_write(call, &path, &written.changed);
@@ -58,7 +58,8 @@ pub(crate) async fn write(call: &Call<'_>, ask: Write) -> Result<Answer> {
     )))
 }
 
-/// The content that a write stands on: the one whose etag it names, or else the one that the session has read.
+/// Returns the etag on which a write is based: the etag that the write supplies, or otherwise the
+/// etag of the content that the client has read.
 pub(crate) fn base_of(call: &Call<'_>, path: &str, named: Option<&str>) -> Result<Option<Etag>> {
     let Some(named) = named else {
         return Ok(call.seen.of(path));
@@ -68,13 +69,13 @@ pub(crate) fn base_of(call: &Call<'_>, path: &str, named: Option<&str>) -> Resul
         return Ok(Some(named));
     }
     let error = Error::conflict(
-        "this session has not been shown all of the content with that etag: read the file first, to its end, and \
-         use the etag that `read` shows; for a new file, name no etag",
+        "you have not been shown all of the content with that etag; read the file first, \
+         to its end, and use the etag that `read` shows; for a new file, omit the etag",
     );
     Err(error.with("path", path))
 }
 
-/// Writes a file that is not there yet.
+/// Writes a file that does not exist yet.
 async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
     let changed = call.files.create(path, text).await;
     let changed = changed.map_err(|error| match error.kind() {
@@ -88,7 +89,8 @@ async fn create(call: &Call<'_>, path: &str, text: String) -> Result<Answer> {
     )))
 }
 
-/// The model knows a content that it wrote itself. Without a session, returns a sentence with the etag of that content.
+/// Records that the model knows the content that it wrote. If no read history persists between
+/// calls, returns a sentence that gives the content's etag.
 fn record_own_write(call: &Call<'_>, path: &str, changed: &Changed) -> String {
     let etag = etag_after(changed);
     call.seen.is(path, etag);
@@ -100,12 +102,13 @@ fn record_own_write(call: &Call<'_>, path: &str, changed: &Changed) -> String {
 pub(crate) fn unread(call: &Call<'_>, path: &str) -> Error {
     let message = match call.has_session {
         true => {
-            "the file exists, and this session has not been shown all of it: read the file first, to its end, or \
-             change a part of it with `edit`"
+            "the file exists, and you have not been shown all of it; read the file first, \
+             to its end, or change part of it with `edit`"
         }
         false => {
-            "the file exists, and without a session the server cannot know what you have read: pass the etag from \
-             the last line of your `read` as `based_on` (in a batch, `if_match`), or read the file now to get one"
+            "the file exists, and on a stateless connection the server cannot know what \
+             you have read; pass the etag from the last line of your `read` as `based_on` \
+             (in a batch, `if_match`), or read the file now to get one"
         }
     };
     Error::conflict(message).with("path", path)
@@ -113,10 +116,10 @@ pub(crate) fn unread(call: &Call<'_>, path: &str) -> Error {
 
 fn deleted(call: &Call<'_>, path: &str) -> Error {
     call.seen.is(path, None);
-    // Its kind brings a hint if only the spelling of the name is wrong.
+    // `NotFound` triggers a hint if the name differs from an existing name only invisibly.
     Error::not_found(
-        "the file is not there; others may have deleted it since it was read; write it again without `based_on` to \
-         make it anew",
+        "the file does not exist; others may have deleted it since you read it; to create \
+         it, write again without `based_on`",
     )
     .with("path", path)
 }
@@ -126,18 +129,18 @@ fn deleted(call: &Call<'_>, path: &str) -> Error {
 pub(crate) struct Edit {
     /// The file.
     path: String,
-    /// The passage as it is in the file, without line numbers.
+    /// The text to replace, exactly as in the file, without line numbers.
     old_string: String,
-    /// What to put there.
+    /// The replacement text.
     new_string: String,
-    /// Replace it wherever it is.
+    /// Replace every occurrence.
     #[serde(default)]
     replace_all: bool,
 }
 
 pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
     let path = call.path(&ask.path)?;
-    // Refuses a document, of which the model has seen only a conversion.
+    // Refuse a document, because the model has seen only a conversion of it.
     TextFile::read(&call.files, &path).await?;
     let edits = vec![nexus_api::Edit {
         old: ask.old_string,
@@ -156,7 +159,7 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
     let mut edited = edit(known).await;
     let mut is_known = known.is_some();
     if known.is_some() && matches!(&edited, Err(error) if error.kind() == Kind::Conflict) {
-        // Others have changed the file since; the passage may still be there.
+        // Others have changed the file since it was read, but the old text may still be there.
         edited = edit(None).await;
         is_known = false;
     }
@@ -169,7 +172,7 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
     call.seen.is(&path, etag);
     Ok(Answer::Text(match edited.revision {
         Some(revision) => format!("Edited as revision {revision}.\n{}", edited.diff),
-        None => "The file says that already; nothing was changed.".to_owned(),
+        None => "The file already has this text; nothing was changed.".to_owned(),
     }))
 }
 
@@ -178,7 +181,7 @@ pub(crate) async fn edit(call: &Call<'_>, ask: Edit) -> Result<Answer> {
 pub(crate) struct Move {
     /// The file or directory to move.
     from: String,
-    /// Its new path. Missing directories are made.
+    /// The new path. Missing directories are created.
     to: String,
 }
 
@@ -196,7 +199,7 @@ pub(crate) async fn rename(call: &Call<'_>, ask: Move) -> Result<Answer> {
 pub(crate) struct Delete {
     /// The file or directory.
     path: String,
-    /// Needed for a directory that is not empty.
+    /// Required for a directory that is not empty.
     #[serde(default)]
     recursive: bool,
 }
@@ -206,6 +209,6 @@ pub(crate) async fn delete(call: &Call<'_>, ask: Delete) -> Result<Answer> {
     let revision = call.files.remove(&path, ask.recursive).await?;
     call.seen.is(&path, None);
     Ok(Answer::Text(format!(
-        "Deleted as revision {revision}; undo with operation {revision} brings it back."
+        "Deleted as revision {revision}; `undo` with operation {revision} restores it."
     )))
 }

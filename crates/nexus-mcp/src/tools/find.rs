@@ -1,4 +1,4 @@
-//! Tools that find files and lines.
+//! The tools that find files and lines: `list`, `glob` and `grep`.
 
 use std::cmp::Reverse;
 
@@ -13,24 +13,24 @@ use super::Call;
 use crate::answer::{Answer, Lines};
 use crate::{lookalike, place};
 
-/// Entries of a directory in one answer.
+/// The maximum number of directory entries in one result.
 const ENTRIES: usize = 1_000;
-/// Files that are found by name, if no number is given.
+/// The default number of files that `glob` shows.
 const FILES: usize = 200;
-/// Most names that are looked at to find the newest.
+/// The maximum number of matches that `glob` collects in order to sort them by time.
 const FOUND_MAX: usize = 100_000;
-/// Lines that are found, if no number is given.
+/// The default number of matches that `grep` shows.
 const MATCHES: usize = 200;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct List {
-    /// A directory; if not given, the one that the key is for, or the root.
+    /// The directory. Defaults to your key's directory, or the root.
     path: Option<String>,
-    /// All below it, too.
+    /// Include all subdirectories.
     #[serde(default)]
     recursive: bool,
-    /// Where the answer before this one said to go on.
+    /// The cursor from the previous result, to continue a listing.
     cursor: Option<String>,
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn list(call: &Call<'_>, ask: List) -> Result<Answer> {
         cursor = match first_left_out {
             None => next.next,
             Some(0) => cursor,
-            // The cursor has to point behind the last entry that fitted.
+            // The cursor must point just after the last entry that fitted.
             Some(fitted) => page(cursor, fitted).await?.next,
         };
         if first_left_out.is_some() || cursor.is_none() {
@@ -64,7 +64,7 @@ pub(crate) async fn list(call: &Call<'_>, ask: List) -> Result<Answer> {
         }
     }
     let note = match cursor {
-        Some(next) => format!("[there are more; go on with cursor {next}]"),
+        Some(next) => format!("[there are more; continue with cursor {next}]"),
         None if lines.count == 0 => "[the directory is empty]".to_owned(),
         None => String::new(),
     };
@@ -81,11 +81,11 @@ fn shown(entry: &DirEntry) -> String {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Glob {
-    /// Such as `**/*.rs`: `*` stays within a name, `**` crosses directories.
+    /// A glob such as `**/*.rs`: `*` matches within a name, `**` across directories.
     pattern: String,
-    /// The directory to look in; if not given, the one that the key is for.
+    /// The directory to search. Defaults to your key's directory.
     path: Option<String>,
-    /// Most files to show.
+    /// The maximum number of files.
     limit: Option<usize>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
         }
         if found.len() == FOUND_MAX {
             return Err(Error::limit(
-                "too many names match; name a directory or a narrower pattern",
+                "too many files match; give a directory or a narrower pattern",
             )
             .with("names_max", FOUND_MAX));
         }
@@ -123,7 +123,7 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
             None => "[nothing matches]".to_owned(),
         },
         (_, 0) => String::new(),
-        _ => format!("[{left} older ones match too; narrow the pattern to see them]"),
+        _ => format!("[{left} older files also match; narrow the pattern to see them]"),
     };
     Ok(lines.and(&note))
 }
@@ -133,23 +133,23 @@ pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
 pub(crate) struct Grep {
     /// A regular expression.
     pattern: String,
-    /// The file or directory to look in; everywhere if not given.
+    /// The file or directory to search. Defaults to everywhere.
     path: Option<String>,
     /// Only files that match this glob.
     glob: Option<String>,
-    /// The pattern is plain text.
+    /// Treat the pattern as plain text.
     #[serde(default)]
     literal: bool,
-    /// Upper and lower case are the same.
+    /// Ignore case.
     #[serde(default)]
     ignore_case: bool,
     /// Lines to show before and after each match.
     #[serde(default)]
     context: usize,
-    /// Search hidden files and what `.gitignore` leaves out, too.
+    /// Also search hidden files and files excluded by `.gitignore`.
     #[serde(default)]
     all_files: bool,
-    /// Most matches to show.
+    /// The maximum number of matches.
     limit: Option<usize>,
 }
 
@@ -190,7 +190,8 @@ pub(crate) async fn grep(call: &Call<'_>, ask: Grep) -> Result<Answer> {
         all.extend(after.map(context));
         if shown == limit || !all.iter().all(|line| lines.add(line)) {
             note = format!(
-                "[there are more than {shown} matches; name a path or a glob to narrow them]"
+                "[there are more than {shown} matches; narrow the search with a path or a \
+                 glob]"
             );
             break;
         }

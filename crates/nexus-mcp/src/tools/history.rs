@@ -1,4 +1,5 @@
-//! Who changed what.
+//! The `history` tool, which shows a file's versions, the diff of one version, or the operations
+//! below a directory.
 
 use nexus_api::time::format_rfc3339;
 use nexus_api::{At, DiffFiles, ListVersions, ReadLog, Record, Version, VersionAt, ask};
@@ -11,23 +12,23 @@ use serde::Deserialize;
 use super::Call;
 use crate::answer::{Answer, Lines};
 
-/// Versions or operations in one answer, if no number is given.
+/// The default number of versions or operations in a result.
 const ENTRIES: usize = 50;
-/// Operations in a prompt, and in an answer whose limit is 0.
+/// The number of operations in a prompt, and in a result whose limit is 0.
 pub(crate) const OPERATIONS: usize = 100;
-/// Changes of one operation that are named.
+/// The maximum number of changes that are listed for one operation.
 const CHANGES: usize = 20;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct History {
-    /// A file or directory; the root if not given.
+    /// A file or directory. Defaults to the root.
     path: Option<String>,
-    /// Show what this version of the file changed.
+    /// Show the diff of this version of the file.
     version: Option<u64>,
-    /// Only what this run of an agent did.
+    /// Only operations in this agent session.
     run: Option<String>,
-    /// How many versions or operations, the newest first.
+    /// The maximum number of versions or operations, newest first.
     limit: Option<usize>,
 }
 
@@ -38,7 +39,7 @@ pub(crate) async fn history(call: &Call<'_>, ask: History) -> Result<Answer> {
         return difference(call, path, version).await;
     }
     let limit = ask.limit.unwrap_or(ENTRIES);
-    // What is gone has operations still.
+    // A deleted path still has operations in the log.
     let stat = none_if(Kind::NotFound, call.files.stat(path).await)?;
     if stat.is_some_and(|stat| !stat.is_dir()) && ask.run.is_none() {
         return versions(call, path, limit).await;
@@ -61,7 +62,7 @@ async fn difference(call: &Call<'_>, path: &str, version: u64) -> Result<Answer>
             since(VersionAt::At(before)).await
         }
         _ => match since(VersionAt::Version(version - 1)).await {
-            // Numbers may be left out where a file came from elsewhere.
+            // Version numbers can have gaps if the file came from elsewhere.
             Err(error) if never_was(&error) => {
                 let older = version_before(call, path, version).await?.ok_or(error)?;
                 since(VersionAt::Version(older.version)).await
@@ -71,7 +72,7 @@ async fn difference(call: &Call<'_>, path: &str, version: u64) -> Result<Answer>
     }?;
     let mut lines = Lines::default();
     let whole = diff.text.lines().all(|line| lines.add(line));
-    let note = "[the difference goes on; read the version]";
+    let note = "[the diff is truncated; read the version for the rest]";
     Ok(lines.and(if whole { "" } else { note }))
 }
 
@@ -85,7 +86,8 @@ async fn version_before(call: &Call<'_>, path: &str, version: u64) -> Result<Opt
     Ok(call.files.call(query).await?.pop())
 }
 
-/// Whether there is none of it, and not because it was collected.
+/// Returns whether the error means that a version never existed, rather than that retention removed
+/// it.
 fn never_was(error: &Error) -> bool {
     error.kind() == Kind::NotFound && error.fact("oldest_readable").is_none()
 }
@@ -96,7 +98,7 @@ async fn versions(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
         path: path.into(),
         limit: Some(limit)
     });
-    // A limit of 0 asks for a whole page.
+    // `take` is needed because the API treats a limit of 0 as a whole page.
     for version in call.files.call(query).await?.into_iter().take(limit) {
         let time = format_rfc3339(version.created);
         lines.add(&format!(
@@ -107,7 +109,7 @@ async fn versions(call: &Call<'_>, path: &str, limit: usize) -> Result<Answer> {
     Ok(lines.and(""))
 }
 
-/// Asks for the last operations at a path or below it.
+/// Builds a query for the most recent operations at or below a path.
 pub(crate) fn newest(path_prefix: Option<String>, limit: usize) -> ReadLog {
     ask!(ReadLog {
         path_prefix,
@@ -116,7 +118,7 @@ pub(crate) fn newest(path_prefix: Option<String>, limit: usize) -> ReadLog {
     })
 }
 
-/// The operations that a query asks for, one a line.
+/// Runs a log query, and formats the operations one per line.
 pub(crate) async fn recorded(files: &ZoneClient, query: ReadLog) -> Result<String> {
     let page = files.call(query).await?;
     let mut lines = Lines::default();
@@ -124,7 +126,7 @@ pub(crate) async fn recorded(files: &ZoneClient, query: ReadLog) -> Result<Strin
     let note = match (lines.count, whole && page.next.is_none()) {
         (0, _) => "[nothing was changed there]",
         (_, true) => "",
-        (_, false) => "[there are older ones; name a path to narrow them]",
+        (_, false) => "[there are older operations; give a path to narrow the list]",
     };
     Ok(lines.text_and(note))
 }

@@ -1,4 +1,5 @@
-//! Tools that search by words and meaning, and that keep memories.
+//! The tools `search`, `recall` and `remember`, which search files by keyword and meaning and
+//! manage memories.
 
 use nexus_api::Memory;
 use nexus_kernel::Result;
@@ -13,11 +14,11 @@ use crate::operations::{ask, each, text};
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Search {
-    /// A question, or some words.
+    /// A question or keywords.
     query: String,
-    /// The directory to look in; everywhere if not given.
+    /// The directory to search. Defaults to everywhere.
     path: Option<String>,
-    /// Most passages.
+    /// The maximum number of passages.
     limit: Option<usize>,
 }
 
@@ -42,7 +43,7 @@ pub(crate) async fn search(call: &Call<'_>, asked: Search) -> Result<Answer> {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Recall {
-    /// A question; without one, the newest are recalled.
+    /// A question. Omit to get the newest memories.
     query: Option<String>,
 }
 
@@ -56,11 +57,11 @@ pub(crate) async fn recall(call: &Call<'_>, asked: Recall) -> Result<Answer> {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Remember {
-    /// A sentence or a few that stand by themselves.
+    /// One or a few self-contained sentences.
     text: String,
-    /// For whom: `agent` (you, if not given), `user` or `zone` (all here).
+    /// Who can recall it: `agent` (you; the default), `user` or `zone` (everyone here).
     scope: Option<String>,
-    /// The path of a memory that is no longer true because of this.
+    /// The path of an outdated memory that this one replaces.
     supersedes: Option<String>,
 }
 
@@ -71,13 +72,13 @@ pub(crate) async fn remember(call: &Call<'_>, mut asked: Remember) -> Result<Ans
     Ok(Answer::Text(format!("{outcome}: {memory}")))
 }
 
-/// As the node knows a recalled line again.
+/// Formats a memory so that `remember` recognises the line if the model sends it back.
 fn cited(memory: &Value) -> String {
     Memory::cite(text(memory, "text"), text(memory, "path"))
 }
 
 fn with_notes(lines: Lines, found: &Value) -> Answer {
-    let nothing = (lines.count == 0).then_some("nothing is found");
+    let nothing = (lines.count == 0).then_some("nothing found");
     let missing = each(found, "missing").filter_map(Value::as_str);
     let notes = nothing.into_iter().chain(missing);
     let notes: Vec<String> = notes.map(|note| format!("[{note}]")).collect();

@@ -1,4 +1,5 @@
-//! Reading a file as an agent does: by lines, with their numbers.
+//! The `read` tool, which returns a page of numbered lines, the converted text of a document, or an
+//! image.
 
 use std::ops::Range;
 
@@ -13,11 +14,12 @@ use crate::files::etag_of;
 use crate::operations;
 use crate::text_file::TextFile;
 
-/// Lines that are read if no number is given.
+/// The default number of lines to read.
 const LINES: usize = 2_000;
-/// Longest line that is shown whole to a caller who names an offset. The rest of an answer says where it was cut.
+/// The longest line that is shown whole when the caller gives an offset. The remaining bytes are
+/// reserved for the closing note.
 const LONG_LINE_BYTES_MAX: usize = TEXT_BYTES_MAX - 100;
-/// Largest image that is sent.
+/// The maximum size of an image that is returned.
 const IMAGE_BYTES_MAX: usize = 5 << 20;
 
 #[derive(Deserialize, JsonSchema)]
@@ -25,11 +27,11 @@ const IMAGE_BYTES_MAX: usize = 5 << 20;
 pub(crate) struct Read {
     /// The file.
     path: String,
-    /// The first line to read, from 1.
+    /// The first line to read, counted from 1.
     offset: Option<usize>,
-    /// How many lines.
+    /// The number of lines to read.
     limit: Option<usize>,
-    /// A past version of the file, as `history` numbers them.
+    /// An earlier version's number, from `history`.
     version: Option<u64>,
 }
 
@@ -40,7 +42,8 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
         let bytes = file.bytes;
         return match bytes.len() <= IMAGE_BYTES_MAX {
             true => Ok(Answer::Image { mime, bytes }),
-            false => Err(Error::limit("an image is sent up to 5 MiB").with("size", bytes.len())),
+            false => Err(Error::limit("the image is larger than the limit of 5 MiB")
+                .with("size", bytes.len())),
         };
     }
     let Some(plain) = TextFile::decode(&file.bytes, etag_of(&file.stat)) else {
@@ -55,7 +58,8 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
             .shown(&path, plain.etag, page.whole.clone(), page.all);
         etag = call.seen.of(&path);
     }
-    // The etag may come back as `based_on`. Earlier pages may have been read outside of this session.
+    // The client may send this etag back as `based_on`. It may have read the earlier pages in
+    // another MCP connection.
     let shows_the_end = page.whole.contains(&page.all.saturating_sub(1)) || page.all == 0;
     if etag.is_none() && shows_the_end && page.whole.start > 0 {
         call.seen.distrust_etags();
@@ -67,14 +71,14 @@ pub(crate) async fn read(call: &Call<'_>, ask: Read) -> Result<Answer> {
     })))
 }
 
-/// The numbered lines of one answer.
+/// The numbered lines of one result.
 struct Page {
     lines: Lines,
-    /// The lines that are shown before the first cut one, counted from 0.
+    /// The lines that are shown before the first truncated line, counted from 0.
     whole: Range<usize>,
-    /// How many lines the text has.
+    /// The total number of lines in the text.
     all: usize,
-    /// Why a line was cut, and what to do.
+    /// A note that explains why a line was truncated, and what to do.
     cut: Option<String>,
 }
 
@@ -102,7 +106,7 @@ impl Page {
                 page.whole.end = number;
             } else if line.len() <= LONG_LINE_BYTES_MAX {
                 page.cut = Some(format!(
-                    "long lines are cut; read with offset {number} to see them whole"
+                    "long lines are truncated; read with offset {number} to see them whole"
                 ));
             } else {
                 page.cut = Some(format!(
@@ -116,7 +120,7 @@ impl Page {
     fn ending_with(self, note: Option<String>) -> Answer {
         let (next, all) = (self.whole.start + self.lines.count + 1, self.all);
         let position = match next <= all {
-            true => format!("{all} lines in all; go on with offset {next}"),
+            true => format!("{all} lines in total; continue with offset {next}"),
             false => "end of file".to_owned(),
         };
         let notes: Vec<String> = [note, self.cut, Some(position)]
@@ -127,10 +131,10 @@ impl Page {
     }
 }
 
-/// The text of a document, or of a file in an old encoding.
+/// The text extracted from a document, or from a file in a legacy encoding.
 pub(crate) struct Converted {
     pub(crate) text: String,
-    /// Tells the model that this is not what the file holds.
+    /// A note for the model that the text is a conversion and not the file's content.
     pub(crate) note: String,
 }
 
@@ -143,7 +147,7 @@ pub(crate) async fn convert(
     let answer = operations::ask(call, "read_text", json!({"path": path, "at": at})).await;
     let answer = answer.map_err(|error| match error.kind() {
         Kind::WrongType | Kind::Unsupported => {
-            Error::unsupported("the file is neither UTF-8 text nor an image, and no document")
+            Error::unsupported("the file is not text, an image or a supported document")
                 .with("path", path)
                 .because(error)
         }
@@ -162,7 +166,7 @@ pub(crate) async fn convert(
     })
 }
 
-/// The kind of an image by its first bytes.
+/// Returns an image's media type, detected from its first bytes.
 pub(crate) fn image(bytes: &[u8]) -> Option<&'static str> {
     match bytes {
         [0x89, b'P', b'N', b'G', 0x0d, 0x0a, 0x1a, 0x0a, ..] => Some("image/png"),

@@ -1,4 +1,4 @@
-//! Taking changes back.
+//! The `undo` tool, which reverts one operation or all operations of a session.
 
 use nexus_api::{OnConflict, Undo as UndoChanges, ask};
 use nexus_kernel::{Error, Result};
@@ -11,24 +11,24 @@ use crate::answer::{Answer, Lines};
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Undo {
-    /// The number of an operation, as `history` shows it.
+    /// The number of an operation, from `history`.
     operation: Option<u64>,
-    /// The name of a run, all of whose operations are taken back.
+    /// The name of an agent session, to revert all its operations.
     run: Option<String>,
-    /// Only what was done at this path or below it.
+    /// Only revert changes at or below this path.
     path: Option<String>,
-    /// Only tell what would happen.
+    /// Only report what would happen.
     #[serde(default)]
     preview: bool,
-    /// Leave files as they are that others have changed since where it matters, instead of undoing
-    /// nothing.
+    /// Skip files with conflicting later changes by others. By default, a conflict cancels the
+    /// whole undo.
     #[serde(default)]
     skip_conflicts: bool,
 }
 
 pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
     if ask.operation.is_some() == ask.run.is_some() {
-        let message = "name an operation or a run; `history` shows both";
+        let message = "give exactly one of `operation` and `run`; `history` shows both";
         return Err(Error::invalid(message));
     }
     let undo = ask!(UndoChanges {
@@ -49,7 +49,7 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         if !lines.add(&format!("{kind} {path}{}", from.unwrap_or_default())) {
             break;
         }
-        // The session does not know what is there afterwards.
+        // The client has not seen the file's content after the undo.
         call.seen.is(path, None);
     }
     for conflict in &report.conflicts {
@@ -58,11 +58,11 @@ pub(crate) async fn undo(call: &Call<'_>, ask: Undo) -> Result<Answer> {
         lines.add(&format!("conflict {path}: {by} changed it since"));
     }
     for kept in &report.kept {
-        lines.add(&format!("stays {kept}: it is of others"));
+        lines.add(&format!("kept {kept}: it contains work by others"));
     }
     let note = match report.revisions.first() {
         Some(revision) => format!("[undone as revision {revision}, which can be undone too]"),
-        None if ask.preview => "[a preview; nothing was changed]".to_owned(),
+        None if ask.preview => "[preview only; nothing was changed]".to_owned(),
         None => "[nothing was changed]".to_owned(),
     };
     Ok(lines.and(&note))
