@@ -1,4 +1,5 @@
-//! Generates what nodes say to each other, and what they store.
+//! Generates the protobuf types for the messages that members exchange and the records that they
+//! store.
 
 const ROOT: &str = "../../proto";
 

@@ -1,4 +1,4 @@
-//! Transactions as entries of the log.
+//! Converts metastore transactions to and from the form that they have in a Raft log entry.
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Guard, KeyRange, Op, Result, Revision, Txn};
@@ -18,8 +18,9 @@ pub(crate) fn to_wire(txn: Txn) -> Transaction {
     }
 }
 
-/// As a node's own store gets it: relaxed, since the log has it, and without its id, which a store that was restored
-/// from a snapshot would not know.
+/// Converts a logged transaction into the form that the local store commits. It is relaxed, because
+/// the Raft log already holds it durably. Its id is dropped, because a store that was restored from
+/// a snapshot would not recognise the id.
 pub(crate) fn to_apply(txn: Transaction) -> Result<Txn> {
     Ok(Txn {
         id: None,

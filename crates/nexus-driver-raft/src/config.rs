@@ -1,40 +1,46 @@
-//! How long and how much. None of it is a setting: all nodes of a cluster have to agree.
+//! Timeouts and size limits of the Raft driver. They are constants and not settings, because all
+//! members of a cluster must use the same values.
 
 use std::time::Duration;
 
 pub(crate) const TICK: Duration = Duration::from_millis(50);
-/// A node that has not heard of a leader for once to twice so many ticks stands for election.
+/// A member starts an election when it has not heard from a leader for between one and two times
+/// this many ticks.
 pub(crate) const ELECTION_TICKS: usize = 10;
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
-/// A follower refuses its vote for `ELECTION_TICKS - 1` ticks after it has heard the leader, who counts on two thirds of that.
+/// The leader lease. A follower refuses to vote for `ELECTION_TICKS - 1` ticks after it hears from
+/// the leader, and the leader relies on two thirds of that time.
 pub(crate) const LEASE: Duration = Duration::from_millis(300);
-/// How long a follower waits to be sure of its state. Then the leader is quicker.
+/// How long a follower waits to confirm that its state is current. After that it is quicker to send
+/// the request to the leader.
 pub(crate) const CONFIRM_WITHIN: Duration = Duration::from_millis(500);
-/// How long a blob that is to be on all nodes waits for the last.
+/// How long a put that must reach all members waits for the slowest one.
 pub(crate) const ON_ALL_WITHIN: Duration = Duration::from_secs(10);
-/// A node whose log in memory has more takes no further entries until its state has caught up.
+/// A member whose in-memory log exceeds this size accepts no more entries until its state machine
+/// has caught up.
 pub(crate) const LOG_BYTES_MAX: usize = 512 << 20;
-/// A node whose disk has finished nothing for so many ticks, though it has work, is not fit to lead.
+/// A member may not lead if its disk has pending work and has completed none for this many ticks.
 pub(crate) const STALL_TICKS: u64 = 200;
-/// So much of the log stays after it was applied. A node that has missed more fetches a snapshot.
+/// How many bytes of applied entries the log retains. A member that has missed more fetches a
+/// snapshot.
 pub(crate) const KEPT_BYTES: usize = 64 << 20;
-/// Other zones than the root zone keep this part of that: there may be many.
+/// A non-root zone retains `KEPT_BYTES` divided by this number, because there may be many zones.
 pub(crate) const KEPT_SHARE: usize = 4;
-/// The leader of such a zone resigns when it has work, and has heard of no quorum for so many ticks. Its followers may have to
-/// open their stores first.
+/// The leader of a non-root zone steps down when it has work and has not heard from a quorum for
+/// this many ticks. The wait is long because its followers may have to open their stores first.
 pub(crate) const UNHEARD_TICKS: u64 = 100;
-/// Such a zone is closed when nobody has held it or written to it for so long.
+/// A non-root zone is closed when it has been neither held nor written to for this long.
 pub(crate) const IDLE: Duration = Duration::from_secs(10);
-/// How fast a snapshot is taken in, and how fast a check reads.
+/// The rate limit for receiving a snapshot and for the reads of a consistency check.
 pub(crate) const BACKGROUND_BYTES_PER_SECOND: f64 = 128e6;
-/// How long each part and each blob of a snapshot may take.
+/// The timeout for fetching one part or one blob of a snapshot.
 pub(crate) const FETCH_STEP_MAX: Duration = Duration::from_secs(30);
 
-/// What a simulation chooses.
+/// Parameters that the simulation tests override.
 #[derive(Clone, Copy)]
 pub(crate) struct Tuning {
-    /// So much of the log stays after it was applied, for nodes that were away.
+    /// How many bytes of applied entries the log retains for members that were offline.
     pub(crate) kept_bytes: usize,
-    /// Of the times until elections.
+    /// The seed for the randomised election timeouts.
     pub(crate) seed: u64,
 }

@@ -1,4 +1,5 @@
-//! What lets a node into its cluster: the cluster's own authority, whose key every member has.
+//! Member credentials and invitations. Each cluster has its own certificate authority, and every
+//! member holds the authority's private key.
 
 use std::sync::Arc;
 
@@ -16,17 +17,20 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use crate::error::unreadable;
 use crate::wire::{self, Invitation, Ticket, shown};
 
-/// What a connection between nodes is for, with the version of what is said on it.
+/// The ALPN protocol names, which give the purpose and protocol version of a connection between
+/// members.
 pub(crate) const PEERS: &[u8] = b"nexus-peers/1";
 pub(crate) const TUNNEL: &[u8] = b"nexus-tunnel/1";
 
 const TOKEN_MARK: &str = "nx1-";
 
-/// A member's id and address, and the key of its cluster. Whoever has it can read and change everything.
+/// A member's id and address, and the private key of its cluster's certificate authority. Anyone
+/// who holds these credentials can read and change all data in the cluster.
 #[derive(Clone)]
 pub struct Credentials(pub(crate) wire::Credentials);
 
-/// The name in a member's certificate; with none, a name that all of them have.
+/// Returns the DNS name in the certificate of member `id`. With `None`, returns the name that every
+/// member's certificate contains.
 pub(crate) fn name_of(id: Option<u64>) -> String {
     format!(
         "{}.cluster.invalid",
@@ -71,7 +75,7 @@ fn trusting(
 
 #[nexus_macros::compile_once]
 impl Credentials {
-    /// Of the first member of a new cluster.
+    /// Creates a certificate authority and the credentials of a new cluster's first member.
     pub(crate) fn first(id: u64, address: &str) -> Result<Self> {
         let key = KeyPair::generate().map_err(unusable)?;
         Ok(Self(wire::Credentials {
@@ -87,35 +91,35 @@ impl Credentials {
         }))
     }
 
-    /// Whether this machine can be a member at that address.
+    /// Checks that this machine can listen on `address` as a cluster member.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no `HOST:PORT`, `Unavailable` if it cannot be listened on.
+    /// `InvalidArgument` if the address is not `HOST:PORT`, `Unavailable` if it cannot be bound.
     pub async fn check_address(address: &str) -> Result<()> {
         crate::peers::listen(address).await.map(drop)
     }
 
     /// # Errors
     ///
-    /// `Corrupt` for what [`to_bytes`](Self::to_bytes) has not made.
+    /// `Corrupt` if the bytes were not produced by [`to_bytes`](Self::to_bytes).
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         wire::decode("the credentials", bytes).map(Self)
     }
 
-    /// To be kept where only the node's user reads it.
+    /// Serialises the credentials. Store the result where only the node's user can read it.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         self.0.encode_to_vec()
     }
 
-    /// The node's id, as it is shown.
+    /// Returns the member's id in its display form, 16 hexadecimal digits.
     #[must_use]
     pub fn id(&self) -> String {
         shown(self.0.id)
     }
 
-    /// A new one of this node, which does not expire.
+    /// Issues a new certificate for this member. The certificate does not expire.
     fn certificate(
         &self,
     ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), rcgen::Error> {
@@ -131,7 +135,8 @@ impl Credentials {
         ))
     }
 
-    /// Those without a certificate get as far as asking to join.
+    /// Returns the TLS server configuration. A client without a certificate may connect, but can
+    /// only request to join.
     pub(crate) fn server(&self) -> Result<ServerConfig> {
         let (chain, key) = self.certificate().map_err(unusable)?;
         let members = WebPkiClientVerifier::builder_with_provider(
@@ -163,7 +168,7 @@ impl Credentials {
         blake3::keyed_hash(&key, &[&expires_ns.to_be_bytes(), nonce].concat())
     }
 
-    /// Nothing of it is stored until it is used.
+    /// Creates an invitation token. The cluster stores nothing about it until it is used.
     pub(crate) fn invite(
         &self,
         addresses: Vec<String>,
@@ -189,25 +194,28 @@ impl Credentials {
     }
 
     pub(crate) fn check(&self, ticket: &Ticket, now: Timestamp) -> Result<()> {
-        // Comparing with a hash of BLAKE3 takes the same time wherever they differ.
+        // BLAKE3 hashes are compared in constant time.
         if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..] {
             return Err(Error::denied(
-                "this cluster has not made that invitation; ask a member for one: nexus-node cluster invite",
+                "the invitation was not issued by this cluster; run `nexus-node cluster \
+                 invite` on a member to get one",
             ));
         }
         if ticket.expires_ns <= now.0 {
             return Err(Error::denied(
-                "this invitation has expired; ask a member for another: nexus-node cluster invite",
+                "the invitation has expired; run `nexus-node cluster invite` on a member \
+                 to get a new one",
             ));
         }
         Ok(())
     }
 }
 
-/// An invitation, and how to reach those who made it: its ticket is shown to nobody else.
+/// Parses an invitation token. The returned TLS configuration trusts only the cluster that issued
+/// it, so the ticket is never sent to another server.
 pub(crate) fn read_token(token: &str) -> Result<(Invitation, ClientConfig)> {
     let read = || {
-        // Mail and terminals break long lines.
+        // Email clients and terminals may have wrapped the token.
         let token: String = token.split_whitespace().collect();
         let bytes = URL_SAFE_NO_PAD
             .decode(token.strip_prefix(TOKEN_MARK)?)
@@ -218,5 +226,10 @@ pub(crate) fn read_token(token: &str) -> Result<(Invitation, ClientConfig)> {
         let config = trusting(&invitation.authority).ok()?.with_no_client_auth();
         Some((invitation, config))
     };
-    read().ok_or_else(|| Error::invalid("this is no invitation, or not all of one; `nexus-node cluster invite` prints one, which begins with nx1-"))
+    read().ok_or_else(|| {
+        Error::invalid(
+            "the invitation is invalid or incomplete; `nexus-node cluster invite` prints one, \
+         which begins with nx1-",
+        )
+    })
 }

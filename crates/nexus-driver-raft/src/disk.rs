@@ -1,48 +1,54 @@
-//! What a node keeps its data in.
+//! The traits through which a member reaches its local storage: the Raft log and the stores of each
+//! zone.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Metastore, ObjectStore, Result};
 
-/// The id by which the root zone goes here.
+/// The id of the root zone in this crate's API.
 pub const ROOT: &str = "";
 
-/// The stores of one node. An error of any that is in use stops the node: it could not go on as the others do.
+/// The local stores of one member. An error from any store in use stops the member, because its
+/// state could otherwise diverge from that of the other members.
 #[async_trait]
 pub trait Disk: Send + Sync + 'static {
-    /// For the entries of the logs of all zones, which so share their flushes.
+    /// Returns the store for the Raft logs of all zones. The logs share one store so that they
+    /// share flushes.
     fn log(&self) -> Arc<dyn Metastore>;
 
-    /// The stores of a zone; empty ones if there are none yet.
+    /// Opens the stores of a zone, and creates empty ones if they do not exist.
     async fn open(&self, zone: &str) -> Result<Arc<dyn ZoneDisk>>;
 
-    /// Lets go of them, if they are open.
+    /// Closes the stores of a zone, if they are open.
     async fn close(&self, zone: &str) -> Result<()>;
 
-    /// Closes and removes them, if there are any.
+    /// Closes and deletes the stores of a zone, if they exist.
     async fn erase(&self, zone: &str) -> Result<()>;
 
-    /// The ids of the other zones, as these rows of the root zone have them. None is used twice.
+    /// Returns the ids of the non-root zones that are listed in `root`, the root zone's metastore.
+    /// An id is never reused.
     async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>>;
 
-    /// False if the key says that this is not its content.
+    /// Returns false if `content` does not match the hash in the object key.
     fn is_intact(&self, key: &str, content: &[u8]) -> bool;
 }
 
-/// The stores of one zone on one node.
+/// The stores of one zone on one member.
 #[async_trait]
 pub trait ZoneDisk: Send + Sync + 'static {
-    /// For blobs.
+    /// Returns the object store that holds the zone's blobs.
     fn objects(&self) -> Arc<dyn ObjectStore>;
 
-    /// For rows; empty if there is none of this generation yet. After a crash it goes on with the revision after its
-    /// last durable one, and leaves none out: the commits that it lost are made again.
+    /// Opens the metastore of the given generation, and creates an empty one if it does not exist.
+    /// After a crash the store must resume directly after its last durable revision and skip none,
+    /// because the lost commits are replayed from the Raft log.
     async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>>;
 
-    /// Closes and removes such a store, if there is one.
+    /// Closes and deletes the metastore of the given generation, if it exists.
     async fn discard_state(&self, generation: u64) -> Result<()>;
 
-    /// Without, a leader takes only changes that delete something.
+    /// Returns whether the disk has enough free space. If it does not, a leader accepts only
+    /// changes that delete something.
     fn has_room(&self) -> bool;
 }

@@ -1,4 +1,4 @@
-//! A running member of a cluster.
+//! [`Cluster`], the handle on a running cluster member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use crate::replica::Tasks;
 
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
-/// This node's part in its cluster. Dropped, it stops as in a crash.
+/// This node's membership of its cluster. Dropping it stops the member abruptly, as a crash would.
 #[derive(nexus_macros::SendSync)]
 pub struct Cluster {
     host: Host,
@@ -35,11 +35,12 @@ pub struct Cluster {
 
 #[nexus_macros::compile_once]
 impl Cluster {
-    /// Takes part in the cluster that the disk was [founded](crate::found) as or has [joined](crate::join).
+    /// Starts the member on a disk that has [founded](crate::found) or [joined](crate::join) a
+    /// cluster.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if its address cannot be listened on, and whatever the stores answer.
+    /// `Unavailable` if the member's address cannot be bound, and any error from the stores.
     pub async fn start(
         credentials: Credentials,
         disk: Arc<dyn Disk>,
@@ -79,25 +80,30 @@ impl Cluster {
         })
     }
 
-    /// Waits until this node leads, and answers the root zone's stores. For a witness that is never.
+    /// Waits until this member is the leader, and returns the root zone's stores. On a witness it
+    /// never returns.
     pub async fn leadership(&self) -> Leadership {
         self.host.leadership().await
     }
 
-    /// Begins a zone that the root zone [lists](Disk::listed_zones) by now.
+    /// Creates the Raft group of a zone. The root zone must already [list](Disk::listed_zones) the
+    /// zone.
     ///
     /// # Errors
     ///
-    /// `NotFound` if it does not, `Conflict` if the zone was begun, and whatever the stores answer.
+    /// `NotFound` if the zone is not listed, `Conflict` if its group already exists, and any error
+    /// from the stores.
     pub async fn found_zone(&self, id: &str) -> Result<()> {
         self.host.found(id).await
     }
 
-    /// Begins a zone on stores that this node has filled, and waits until a quorum has fetched it as a snapshot.
+    /// Creates the Raft group of a zone whose stores this member has already filled, and waits
+    /// until a quorum has fetched them as a snapshot.
     ///
     /// # Errors
     ///
-    /// As [`found_zone`](Self::found_zone); `Unavailable` when the term of the root zone ends.
+    /// The errors of [`found_zone`](Self::found_zone), and `Unavailable` if the root zone's term
+    /// ends.
     #[doc(hidden)]
     pub async fn replicate_zone(&self, root: &Leadership, id: &str) -> Result<()> {
         self.found_zone(id).await?;
@@ -113,31 +119,35 @@ impl Cluster {
         }
     }
 
-    /// The stores of another zone, for a term that ends with the root zone's at the latest. Asking again ends it too.
+    /// Becomes the leader of a non-root zone and returns its stores. The term ends no later than
+    /// the root zone's term. Calling this again for the same zone also ends it.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a zone that is not listed, `Unavailable` if too few nodes have it.
+    /// `NotFound` if the zone is not listed, `Unavailable` if too few members have it.
     pub async fn zone(&self, root: &Leadership, id: &str) -> Result<Leadership> {
         self.host.lead(root, id, true).await
     }
 
-    /// This node's stores of a zone, with all that was acknowledged before this call. Those that it gave before end.
+    /// Returns this follower's stores of a zone, with every change that was acknowledged before the
+    /// call. Any earlier [`Following`] of the same zone ends.
     ///
     /// # Errors
     ///
-    /// `Unavailable` of a witness, of the leader, and of a node that is behind.
+    /// `Unavailable` if this member is a witness, is the leader, or is lagging.
     pub async fn follow(&self, id: &str) -> Result<Following> {
         self.host.follow(id).await
     }
 
-    /// Whether this node can [follow](Self::follow) for a new client. An election is waited for, if so long will do.
+    /// Returns whether this member can serve a new client as a [follower](Self::follow). If there
+    /// is no leader, it waits up to `patience` for an election.
     pub async fn follows(&self, patience: Duration) -> bool {
         if self.host.is_witness || self.doors.is_drained() {
             return false;
         }
         let mut role = self.host.root.role.clone();
-        // Else it is cut off, and may still answer who allows it to be behind.
+        // After a timeout the member is partitioned, and may still serve clients that accept stale
+        // reads.
         drop(
             tokio::time::timeout(
                 patience,
@@ -148,32 +158,37 @@ impl Cluster {
         self.host.leads().is_none()
     }
 
-    /// Removes what this node has of a zone that is listed no more. The others do so within seconds, or once they are back.
+    /// Deletes this member's copy of a zone that is no longer listed. The other members delete
+    /// theirs within seconds, or when they come back online.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Any error from the stores.
     pub async fn erase_zone(&self, id: &str) -> Result<()> {
         self.host.erase(id).await
     }
 
-    /// The clients of all nodes, for as long as this is not dropped. A leader asks for them once it can serve.
+    /// Returns the stream of client connections that any member forwards to this one. Forwarding
+    /// stops when the stream is dropped. A leader calls this once it is ready to serve.
     #[must_use]
     pub fn clients(&self) -> BoxStream<'static, Box<dyn Connection>> {
         let mut clients = self.doors.open();
         stream::poll_fn(move |context| clients.poll_recv(context)).boxed()
     }
 
-    /// Brings a client to the leader. If that is another node, this lasts as long as the connection.
+    /// Forwards a client connection to the leader. If the leader is another member, the call lasts
+    /// as long as the connection.
     ///
     /// # Errors
     ///
-    /// `Unavailable`, with the connection as it was, if there is no leader for five seconds.
+    /// `Unavailable`, together with the unread connection, if this member is drained or there is no
+    /// leader for five seconds.
     pub async fn pass_on<C: Connection>(&self, client: C) -> Result<(), (C, Error)> {
         self.doors.pass_on(client).await
     }
 
-    /// Waits until this node cannot go on: a store has failed, or it was removed.
+    /// Waits until this member can no longer run, because a store has failed or the member was
+    /// removed, and returns the reason.
     pub async fn failed(&self) -> Error {
         match self.tasks.lock().await.join_next().await {
             Some(Ok(Err(error))) => error,
@@ -181,7 +196,8 @@ impl Cluster {
         }
     }
 
-    /// If this node leads, has another do so, which spares the cluster an election's wait.
+    /// Transfers leadership to another member if this one is the leader, so that the cluster need
+    /// not wait for an election timeout.
     pub async fn hand_over(&self) {
         let mut role = self.host.root.role.clone();
         if self
@@ -192,12 +208,13 @@ impl Cluster {
             .is_ok()
         {
             let follows = role.wait_for(|role| matches!(role, Role::Follows(_)));
-            // Else there is an election after all.
+            // If the transfer times out, the cluster holds an ordinary election.
             drop(tokio::time::timeout(HAND_OVER_WITHIN, follows).await);
         }
     }
 
-    /// As in a crash. The stores may be closed afterwards: what still reaches them is of no account.
+    /// Stops the member abruptly, as a crash would. The stores may be closed afterwards; it does
+    /// not matter whether writes that are still in flight reach them.
     pub async fn stop(&self) {
         self.tasks.lock().await.shutdown().await;
     }

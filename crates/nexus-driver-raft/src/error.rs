@@ -1,21 +1,22 @@
-//! What goes wrong in more than one place, and errors between nodes.
+//! Errors that several modules share, and the conversion between errors and gRPC statuses.
 
 use nexus_kernel::{Error, Kind};
 use tonic::{Code, Response, Status};
 
 pub(crate) fn unreadable(what: &'static str) -> Error {
     Error::corrupt(
-        "what this node keeps of its cluster cannot be read; if no newer version wrote it, remove the node and have it join anew",
+        "cannot read this node's cluster data; unless a newer version of Nexus wrote it, \
+         remove the node from the cluster and join it again",
     )
     .with("part", what)
 }
 
 pub(crate) fn stopped() -> Error {
-    Error::unavailable("this node has stopped; ask another")
+    Error::unavailable("this node has stopped; use another member of the cluster")
 }
 
 pub(crate) fn not_leading() -> Error {
-    Error::unavailable("this node does not lead its cluster, or no longer; ask again")
+    Error::unavailable("this node is not the cluster's leader; retry the request")
 }
 
 const CODES: [(Kind, Code); 4] = [
@@ -25,7 +26,8 @@ const CODES: [(Kind, Code); 4] = [
     (Kind::NotFound, Code::NotFound),
 ];
 
-/// All other kinds may pass with another node, or another try.
+/// Converts an error to a gRPC status. Kinds that are not in `CODES` become `Unavailable`, because
+/// a retry or another member may succeed.
 pub(crate) fn to_status(error: Error) -> Status {
     let code = CODES.into_iter().find(|(kind, _)| *kind == error.kind());
     Status::new(

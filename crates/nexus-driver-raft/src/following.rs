@@ -1,4 +1,4 @@
-//! The stores of a zone, for a node that reads them while another leads.
+//! [`Following`], which gives a follower read-only access to its local stores of a zone.
 
 use std::sync::Arc;
 
@@ -13,11 +13,12 @@ use crate::state::View;
 mod metastore;
 mod objects;
 
-/// This node's replica, which takes no changes but the leader's. Reads of its stores are as new as the node is; who
-/// [confirms](Self::confirm) first gets what the leader would answer.
+/// A follower's read-only replica of a zone, which changes only as the leader's entries are
+/// applied. Reads may be stale. A read that follows [`confirm`](Self::confirm) returns what the
+/// leader would return.
 ///
-/// It ends when its [observer](nexus_kernel::CommitObserver) cannot follow, when a snapshot takes the place of its rows, and
-/// with the next one of the same zone.
+/// It ends when its [observer](nexus_kernel::CommitObserver) cannot follow a commit, when a
+/// snapshot replaces its rows, or when another `Following` is created for the same zone.
 #[derive(Clone)]
 pub struct Following {
     replica: Replica,
@@ -37,17 +38,18 @@ impl Following {
         Ok(Self { replica, view })
     }
 
-    /// Waits until it has.
+    /// Waits until this `Following` has ended.
     pub async fn ended(&self) {
         self.view.ended.cancelled().await;
     }
 
-    /// Waits until the stores have all that was acknowledged when this was called. All who ask at a time share one question to
-    /// the leader.
+    /// Waits until the stores have every change that was acknowledged before the call. Concurrent
+    /// callers share one read-index request to the leader.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if it has ended, if this node leads or knows of no leader, and after half a second.
+    /// `Unavailable` if this `Following` has ended, if this member is the leader or knows of no
+    /// leader, or after half a second.
     pub async fn confirm(&self) -> Result<()> {
         self.lasting(true)?;
         let (reply, answer) = oneshot::channel();
@@ -55,11 +57,12 @@ impl Following {
         self.lasting(matches!(timeout(CONFIRM_WITHIN, answer).await, Ok(Ok(()))))
     }
 
-    /// The same as of an earlier moment. It takes no message if a question that was asked after it has been answered.
+    /// Waits until the stores have every change that was acknowledged before `then`. No message is
+    /// sent if a read-index request that began after `then` has already completed.
     ///
     /// # Errors
     ///
-    /// As [`confirm`](Self::confirm).
+    /// The errors of [`confirm`](Self::confirm).
     pub async fn confirm_since(&self, then: Instant) -> Result<()> {
         match self.replica.confirmed.is_after(then) {
             true => self.lasting(true),
@@ -67,13 +70,15 @@ impl Following {
         }
     }
 
-    /// It takes each read for a local one.
+    /// Returns the read-only metastore. It serves every read locally, whatever freshness is
+    /// requested.
     #[must_use]
     pub fn metastore(&self) -> Arc<dyn Metastore> {
         Arc::new(metastore::Followed(Arc::clone(&self.view)))
     }
 
-    /// A blob that is missing or damaged can be had from the leader, uncached.
+    /// Returns the read-only object store. An uncached read fetches the leader's copy of a blob,
+    /// for when the local copy is missing or damaged.
     #[must_use]
     pub fn objects(&self) -> Arc<dyn ObjectStore> {
         Arc::new(objects::Followed {
@@ -90,9 +95,9 @@ impl Following {
 }
 
 fn behind() -> Error {
-    Error::unavailable("this node is behind its leader; ask again")
+    Error::unavailable("this node is lagging behind the leader; retry the request")
 }
 
 fn read_only() -> Error {
-    Error::unsupported("a follower changes nothing; ask the leader")
+    Error::unsupported("a follower is read-only; send changes to the leader")
 }

@@ -1,4 +1,4 @@
-//! How a disk comes to be a member's: as the first, or by joining.
+//! Initialises a member's disk, either by founding a new cluster or by joining an existing one.
 
 use bytes::Bytes;
 use nexus_kernel::{Op, Result, Revision, Txn};
@@ -14,17 +14,24 @@ use crate::state::{POSITION, revision_of};
 use crate::wire::joining_service_client::JoiningServiceClient;
 use crate::wire::{self, Head, JoinRequest, Member, Membership, Position};
 
-/// Never 0, which is nobody to Raft.
+/// Derives a member id from a secret. The id is never 0, which Raft reserves for "no member".
 pub(crate) fn id_of(secret: &[u8]) -> u64 {
     let hash = blake3::derive_key("nexus cluster node id, version 1", secret);
-    u64::from_be_bytes(*hash.first_chunk().expect("a hash is longer")).max(1)
+    u64::from_be_bytes(
+        *hash
+            .first_chunk()
+            .expect("a hash is longer than eight bytes"),
+    )
+    .max(1)
 }
 
-/// Makes a cluster of one node, whose zones are what the disk has as generation 0. Others reach it at `address`.
+/// Creates a cluster with one member. Its zones are the generation 0 stores on `disk`. Other
+/// members reach it at `address`.
 ///
 /// # Errors
 ///
-/// `InvalidArgument` or `Unavailable` for an address that cannot be listened on, and whatever the stores answer.
+/// `InvalidArgument` or `Unavailable` if the address cannot be bound, and any error from the
+/// stores.
 pub async fn found(disk: &dyn Disk, address: &str, entropy: &dyn Entropy) -> Result<Credentials> {
     listen(address).await?;
     let credentials = Credentials::first(id_of(&entropy.id().to_be_bytes()), address)?;
@@ -64,7 +71,8 @@ pub(crate) async fn begin_as_first(disk: &dyn Disk, id: u64, address: &str) -> R
     begin(disk, ROOT, head).await
 }
 
-/// What the disk has of a zone counts as entry 1, which no log has. So every other member fetches it as a snapshot.
+/// Creates a zone's Raft log. The zone's existing data counts as entry 1, which is already
+/// compacted, so every other member fetches it as a snapshot.
 pub(crate) async fn begin(disk: &dyn Disk, zone: &str, mut head: Head) -> Result<()> {
     let rows = disk.open(zone).await?.open_state(0).await?;
     let revision = revision_of(&*rows).await?;
@@ -99,13 +107,14 @@ pub(crate) async fn begin(disk: &dyn Disk, zone: &str, mut head: Head) -> Result
     Log::create(disk.log(), zone, head).await
 }
 
-/// Has a cluster take an empty disk in, by an [invitation](crate::Operator::invite). It votes once it has been started and
-/// has caught up. A witness keeps the log and nothing that comes of it.
+/// Joins a cluster with an empty disk, using an [invitation](crate::Operator::invite). The new
+/// member is a learner, and becomes a voter once it has been started and has caught up. A witness
+/// stores the Raft log but no rows or blobs.
 ///
 /// # Errors
 ///
-/// As [`found`]; `PermissionDenied` for an invitation that is forged, used or expired; `Conflict` for an address that a
-/// member has; `Unavailable` if no leader is reached.
+/// The errors of [`found`]; `PermissionDenied` if the invitation is forged, used or expired;
+/// `Conflict` if a member already has the address; `Unavailable` if no leader can be reached.
 pub async fn join(
     disk: &dyn Disk,
     address: &str,

@@ -1,5 +1,6 @@
-//! Raft for one zone on one node. Nothing here waits: what takes time is handed to the log's task or to the state's, which say when
-//! it is done. So a slow disk delays no heartbeat.
+//! The Raft loop for one zone on one member. The loop never blocks on I/O: it hands slow work to
+//! the log task or the state machine task, which report when they are done. A slow disk therefore
+//! delays no heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -36,19 +37,19 @@ use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
 pub(crate) use reads::{Confirmed, Proof};
 
-/// Who leads, as far as a node knows.
+/// This member's view of which member is the leader.
 #[derive(Clone, Default)]
 pub(crate) enum Role {
     #[default]
     Nobody,
-    /// This node, whose state has all that was committed before its term.
+    /// This member is the leader, and has applied everything that was committed before its term.
     Leads(Term),
     Follows(Member),
 }
 
-/// What the state's task is to do, in this order.
+/// A job for the state machine task, which runs jobs in the order in which they are sent.
 pub(crate) enum Task {
-    /// Entries by their index; without a command, they are Raft's own.
+    /// Applies entries, each given with its index. An entry without a command is internal to Raft.
     Apply(Vec<(u64, Option<Bytes>, Option<Proposal>)>),
     Sync,
     Snapshot {
@@ -62,16 +63,17 @@ pub(crate) enum Task {
     Switch(u64),
 }
 
-/// What a group works with.
+/// The channels and shared handles through which a group communicates.
 pub(crate) struct Outlets {
     pub(crate) zone: Arc<str>,
-    /// None of the root zone itself.
+    /// The state of the root zone's group. `None` in the root zone itself.
     pub(crate) root: Option<Root>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) log: mpsc::UnboundedSender<Write>,
     pub(crate) state: mpsc::UnboundedSender<Task>,
     pub(crate) role: watch::Sender<Role>,
-    /// Rung when it comes to lead. A watch wakes those who wait in an order of chance, and no run could be replayed.
+    /// Notified when this member becomes the leader. A watch channel would wake its waiters in
+    /// random order, and simulations could not be replayed.
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Sender<Membership>,
     pub(crate) confirmed: Confirmed,
@@ -82,41 +84,44 @@ pub(crate) struct Group {
     out: Outlets,
     tuning: Tuning,
     ticks: u64,
-    /// The tick at which each node last said something.
+    /// The tick at which each member was last heard from.
     heard: BTreeMap<u64, u64>,
-    /// The tick, term and place of the last entries that each was sent.
+    /// The tick, term and index of the last append that was sent to each member.
     appended: BTreeMap<u64, [u64; 3]>,
-    /// Those who have said that they would rather not lead.
+    /// The members that have reported that they prefer not to lead.
     declining: BTreeSet<u64>,
     is_drained: bool,
-    /// A witness lets no entry after this one go: it may have the only second copy.
+    /// The last entry that every data member has. A witness compacts no later entry, because it may
+    /// hold the only second copy.
     kept_by_all: u64,
-    /// Members that it has heard from before the log told it of them.
+    /// Members that have sent messages but are not yet in the local membership.
     unlisted: BTreeMap<u64, Member>,
-    /// How many writes the log was given, and how many of them are durable.
+    /// How many writes were sent to the log task, and how many of them are durable.
     writes: u64,
     written: u64,
     unwritten: VecDeque<ready::Unwritten>,
-    /// The state has this entry, in these rows.
+    /// The index of the last applied entry, and the metastore that it was applied to.
     applied: u64,
     rows: Arc<dyn Metastore>,
     is_syncing: bool,
-    /// The last tick at which the log, and the state, had no work or finished some.
+    /// The last tick at which the log task and the state machine task, respectively, were idle or
+    /// made progress.
     moved: [u64; 2],
     leading: Option<Leading>,
     reads: reads::Reads,
     catching_up: Option<CatchingUp>,
-    /// How many snapshots it has begun to fetch.
+    /// How many snapshot fetches this member has started.
     offers: usize,
-    /// The rows as of the last `Check`, with its index and the tick at which it was applied.
+    /// The index of the last `Check` entry, the tick at which it was applied, and a snapshot of the
+    /// rows at that entry.
     checked: Option<(u64, u64, Arc<dyn MetastoreSnapshot>)>,
-    /// The tick at which a quarantined node stops.
+    /// The tick at which a quarantined member stops.
     stops_at: Option<u64>,
     rest: following::Rest,
 }
 
 impl Group {
-    /// `applied` is how far `rows` have come.
+    /// Creates the group. `applied` is the index of the last entry that was applied to `rows`.
     pub(crate) fn new(
         (mut head, entries): (Head, Vec<Entry>),
         (applied, rows): (u64, Arc<dyn Metastore>),
@@ -129,7 +134,8 @@ impl Group {
         if head.is_quarantined {
             return Err(checks::quarantined());
         }
-        // The commit index is stored only along with other things. Raft panics if it is behind what was applied.
+        // The commit index is persisted only with other writes, so it may be stale. Raft panics if
+        // it is lower than the applied index.
         head.commit = head.commit.max(applied);
         let config = Config {
             id: head.id,
@@ -137,10 +143,11 @@ impl Group {
             election_tick: ELECTION_TICKS,
             heartbeat_tick: HEARTBEAT_TICKS,
             max_election_tick: 4 * ELECTION_TICKS,
-            // Its followers refuse votes until they have ticked for a while, which those of other zones never do.
+            // With `check_quorum`, followers refuse to vote until they have ticked for a while, and
+            // the followers of non-root zones never tick.
             check_quorum: out.root.is_none(),
             pre_vote: true,
-            // A follower that reads is told with the answer to its question.
+            // A follower that serves reads learns the commit index from the read-index response.
             skip_bcast_commit: true,
             max_size_per_msg: 1 << 20,
             max_inflight_msgs: 64,
@@ -191,24 +198,26 @@ impl Group {
         self.raw.store().head.is_witness
     }
 
-    /// Whether it leads only where no other can, and then hands over.
+    /// Returns whether this member leads only when no other can, and then transfers leadership as
+    /// soon as possible.
     fn declines(&self) -> bool {
         self.out.root.is_none() && (self.is_witness() || self.is_drained)
     }
 
     /// # Errors
     ///
-    /// `Unavailable` of a witness.
+    /// `Unavailable` on a witness.
     pub(crate) fn rows(&self) -> Result<Arc<dyn Metastore>> {
         if self.is_witness() {
             return Err(Error::unavailable(
-                "a witness has no files; ask another node",
+                "this node is a witness and stores no files; use another member of the \
+                 cluster",
             ));
         }
         Ok(Arc::clone(&self.rows))
     }
 
-    /// A witness drops `reply`.
+    /// Requests a view of the local rows. A witness drops `reply`.
     pub(crate) fn view(&self, reply: oneshot::Sender<Arc<View>>) {
         if !self.is_witness() {
             self.tell_state(Task::View(reply));
@@ -219,13 +228,13 @@ impl Group {
         self.members().get(id).or_else(|| self.unlisted.get(&id))
     }
 
-    /// The last entry that the state's task was given.
+    /// Returns the index of the last entry that was sent to the state machine task.
     fn handed(&self) -> u64 {
         self.raw.raft.raft_log.applied
     }
 
     fn tell_state(&self, task: Task) {
-        // An error says that the task has failed, and with it the replica.
+        // Sending fails only if the task has failed, which stops the replica.
         let _ = self.out.state.send(task);
     }
 
@@ -249,7 +258,8 @@ impl Group {
     }
 
     fn tick_as_root(&mut self) {
-        // Raft would draw it from the system, and no run could be replayed.
+        // Raft would take the timeout from the system's random source, and simulations could not be
+        // replayed.
         let draw = blake3::hash(
             &[self.tuning.seed, self.id(), self.raw.raft.term]
                 .map(u64::to_le_bytes)
@@ -261,12 +271,13 @@ impl Group {
         self.raw.tick();
         self.see_off();
         if self.declines() && self.serves() {
-            // An error says that no other can lead yet.
+            // An error means that no other member can lead yet.
             drop(self.hand_over(None));
         }
     }
 
-    /// Heartbeats go on whatever the disk does, so no other node would notice.
+    /// Steps down if the local disk has stalled. Heartbeats continue whatever the disk does, so no
+    /// other member would notice.
     fn resign_if_stalled(&mut self) {
         let is_idle = [self.written == self.writes, self.applied >= self.handed()];
         for (moved, _) in self
@@ -281,7 +292,7 @@ impl Group {
             && !self.is_fit()
             && self.members().voters().count() > 1
         {
-            tracing::warn!("the disk of this node stands still, so another is to lead");
+            tracing::warn!("this node's disk has stalled; stepping down as leader");
             self.resign();
         }
     }
@@ -291,7 +302,7 @@ impl Group {
         raft.become_follower(raft.term, raft::INVALID_ID);
     }
 
-    /// Whether it could serve if it were elected. It votes all the same.
+    /// Returns whether this member could serve if it were elected. It votes either way.
     fn is_fit(&self) -> bool {
         self.catching_up.is_none()
             && self
@@ -302,12 +313,14 @@ impl Group {
 
     /// # Errors
     ///
-    /// `PermissionDenied` for a sender that was removed, who is to be told.
+    /// `PermissionDenied` if the sender was removed from the cluster. The error must be returned to
+    /// the sender.
     pub(crate) fn receive(&mut self, letter: Letter, address: String) -> Result<()> {
         let message = letter.message;
         if self.members().removed.contains(&message.from) {
             return Err(Error::denied(
-                "this node was removed from its cluster; empty its data folder before it joins again",
+                "this node was removed from its cluster; empty its data folder before \
+                 joining again",
             )
             .with("node", shown(message.from)));
         }
@@ -347,14 +360,15 @@ impl Group {
         Ok(())
     }
 
-    /// Whether it was started so lately that a leader may still count on its having refused this vote.
+    /// Returns whether this member restarted so recently that a leader's lease may still rely on it
+    /// refusing this vote.
     fn may_have_promised(&self, asked: &Message) -> bool {
         self.out.root.is_none()
             && self.ticks < ELECTION_TICKS as u64
             && asked.context != raft::CAMPAIGN_TRANSFER
     }
 
-    /// The state has come so far.
+    /// Records that the state machine has applied the entries up to `index`.
     pub(crate) fn applied(&mut self, index: u64, rows: Arc<dyn Metastore>) {
         (self.applied, self.rows) = (index, rows);
         self.moved[1] = self.ticks;
@@ -365,7 +379,8 @@ impl Group {
         let (log, kept) = (self.raw.store(), self.tuning.kept_bytes);
         let is_long = log.bytes() > kept + kept / 4
             && self.dispensable(self.applied) > log.head.compacted_index;
-        // Else one that fetches a snapshot for long would need the next when it is done.
+        // Delay compaction for a lagging member. After a long snapshot fetch it would otherwise
+        // need another snapshot at once.
         let is_awaited = log.bytes() < 4 * kept && self.has_laggard();
         if is_long && !is_awaited && !self.is_syncing {
             self.is_syncing = true;
@@ -373,7 +388,7 @@ impl Group {
         }
     }
 
-    /// The last entry that may go, when the state has this one.
+    /// Returns the last entry that may be compacted once the state machine has applied `index`.
     fn dispensable(&self, index: u64) -> u64 {
         match self.is_witness() {
             true => index.min(self.kept_by_all),
@@ -381,7 +396,7 @@ impl Group {
         }
     }
 
-    /// The state is durable up to this entry.
+    /// Records that the state machine is durable up to `index`, and compacts the log.
     pub(crate) fn synced(&mut self, index: u64, revision: u64) {
         self.raw.mut_store().head.revision = revision;
         self.is_syncing = false;
@@ -390,11 +405,11 @@ impl Group {
         self.write(false, Vec::new());
     }
 
-    /// Has the log store the head as it is now, with these entries.
+    /// Sends the current head and `entries` to the log task to be persisted.
     fn write(&mut self, clears: bool, entries: Vec<Entry>) {
         self.writes += 1;
         let head = self.raw.store().head.clone();
-        // An error says that the task has failed, and with it the replica.
+        // Sending fails only if the task has failed, which stops the replica.
         let _ = self.out.log.send(Write {
             head,
             clears,

@@ -1,4 +1,5 @@
-//! All zones of one node, over any network and disk. The root zone's replica always runs; the others while they are used.
+//! `Host`, which runs the replicas of all zones on one member, over any network and disk. The root
+//! zone's replica always runs. The others run only while they are in use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +27,13 @@ mod steward;
 
 use keeper::Errand;
 
-/// How often a node tries to lead a zone, and how long it waits for the first try; for each further one, half of that more.
+/// How many times a member tries to become a zone's leader. It waits `FIRST_TRY` for the first
+/// attempt, and half of `FIRST_TRY` longer for each further attempt.
 const TRIES_MAX: usize = 12;
 const FIRST_TRY: Duration = Duration::from_millis(400);
 const ID_BYTES_MAX: usize = 128;
 
-/// Cheap to clone.
+/// A handle on the zones of this member. Cheap to clone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Host {
     pub(crate) root: Replica,
@@ -42,7 +44,8 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// A task that ends has failed, and the others are to be stopped.
+    /// Starts the root zone's replica and the background tasks. A task ends only on failure, and
+    /// the caller must then stop the others.
     pub(crate) async fn start(
         disk: Arc<dyn Disk>,
         network: Arc<dyn Network>,
@@ -68,7 +71,7 @@ impl Host {
         Ok((host, tasks))
     }
 
-    /// Of the root zone, if this node leads and has anything to serve.
+    /// Returns the root zone's `Leadership`, if this member is the leader and is not a witness.
     pub(crate) fn leads(&self) -> Option<Leadership> {
         let Role::Leads(term) = self.root.role.borrow().clone() else {
             return None;
@@ -77,7 +80,7 @@ impl Host {
         (!self.is_witness && !term.ended.is_cancelled()).then_some(Leadership { replica, term })
     }
 
-    /// Waits until it does.
+    /// Waits until this member leads the root zone.
     pub(crate) async fn leadership(&self) -> Leadership {
         loop {
             let has_won = self.root.has_won.notified();
@@ -88,11 +91,11 @@ impl Host {
         }
     }
 
-    /// An id becomes the name of a folder.
+    /// Sends a request to a zone's task. The id is validated because it becomes a folder name.
     fn send(&self, zone: &str, errand: Errand) -> Result<()> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         if !(1..=ID_BYTES_MAX).contains(&zone.len()) || !zone.bytes().all(is_plain) {
-            return Err(Error::invalid("this is no id of a zone").with("zone", zone.escape_debug()));
+            return Err(Error::invalid("invalid zone id").with("zone", zone.escape_debug()));
         }
         self.errands
             .send((zone.into(), errand))
@@ -109,7 +112,7 @@ impl Host {
         answer.await.unwrap_or_else(|_| Err(stopped()))
     }
 
-    /// It runs for as long as this is held.
+    /// Returns a zone's replica, which keeps running while the handle is held.
     pub(crate) async fn replica(&self, zone: &str) -> Result<Replica> {
         match zone {
             ROOT => Ok(self.root.clone()),
@@ -117,17 +120,19 @@ impl Host {
         }
     }
 
-    /// Begins a zone that the root zone lists by now, and no node has.
+    /// Creates the Raft group of a zone that the root zone lists and that no member has yet.
     pub(crate) async fn found(&self, zone: &str) -> Result<()> {
         self.ask(zone, Errand::Found).await
     }
 
-    /// This node's part of a zone that the root zone lists no more. The others find that out by themselves.
+    /// Deletes this member's copy of a zone that the root zone no longer lists. The other members
+    /// detect the removal themselves.
     pub(crate) async fn erase(&self, zone: &str) -> Result<()> {
         self.ask(zone, Errand::Erase).await
     }
 
-    /// Has this node lead a zone too. Who `lends` it to clients gets a term in which nothing else was ever proposed.
+    /// Makes this member the leader of `zone`. With `lends`, the result will serve clients, and
+    /// gets a term in which no other caller has served them.
     pub(crate) async fn lead(
         &self,
         root: &Leadership,
@@ -147,14 +152,16 @@ impl Host {
                 }
                 drop(timeout(FIRST_TRY + FIRST_TRY / 2 * round as u32, has_won).await);
             }
-            let message = "too few nodes have this zone and answer, or this one still fetches it; see `nexus-node cluster status`";
+            let message = "cannot elect a leader for the zone: too few of its members are reachable, or \
+                 this node is still fetching it; see `nexus-node cluster status`";
             Err(Error::unavailable(message).with("zone", zone))
         };
         let sought = root.term.ended.run_until_cancelled(seeking).await;
         sought.unwrap_or_else(|| Err(not_leading()))
     }
 
-    /// With all that was acknowledged before this call.
+    /// Returns a follower's stores of `zone`, with every change that was acknowledged before the
+    /// call.
     pub(crate) async fn follow(&self, zone: &str) -> Result<Following> {
         let following = Following::of(self.replica(zone).await?).await?;
         following.confirm().await.map(|()| following)
@@ -162,7 +169,8 @@ impl Host {
 
     /// # Errors
     ///
-    /// `PermissionDenied` for a sender that was removed, who is to be told.
+    /// `PermissionDenied` if the sender was removed from the cluster. The error must be returned to
+    /// the sender.
     pub(crate) async fn receive(&self, letter: Letter, address: String) -> Result<()> {
         match &*letter.zone.clone() {
             ROOT => self.root.ask(|group| group.receive(letter, address)).await,
@@ -184,7 +192,7 @@ impl Host {
         blob_names(&*self.replica(zone).await?.stores.objects(), after).await
     }
 
-    /// As this node's rows have it.
+    /// Lists the zones according to this member's copy of the root zone.
     pub(crate) async fn listing(&self) -> Result<Listing> {
         let rows = self.root.ask(|group| group.rows()).await?;
         let before = revision_of(&*rows).await?.0;
@@ -197,7 +205,7 @@ impl Host {
         })
     }
 
-    /// As the leader's rows have it.
+    /// Lists the zones according to the leader's copy of the root zone.
     async fn newest_listing(&self) -> Result<Listing> {
         const WITHIN: Duration = Duration::from_secs(2);
         let role = self.root.role.borrow().clone();

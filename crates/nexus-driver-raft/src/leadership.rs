@@ -1,4 +1,4 @@
-//! The stores of a zone, for the node that leads it.
+//! [`Leadership`], which gives the leader of a zone its replicated stores for one term.
 
 use std::sync::Arc;
 
@@ -17,11 +17,12 @@ use crate::wire::command::What;
 mod metastore;
 mod objects;
 
-/// One term of this node as the leader. While it lasts nobody else changes the stores, so what stands on them may keep
-/// anything in memory, as on a single node. Once it has ended, all of them answer `Unavailable`.
+/// One term in which this member leads a zone. No other member changes the stores during the term,
+/// so the layers above may cache anything in memory, as on a single node. After the term has ended,
+/// the stores return `Unavailable`.
 ///
-/// A change is acknowledged when a quorum has it on its disks, however relaxed it was asked for. Its outcome is unknown
-/// only if the term has ended.
+/// A change is acknowledged when a quorum has it on disk, even if relaxed durability was requested.
+/// Its outcome is unknown only if the term has ended.
 #[derive(Clone)]
 pub struct Leadership {
     pub(crate) replica: Replica,
@@ -30,45 +31,50 @@ pub struct Leadership {
 
 #[nexus_macros::compile_once]
 impl Leadership {
-    /// Waits until the node knows that it leads no longer.
+    /// Waits until this member learns that it is no longer the leader.
     pub async fn ended(&self) {
         self.term.ended.cancelled().await;
     }
 
-    /// Makes sure that no other node had taken over when this was called. All who ask at a time share one round of
-    /// messages.
+    /// Verifies with a quorum that no other member had become the leader before the call.
+    /// Concurrent callers share one round of messages.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when the term has ended, which it does within a second without a quorum.
+    /// `Unavailable` if the term has ended. Without a quorum, the root zone's term ends within a
+    /// second.
     pub async fn confirm(&self) -> Result<()> {
         self.prove(Proof::Quorum).await
     }
 
-    /// The same as of an earlier moment. It takes no message if a round or a change that began after it has come through.
+    /// Verifies that no other member had become the leader before `then`. No message is sent if a
+    /// confirmation or a change that began after `then` has already completed.
     ///
     /// # Errors
     ///
-    /// As [`confirm`](Self::confirm).
+    /// The errors of [`confirm`](Self::confirm).
     pub async fn confirm_since(&self, then: Instant) -> Result<()> {
         self.prove_since(then, Proof::Quorum).await
     }
 
-    /// The same, and in the root zone without a message for 300 ms after that. This is wrong if the clock of this node stands still
-    /// meanwhile, as in a virtual machine that is suspended, or that of another runs half as fast again.
+    /// Works like [`confirm_since`](Self::confirm_since), but the root zone also sends no message
+    /// for 300 ms after its last confirmation (a leader lease). The result can be wrong if this
+    /// member's clock stops during the lease, as in a suspended virtual machine, or if another
+    /// member's clock runs 50% faster.
     ///
     /// # Errors
     ///
-    /// As [`confirm`](Self::confirm).
+    /// The errors of [`confirm`](Self::confirm).
     pub async fn confirm_by_lease(&self, then: Instant) -> Result<()> {
         self.prove_since(then, Proof::Lease).await
     }
 
-    /// Waits until the stores have all that this node knows to be committed, for who [confirms](Self::confirm_since) afterwards.
+    /// Waits until the stores have every entry that this member knows to be committed. It is for
+    /// callers that [confirm](Self::confirm_since) leadership afterwards.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when the term has ended.
+    /// `Unavailable` if the term has ended.
     pub async fn catch_up(&self) -> Result<()> {
         self.prove(Proof::Later).await
     }
@@ -87,31 +93,36 @@ impl Leadership {
         answer.await.map_err(|_| not_leading())
     }
 
-    /// Each linearizable read of it is [confirmed](Self::confirm). It refuses to be restored into.
+    /// Returns the replicated metastore. It [confirms](Self::confirm) leadership for each
+    /// linearizable read, and does not support restores.
     #[must_use]
     pub fn metastore(&self) -> Arc<dyn Metastore> {
         Arc::new(metastore::Replicated::new(self.clone(), true))
     }
 
-    /// The same without that, for who confirms once before all reads of a request.
+    /// Returns the replicated metastore without confirmation of reads. It is for callers that
+    /// confirm once before all the reads of a request.
     #[must_use]
     pub fn metastore_unconfirmed(&self) -> Arc<dyn Metastore> {
         Arc::new(metastore::Replicated::new(self.clone(), false))
     }
 
-    /// Reads of it are this node's, as of the last change that was acknowledged in this term.
+    /// Returns the replicated object store. Reads are local, and reflect every change acknowledged
+    /// in this term.
     #[must_use]
     pub fn objects(&self) -> Arc<dyn ObjectStore> {
         Arc::new(objects::Replicated::new(self.clone(), false))
     }
 
-    /// The same, but a put is acknowledged only when all nodes that vote and are no witnesses have it.
+    /// Returns the replicated object store, but a put is acknowledged only when every voter except
+    /// the witnesses has it.
     #[must_use]
     pub fn objects_on_all(&self) -> Arc<dyn ObjectStore> {
         Arc::new(objects::Replicated::new(self.clone(), true))
     }
 
-    /// What was read before this was of the term.
+    /// Returns `read` if the term has not ended, which proves that the read took place within the
+    /// term.
     fn lasting<T>(&self, read: Result<T>) -> Result<T> {
         if self.term.ended.is_cancelled() {
             Err(not_leading())
@@ -125,11 +136,13 @@ impl Leadership {
             return Ok(());
         }
         Err(Error::limit(
-            "the leader's disk is nearly full, and the rest is kept for what makes room; remove files, let their history go, then run gc",
+            "the leader's disk is nearly full, and the remaining space is reserved for \
+             deletions; remove files, prune their history, then run gc",
         ))
     }
 
-    /// Once it has found room, the entry is on its way whatever becomes of this future.
+    /// Proposes an entry and waits for its outcome. Once the entry has its share of the memory
+    /// budget, dropping this future does not cancel the proposal.
     pub(crate) async fn propose(&self, what: What) -> Result<Outcome> {
         let command = Command { what: Some(what) }.encode_to_vec();
         let bytes = u32::try_from(command.len())
@@ -153,7 +166,8 @@ impl Leadership {
                 Ok(outcome)
             }
             Err(_) => {
-                let message = "this node ceased to lead its cluster before the change was confirmed; look whether it was made";
+                let message = "this node lost leadership before the change was confirmed; check whether \
+                     the change was applied";
                 Err(Error::unavailable(message).outcome_unknown())
             }
         }

@@ -1,30 +1,33 @@
-//! For each zone a [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) that several
-//! nodes keep together, by a group of Raft. This crate is meant for users who embed Nexus.
+//! A [`Metastore`](nexus_kernel::Metastore) and an [`ObjectStore`](nexus_kernel::ObjectStore) for
+//! each zone, replicated across several nodes with one Raft group per zone. This crate is meant for
+//! users who embed Nexus.
 //!
-//! Transactions and blobs are entries of one log, and each node does them to stores of its own. So a blob is on a
-//! quorum of disks before the commit that names it, by the same proof. The node that leads is given a [`Leadership`]:
-//! the two stores, for one term. The others may read theirs, by a [`Following`], and pass clients on to it.
+//! Transactions and blobs are entries in the same Raft log, and each member applies them to its
+//! local stores. The order of the log therefore guarantees that a blob is on a quorum of disks
+//! before the commit that refers to it. The leader gets a [`Leadership`], which provides both
+//! stores for one term. Followers can read their local stores through a [`Following`], and can
+//! forward clients to the leader.
 //!
-//! | file | holds |
+//! | module | contents |
 //! | --- | --- |
-//! | `driver` | a running member: a host with its port |
-//! | `host` | all zones of a node, over any network and disk; the clock is the runtime's |
-//! | `leadership` | the stores of one term |
-//! | `following` | those of a node that does not lead |
-//! | `replica` | the three tasks of one zone on it |
-//! | `group` | the first: Raft itself, which never waits |
-//! | `log` | the second: entries on their way to the disk |
-//! | `state` | the third: committed entries on their way into the stores; snapshots |
-//! | `sources` | fetching from the other nodes |
-//! | `config` | how long and how much |
-//! | `command` | transactions as entries |
-//! | `disk`, `network` | what a replica stands on |
-//! | `peers` | the network that there is: gRPC over mutual TLS, and tunnels for clients |
-//! | `credentials` | the cluster's authority, and invitations |
-//! | `founding` | how a disk comes to be a member's |
-//! | `recovery` | going on without a quorum |
-//! | `operator` | asking and changing a running cluster |
-//! | `reports` | the texts that an operator reads |
+//! | `driver` | a running member: a host and its network port |
+//! | `host` | all zones of a member, over any network and disk, on the runtime's clock |
+//! | `leadership` | the leader's stores for one term |
+//! | `following` | a follower's read-only stores |
+//! | `replica` | one zone on one member, which runs the three tasks below |
+//! | `group` | the Raft loop, which never blocks on I/O |
+//! | `log` | the task that persists the Raft log |
+//! | `state` | the state machine, which applies committed entries; snapshots |
+//! | `sources` | fetching snapshots and blobs from other members |
+//! | `config` | timeouts and size limits |
+//! | `command` | the encoding of transactions as log entries |
+//! | `disk`, `network` | the storage and network traits that a replica depends on |
+//! | `peers` | the real network: gRPC over mutual TLS, and tunnels for clients |
+//! | `credentials` | the cluster's certificate authority, and invitations |
+//! | `founding` | founding and joining a cluster |
+//! | `recovery` | recovery after the permanent loss of a quorum |
+//! | `operator` | inspecting and administering a running cluster |
+//! | `reports` | the output of the `nexus-node cluster` commands |
 #![deny(missing_docs)]
 
 mod command;

@@ -1,9 +1,10 @@
-//! The logs of all zones on the disk, as rows of one metastore, whose group commit, checksums and recovery they so have.
+//! The persistent Raft logs of all zones. They are stored as rows of one metastore, which provides
+//! group commit, checksums and crash recovery.
 //!
-//! | key | value |
+//! | row key | value |
 //! | --- | --- |
-//! | `h`, zone | its [`Head`] |
-//! | `e`, zone, 0, index, how many pieces follow | a piece of an entry, which may be larger than a value |
+//! | `h`, zone | the zone's [`Head`] |
+//! | `e`, zone, 0, index, number of pieces that follow | one piece of an entry; a whole entry may exceed the size limit of a value |
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,27 +19,27 @@ use raft::eraftpb::Entry;
 use crate::error::unreadable;
 use crate::wire::{self, Head};
 
-/// The layout that this build reads and writes.
+/// The version of the log format that this build reads and writes.
 pub(crate) const FORMAT: u32 = 1;
 
 const PIECE_BYTES: usize = 1 << 20;
-/// A transaction is sent on when it has so much: well within `Limits::STANDARD`.
+/// A transaction is committed once it reaches this size, which is well within `Limits::STANDARD`.
 const TXN_BYTES: usize = 16 << 20;
 const TXN_ITEMS: usize = 50_000;
 
-/// What becomes durable in one step.
+/// One update of the log: a new head and the entries to append.
 pub(crate) struct Write {
     pub(crate) head: Head,
-    /// All entries go first: a snapshot has taken their place.
+    /// Whether to delete all existing entries first, because a snapshot has replaced them.
     pub(crate) clears: bool,
-    /// In place of those from the first one's index on.
+    /// The entries to append. They replace any existing ones from the first new index onwards.
     pub(crate) entries: Vec<Entry>,
 }
 
 pub(crate) struct Log {
     store: Arc<dyn Metastore>,
     keys: Keys,
-    /// The indexes that may have rows.
+    /// The range of indexes that may have rows.
     stored: Range<u64>,
 }
 
@@ -49,7 +50,8 @@ impl Keys {
         [b"h", self.0.as_bytes()].concat().into()
     }
 
-    /// Counts down, so that an entry is whole when its piece 0 is there, and pieces sort in their order.
+    /// Returns the row key of one piece of an entry. `following` counts down, so an entry is
+    /// complete when its piece 0 exists. It is stored inverted so that pieces sort in order.
     fn piece(&self, index: u64, following: u8) -> Bytes {
         let (zone, index) = (self.0.as_bytes(), index.to_be_bytes());
         [b"e", zone, &[0], &index, &[!following]].concat().into()
@@ -72,7 +74,7 @@ impl Log {
         }
     }
 
-    /// Of a zone that has none.
+    /// Creates the log of a zone that has none.
     pub(crate) async fn create(store: Arc<dyn Metastore>, zone: &str, head: Head) -> Result<()> {
         let (clears, entries) = (false, Vec::new());
         Self::unread(store, zone)
@@ -89,7 +91,7 @@ impl Log {
         Ok(store.get(&head, Freshness::Local).await?.is_some())
     }
 
-    /// The zones that have one, but for the root zone.
+    /// Returns the id and log head of every non-root zone that has a log.
     pub(crate) async fn others(store: &dyn Metastore) -> Result<Vec<(String, Head)>> {
         let mut range = KeyRange::prefix("h");
         range.start = "h\0".into();
@@ -101,7 +103,7 @@ impl Log {
         heads.collect()
     }
 
-    /// The last entry that has a row; 0 if none has.
+    /// Returns the index of the last stored entry, or 0 if there is none.
     pub(crate) async fn end(store: &dyn Metastore, zone: &str) -> Result<u64> {
         let last = Scan::backward(Keys(zone.into()).entries(0..u64::MAX), 1);
         let page = store.scan(last, Freshness::Local).await?;
@@ -128,20 +130,23 @@ impl Log {
         let mut head: Head =
             wire::decode("the log", head.ok_or_else(|| unreadable("the log"))?.bytes)?;
         if head.format != FORMAT || head.membership.is_none() {
-            let message = "this build does not read the format of the cluster's log; run the version that wrote it";
+            let message = "this version of Nexus cannot read the format of the Raft log; run the \
+                 version that wrote it";
             return Err(Error::unsupported(message).with("format", head.format));
         }
         let first = head.compacted_index + 1;
         let entries = read_entries(&*log.store, &log.keys, first).await?;
         let end = first + entries.len() as u64;
-        // A crash may have come between a head and the entries that it counts as committed.
+        // A crash may have occurred after a head was written but before the entries that it counts
+        // as committed.
         head.commit = head.commit.min(end - 1);
-        // Or in the middle of one.
+        // A crash may also have left part of the next entry.
         log.stored = first..end + 1;
         Ok((log, head, entries))
     }
 
-    /// With one flush. A crash keeps a beginning of it, in which a head comes with what it removes.
+    /// Persists `writes` with one flush. A crash preserves a prefix of them, and a head is always
+    /// committed atomically with the deletions that it implies.
     pub(crate) async fn write(&mut self, writes: Vec<Write>) -> Result<()> {
         let (mut ops, mut bytes) = (Vec::new(), 0);
         for write in writes {
@@ -162,7 +167,7 @@ impl Log {
                     }
                     let piece = rest.split_to(rest.len().min(PIECE_BYTES));
                     let following =
-                        u8::try_from(following).expect("an entry has less than 256 MiB");
+                        u8::try_from(following).expect("an entry is smaller than 256 MiB");
                     bytes += piece.len();
                     ops.push(Op::Put(self.keys.piece(entry.index, following), piece));
                 }
@@ -172,7 +177,7 @@ impl Log {
         self.commit(ops, Durability::Sync).await
     }
 
-    /// The indexes whose rows go with a write.
+    /// Updates `stored`, and returns the ranges of indexes whose rows `write` deletes.
     fn make_way(&mut self, write: &Write) -> impl Iterator<Item = Range<u64>> + use<> {
         let (before, first) = (self.stored.clone(), write.head.compacted_index + 1);
         let end = match write.entries.first() {
@@ -196,7 +201,7 @@ impl Log {
     }
 }
 
-/// Those that are whole.
+/// Reads the complete entries from index `first` onwards.
 async fn read_entries(store: &dyn Metastore, keys: &Keys, first: u64) -> Result<Vec<Entry>> {
     let (mut entries, mut pieces) = (Vec::new(), Vec::new());
     let scan = Scan::forward(keys.entries(first..u64::MAX), 10_000).bytes_max(TXN_BYTES);

@@ -1,4 +1,5 @@
-//! How a node reaches the others. What each call does is said in `transport.proto`.
+//! The `Network` trait, through which a member calls the other members. `transport.proto` documents
+//! each call.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ use crate::wire::{BlobName, Finding, Listing, LogEnds, Member, SnapshotPart};
 
 pub(crate) type SnapshotParts = BoxStream<'static, Result<SnapshotPart>>;
 
-/// A message of Raft, and what else its sender has to say: a [`Delivery`](crate::wire::Delivery) without its address.
+/// A Raft message with its zone and the sender's status. It is a
+/// [`Delivery`](crate::wire::Delivery) without the sender's address.
 #[derive(Clone)]
 pub(crate) struct Letter {
     pub(crate) zone: Arc<str>,
@@ -23,7 +25,7 @@ pub(crate) struct Letter {
 
 #[async_trait]
 pub(crate) trait Network: Send + Sync + 'static {
-    /// Never waits. The letter may be lost, come late or come twice.
+    /// Sends a message without blocking. The message may be lost, delayed or duplicated.
     fn send(&self, to: &Member, letter: Letter);
 
     async fn snapshot(&self, from: &Member, zone: &str) -> Result<SnapshotParts>;

@@ -1,4 +1,5 @@
-//! Asking and changing a running cluster, with the credentials of one of its members.
+//! [`Operator`], a client that inspects and administers a running cluster with the credentials of
+//! one of its members.
 
 use std::time::Duration;
 
@@ -12,65 +13,67 @@ use crate::error::answer;
 use crate::peers::Dialer;
 use crate::wire::{Finding, NodeId, Nothing, Status, ZoneId, shown};
 
-/// How long the leader is looked for, and how long each node has to answer.
+/// How long to look for the leader. `ANSWER_WITHIN` is the timeout for each member's response.
 const PATIENCE: Duration = Duration::from_secs(15);
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 
-/// A cluster as one of its nodes sees it: the leader, if there is one.
+/// The status of a cluster, as reported by the leader or, if there is none, by the local member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterStatus {
-    /// The leader's id. Without one, it is not known how far the members are.
+    /// The leader's id. If there is no leader, the members' replication progress is unknown.
     pub leader: Option<String>,
-    /// Grows with each election.
+    /// The Raft term, which increases with each election.
     pub term: u64,
-    /// The last entry that is known to be committed.
+    /// The index of the last entry that is known to be committed.
     pub committed: u64,
-    /// In the order in which they joined.
+    /// The members, in the order in which they joined.
     pub members: Vec<MemberStatus>,
-    /// How many zones have yet to follow a change of the members.
+    /// The number of zones that have not yet applied a membership change.
     pub zones_behind: u64,
 }
 
-/// One node of a cluster.
+/// The status of one cluster member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MemberStatus {
-    /// Never used again.
+    /// The member's id, which is never reused.
     pub id: String,
-    /// Where the others reach it.
+    /// The address at which the other members reach this member.
     pub address: String,
-    /// False until it has caught up.
+    /// Whether the member is a voter. A new member is a learner until it has caught up.
     pub votes: bool,
-    /// It is being removed.
+    /// Whether the member is being removed.
     pub is_leaving: bool,
-    /// It keeps the log, and no files.
+    /// Whether the member is a witness, which stores the Raft log but no files.
     pub is_witness: bool,
-    /// As the leader knows it.
+    /// Whether the member is drained, as far as the leader knows.
     pub is_drained: bool,
-    /// Whether the leader has heard of it within half a second; without a leader, whether it answers who asks.
+    /// Whether the leader has heard from the member in the last half second. If there is no leader,
+    /// whether the member responded to the status request.
     pub answers: bool,
-    /// How many committed entries of the root zone it lacks.
+    /// The number of committed root zone entries that the member lacks.
     pub behind: u64,
 }
 
-/// What a check has found of one zone on one node.
+/// The result of a consistency check of one zone on one member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Checked {
-    /// Where the others reach the node.
+    /// The member's address in the cluster.
     pub address: String,
-    /// Why it was not checked.
+    /// The reason why the member could not be checked, if it could not.
     pub failure: Option<String>,
-    /// Of all its rows, as of the same entry on each node.
+    /// The checksum of all rows, taken at the same log entry on every member.
     pub checksum: Vec<u8>,
-    /// How many blobs were read.
+    /// The number of blobs that were read.
     pub blobs: u64,
-    /// How many were damaged or missing, and came from another node.
+    /// The number of damaged or missing blobs that were repaired from another member.
     pub mended: u64,
-    /// How many are damaged, and whole on no node that answers.
+    /// The number of damaged blobs of which no reachable member has an intact copy.
     pub lost: u64,
-    /// Its rows differ from those of most nodes, so it has stopped for good.
+    /// Whether the member was stopped permanently because its rows differ from those of the
+    /// majority.
     pub is_quarantined: bool,
 }
 
@@ -88,7 +91,8 @@ impl From<Finding> for Checked {
     }
 }
 
-/// All of its calls answer `Unavailable` if the member whose credentials it has does not run.
+/// An administrative client for a cluster. Every call returns `Unavailable` if the member whose
+/// credentials it uses is not running.
 pub struct Operator {
     credentials: Credentials,
     dialer: Dialer,
@@ -97,7 +101,7 @@ pub struct Operator {
 impl Operator {
     /// # Errors
     ///
-    /// `Corrupt` for credentials that cannot be used.
+    /// `Corrupt` if the credentials are unusable.
     pub fn new(credentials: Credentials) -> Result<Self> {
         Ok(Self {
             dialer: Dialer::new(credentials.client()?),
@@ -114,7 +118,8 @@ impl Operator {
         let own = &self.credentials.0;
         self.status_at(&own.address, own.id).await.map_err(|cause| {
             Error::unavailable(
-                "this node does not answer; start it, or ask on the machine of another",
+                "this node is not responding; start it, or run the command on another \
+                 member's machine",
             )
             .with("address", &own.address)
             .with("cause", cause)
@@ -123,7 +128,7 @@ impl Operator {
 
     /// # Errors
     ///
-    /// See the type.
+    /// `Unavailable` if the local member is not running.
     pub async fn status(&self) -> Result<ClusterStatus> {
         let mut status = self.own_status().await?;
         let leader = status
@@ -137,7 +142,7 @@ impl Operator {
             status = theirs;
         }
         if status.leader != status.id {
-            // A follower hears only from a leader.
+            // A follower hears only from the leader, so query each member directly.
             let answers = status.members.iter_mut().map(async |one| {
                 if let Some(member) = &one.member {
                     one.answers = self.status_at(&member.address, member.id).await.is_ok();
@@ -168,22 +173,23 @@ impl Operator {
         })
     }
 
-    /// A token with which one node may [join](crate::join), until then.
+    /// Returns a token with which one node may [join](crate::join) the cluster before `until`.
     ///
     /// # Errors
     ///
-    /// See the type.
+    /// `Unavailable` if the local member is not running.
     pub async fn invite(&self, until: Timestamp, entropy: &dyn Entropy) -> Result<String> {
         Ok(self
             .credentials
             .invite(addresses(&self.own_status().await?), until, entropy))
     }
 
-    /// Takes a node out for good, by its id or address.
+    /// Permanently removes a member, given its id or address.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a node that is no member, `Conflict` if no quorum would answer without it.
+    /// `NotFound` if the node is not a member, `Conflict` if the remaining reachable voters would
+    /// not form a quorum.
     pub async fn remove(&self, node: &str) -> Result<()> {
         let status = self.own_status().await?;
         let id = find(&status, node)?;
@@ -193,7 +199,7 @@ impl Operator {
             let Err(error) = with_the_leader(&addresses(&status), remove).await else {
                 return Ok(());
             };
-            // Many zones take longer than the leader is waited for.
+            // With many zones, removal outlasts the timeout. Keep waiting while it makes progress.
             let now = self.status().await.map_or(0, |status| status.zones_behind);
             if error.kind() != Kind::Unavailable
                 || now == 0
@@ -204,11 +210,13 @@ impl Operator {
         }
     }
 
-    /// Has a node hand over, lead only where no other can, and refuse new clients; until it is started again.
+    /// Drains a member until it is restarted: it transfers leadership, leads only when no other
+    /// member can, and refuses new clients.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a node that is no member, `Conflict` if the cluster could not go on without it.
+    /// `NotFound` if the node is not a member, `Conflict` if the cluster could not operate without
+    /// it.
     pub async fn drain(&self, node: &str) -> Result<()> {
         let id = find(&self.own_status().await?, node)?.id;
         let (drained, others): (Vec<_>, Vec<_>) = self
@@ -227,7 +235,8 @@ impl Operator {
             .filter(|member| member.votes && member.answers && !member.is_drained);
         if left.clone().count() <= voters / 2 || left.all(|member| member.is_witness) {
             return Err(Error::conflict(
-                "the cluster could not go on without this node; start the others, or again those that are drained, first",
+                "the cluster cannot operate without this node; first start the stopped \
+                 members, or restart the drained ones",
             ));
         }
         for member in drained {
@@ -241,22 +250,23 @@ impl Operator {
         Ok(())
     }
 
-    /// The ids of all zones, the root zone's first.
+    /// Returns the ids of all zones, with the root zone first.
     ///
     /// # Errors
     ///
-    /// See the type.
+    /// `Unavailable` if the local member is not running or no leader can be reached.
     pub async fn zones(&self) -> Result<Vec<String>> {
         let list = async |at: &str| self.dialer.peer(at, None).list_zones(Nothing {}).await;
         let listing = with_the_leader(&addresses(&self.own_status().await?), list).await?;
         Ok([ROOT.to_owned()].into_iter().chain(listing.zones).collect())
     }
 
-    /// Compares the nodes, has each read all its blobs of a zone and mend them, and quarantines one whose rows differ.
+    /// Runs a consistency check of a zone. Each member verifies and repairs its blobs, the members'
+    /// rows are compared, and a member whose rows differ from the majority is quarantined.
     ///
     /// # Errors
     ///
-    /// `Unavailable` without a leader, or when that changes meanwhile.
+    /// `Unavailable` if there is no leader, or if the leader changes during the check.
     pub async fn check(&self, zone: &str) -> Result<Vec<Checked>> {
         let status = self.own_status().await?;
         let mut leader = self.dialer.peer(&addresses(&status)[0], None);
@@ -264,11 +274,11 @@ impl Operator {
         Ok(found.findings.into_iter().map(Checked::from).collect())
     }
 
-    /// Has a node lead, by its id or address.
+    /// Transfers leadership to a member, given its id or address.
     ///
     /// # Errors
     ///
-    /// `NotFound` for a node that is no member, `Conflict` for one that does not vote or answer.
+    /// `NotFound` if the node is not a member, `Conflict` if it is not a reachable voter.
     pub async fn transfer(&self, node: &str) -> Result<()> {
         let status = self.own_status().await?;
         let id = find(&status, node)?;
@@ -280,7 +290,7 @@ impl Operator {
     }
 }
 
-/// The leader's first.
+/// Returns the members' addresses, with the leader's first.
 fn addresses(status: &Status) -> Vec<String> {
     let mut members: Vec<_> = status
         .members
@@ -309,10 +319,10 @@ async fn answered<T>(
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T> {
     let answered = timeout(ANSWER_WITHIN, call).await;
-    answer(answered.map_err(|_| Error::unavailable("no answer in time"))?)
+    answer(answered.map_err(|_| Error::unavailable("the request timed out"))?)
 }
 
-/// Asks one after the other, until one leads. The call has to be one that may be made twice.
+/// Tries `call` on each address in turn until it reaches the leader. The call must be idempotent.
 pub(crate) async fn with_the_leader<T>(
     addresses: &[String],
     call: impl AsyncFn(&str) -> Result<tonic::Response<T>, tonic::Status>,
@@ -320,7 +330,7 @@ pub(crate) async fn with_the_leader<T>(
     let end = Instant::now() + PATIENCE;
     loop {
         let mut failed = Error::unavailable(
-            "no leader of the cluster was reached; see `nexus-node cluster status` on a member",
+            "cannot reach the cluster's leader; run `nexus-node cluster status` on a member",
         );
         for address in addresses {
             match answered(call(address)).await {

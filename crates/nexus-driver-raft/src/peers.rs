@@ -1,4 +1,5 @@
-//! The network between nodes: one port of each, with mutual TLS, for gRPC and for tunnels.
+//! The network between members. Each member listens on one port with mutual TLS, which carries both
+//! gRPC and client tunnels.
 
 use std::io;
 use std::sync::Arc;
@@ -21,15 +22,15 @@ pub(crate) mod doors;
 pub(crate) mod links;
 pub(crate) mod port;
 
-/// An entry of the largest transaction, with room to spare.
+/// The maximum message size, which comfortably fits an entry with the largest transaction.
 const MESSAGE_BYTES_MAX: usize = 96 << 20;
 const WINDOW_BYTES: u32 = 8 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A connection is asked this often whether it lives, and has so long to answer.
+/// The interval between keep-alive pings. `PING_TIMEOUT` is how long a response may take.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client's connection, decrypted.
+/// A client connection after TLS has been terminated.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for S {}
@@ -44,7 +45,7 @@ impl Dialer {
         Self(Arc::new(config))
     }
 
-    /// To that very node; without an id, to any member.
+    /// Connects to `address` and verifies that the peer is member `id`, or with `None` any member.
     async fn dial(
         &self,
         address: &str,
@@ -64,7 +65,7 @@ impl Dialer {
         tokio::time::timeout(CONNECT_TIMEOUT, dialing).await?
     }
 
-    /// It connects when it is used, and again when the connection is lost.
+    /// Returns a channel that connects on first use and reconnects when the connection is lost.
     pub(crate) fn channel(&self, address: &str, id: Option<u64>) -> Channel {
         let (dialer, address) = (self.clone(), Arc::<str>::from(address));
         let connector = tower::service_fn(move |_: Uri| {
@@ -84,7 +85,8 @@ impl Dialer {
     }
 }
 
-/// Listens where a node is reached: on the address itself, or for a name on all of this machine's.
+/// Binds a member's address. An IP address or `localhost` is bound directly. Any other host name
+/// binds all IPv4 interfaces.
 pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
     let parts = address
         .rsplit_once(':')
@@ -94,13 +96,13 @@ pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
         let is_name = host
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        // Digits and dots are a mistyped address.
+        // A host without letters is a mistyped IP address, not a name.
         let is_name = is_name && host.contains(|c: char| c.is_ascii_alphabetic());
         *port != 0 && ip(host).map_or(is_name, |ip| !ip.is_unspecified())
     };
     let Some((host, port)) = parts.filter(is_reachable) else {
-        let message =
-            "a node's address is where the others reach it, as HOST:PORT; like 10.0.0.1:2027";
+        let message = "invalid cluster address; expected the HOST:PORT at which other members reach \
+             this node, for example 10.0.0.1:2027";
         return Err(Error::invalid(message).with("address", address.escape_debug()));
     };
     let host = if ip(host).is_some() || host == "localhost" {
@@ -109,8 +111,11 @@ pub(crate) async fn listen(address: &str) -> Result<TcpListener> {
         "0.0.0.0"
     };
     TcpListener::bind((host, port)).await.map_err(|error| {
-        Error::unavailable("the node's address in its cluster cannot be listened on; check that it is this machine's, and free")
-            .with("address", address)
-            .with("cause", error)
+        Error::unavailable(
+            "cannot listen on the node's cluster address; check that it belongs to this \
+             machine and is not in use",
+        )
+        .with("address", address)
+        .with("cause", error)
     })
 }

@@ -1,4 +1,5 @@
-//! How a stopped node goes on alone when the majority of its cluster is lost for good.
+//! Disaster recovery: turns a stopped member into a cluster of one after a majority of its cluster
+//! is permanently lost.
 
 use nexus_kernel::{Error, Result};
 use raft::eraftpb::EntryType;
@@ -8,46 +9,57 @@ use crate::log::{Log, Write};
 use crate::state::State;
 use crate::wire::shown;
 
-/// What only the lost nodes had may have been given revisions, as fences and cursors too. So many are left out, so that none of
-/// those names anything else.
+/// The number of revisions that a recovery skips. Changes that only the lost members had may have
+/// been given revisions, which clients may hold as fencing tokens or cursors. Skipping ensures that
+/// those revisions are never reused.
 pub const REVISIONS_LEFT_OUT: u64 = 1_000_000_000;
 
-/// What it would mean.
+/// A recovery plan, which states what would be kept and what would be lost.
 pub struct Recovery {
-    /// The root zone first.
+    /// The zones that this member has, with the root zone first.
     pub zones: Vec<RecoveredZone>,
-    /// The ids of the zones of which this node has nothing.
+    /// The ids of the zones for which this member has no data.
     pub lost: Vec<String>,
-    /// The ids and addresses of the members that are removed.
+    /// The ids and addresses of the members that the recovery removes.
     pub removed: Vec<(String, String)>,
 }
 
-/// What a node has of a zone.
+/// The part of a zone's Raft log that the recovering member has.
 pub struct RecoveredZone {
-    /// [`ROOT`], or another.
+    /// The zone's id, or [`ROOT`].
     pub id: String,
-    /// The entries up to this one were committed, as far as the node has stored that.
+    /// The index of the last entry that this member has recorded as committed.
     pub committed: u64,
-    /// It keeps those up to this one too, acknowledged or not. What only the others had after it is lost.
+    /// The index of the last entry in this member's log. Entries up to it are kept, whether or not
+    /// they were acknowledged. Later entries that only other members had are lost.
     pub last: u64,
 }
 
 #[nexus_macros::compile_once]
 impl Recovery {
-    /// Changes nothing.
+    /// Works out what a recovery would keep and lose, without changing anything.
     ///
     /// # Errors
     ///
-    /// `Conflict` for a witness, a quarantined node and one that has never caught up, and whatever the stores answer.
+    /// `Conflict` if this member is a witness, is quarantined or has never caught up, and any error
+    /// from the stores.
     pub async fn plan(disk: &dyn Disk) -> Result<Self> {
         let (_, head, _) = Log::open(disk.log(), ROOT).await?;
         let obstacles = [
-            (head.is_witness, "is a witness, which does not serve"),
-            (head.is_quarantined, "is quarantined, as its rows differ"),
-            (head.compacted_index == 0, "has nothing of the cluster yet"),
+            (head.is_witness, "is a witness and stores no files"),
+            (
+                head.is_quarantined,
+                "is quarantined because its metastore differs from the other members'",
+            ),
+            (
+                head.compacted_index == 0,
+                "has not yet received the cluster's data",
+            ),
         ];
         if let Some((_, why)) = obstacles.iter().find(|(holds, _)| *holds) {
-            return Err(Error::conflict(format!("this node {why}; recover another")));
+            return Err(Error::conflict(format!(
+                "this node {why}; run the recovery on another member"
+            )));
         }
         let others = Log::others(&*disk.log()).await?.into_iter();
         let others = others
@@ -81,11 +93,12 @@ impl Recovery {
         })
     }
 
-    /// The root zone last: until then the node has no quorum, and this can be done again.
+    /// Carries out the recovery. The root zone is recovered last. Until then the member has no
+    /// quorum, so an interrupted recovery can be repeated.
     ///
     /// # Errors
     ///
-    /// Whatever the stores answer.
+    /// Any error from the stores.
     pub async fn apply(self, disk: &dyn Disk) -> Result<()> {
         for zone in self.zones.iter().rev() {
             go_on_alone(disk, &zone.id).await?;

@@ -1,4 +1,5 @@
-//! One zone on one node, over any network and disk: the group, the log and the state, each in a task.
+//! The replica of one zone on one member, over any network and disk. It runs three tasks: the Raft
+//! loop, the log writer and the state machine.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -19,16 +20,17 @@ use crate::sources::Sources;
 use crate::state::{Outcome, State};
 use crate::wire::{Member, Membership};
 
-/// Most bytes of entries that are proposed and not applied. A larger one goes alone.
+/// The maximum bytes of entries that are proposed but not yet applied. A larger entry is proposed
+/// alone.
 pub(crate) const UNAPPLIED_BYTES_MAX: u32 = 32 << 20;
-/// Most calls between two rounds of Raft, and most writes in one flush.
+/// The maximum number of calls in one iteration of the Raft loop, and of log writes in one flush.
 const AT_ONCE: usize = 1024;
-/// How long a change of the members, or of the leader, is waited for.
+/// How many ticks to wait for a membership change or a leadership transfer.
 const CHANGE_TICKS_MAX: u32 = 100;
 
 type Call = Box<dyn FnOnce(&mut Group) + Send>;
 
-/// The way to a running replica. Cheap to clone.
+/// A handle on a running replica. Cheap to clone.
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Replica {
     calls: mpsc::UnboundedSender<Call>,
@@ -37,7 +39,7 @@ pub(crate) struct Replica {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Receiver<Membership>,
     pub(crate) confirmed: Confirmed,
-    /// While there is a copy with this, the zone stays open.
+    /// The zone stays open while any handle has this set.
     _hold: Option<Arc<()>>,
     pub(crate) stores: Arc<dyn ZoneDisk>,
     pub(crate) room: Arc<Semaphore>,
@@ -45,11 +47,11 @@ pub(crate) struct Replica {
     pub(crate) network: Arc<dyn Network>,
 }
 
-/// What keeps a replica running. Dropped, it stops as in a crash.
+/// The tasks that keep a replica running. Dropping them stops it abruptly, as a crash would.
 pub(crate) type Tasks = JoinSet<Result<()>>;
 
 impl Replica {
-    /// A task that ends has failed, and the others are to be stopped.
+    /// Starts the replica. A task ends only on failure, and the caller must then stop the others.
     pub(crate) async fn start(
         disk: Arc<dyn Disk>,
         network: Arc<dyn Network>,
@@ -106,7 +108,8 @@ impl Replica {
         }
     }
 
-    /// If the replica has stopped, `call` is dropped.
+    /// Runs `call` in the Raft loop without waiting for it. If the replica has stopped, `call` is
+    /// dropped.
     pub(crate) fn tell(&self, call: impl FnOnce(&mut Group) + Send + 'static) {
         let _ = self.calls.send(Box::new(call));
     }
@@ -120,7 +123,7 @@ impl Replica {
         answer.await.unwrap_or_else(|_| Err(stopped()))
     }
 
-    /// Asks for a change until it is so.
+    /// Calls `change` once per tick until it returns true.
     pub(crate) async fn until(
         &self,
         change: impl Fn(&mut Group) -> Result<bool> + Clone + Send + 'static,
@@ -131,7 +134,10 @@ impl Replica {
             }
             tokio::time::sleep(TICK).await;
         }
-        Err(Error::unavailable("the cluster has not agreed in time; ask again").outcome_unknown())
+        Err(
+            Error::unavailable("the cluster did not commit the change in time; retry the request")
+                .outcome_unknown(),
+        )
     }
 
     pub(crate) fn sources(&self, members: Vec<Member>) -> Sources {
@@ -143,7 +149,7 @@ impl Replica {
         }
     }
 
-    /// The copy of another node, by which a damaged one is mended.
+    /// Fetches another member's copy of a blob, in order to repair a damaged local copy.
     pub(crate) async fn other_copy(&self, key: &ObjectKey) -> Result<Option<Blob>> {
         let others = self.ask(|group| Ok(group.answering_keepers())).await?;
         let copy = self.sources(others).intact_blob(key.as_str()).await;
@@ -169,7 +175,7 @@ impl Replica {
             let mut batch = Vec::new();
             let count = writes.recv_many(&mut batch, AT_ONCE).await as u64;
             if count == 0 {
-                // The group has failed, and says why.
+                // The Raft loop has failed, and its task reports the error.
                 return std::future::pending().await;
             }
             log.write(batch).await?;
@@ -183,17 +189,18 @@ impl Replica {
                 Task::Apply(entries) => {
                     for (index, command, proposal) in entries {
                         let outcome = state.apply(index, command).await?;
-                        // Without the rows, this node is left out of that check.
+                        // If the snapshot fails, this member is left out of the check.
                         if let Some(Outcome::Check(_)) = outcome
                             && let Ok(rows) = state.rows().snapshot().await
                         {
                             self.tell(move |group| group.keep_checked(index, rows));
                         }
                         if let (Some(outcome), Some(proposal)) = (outcome, proposal) {
-                            // An error says that nobody waits any more.
+                            // Sending fails only if the caller has stopped waiting.
                             let _ = proposal.reply.send(Ok(outcome));
                         }
-                        // A store may take an entry without ever waiting, and the group needs its turn.
+                        // A store may apply an entry without ever yielding, which would starve the
+                        // Raft loop.
                         tokio::task::consume_budget().await;
                     }
                 }
@@ -217,14 +224,15 @@ impl Replica {
             let (index, rows) = (state.index(), state.rows());
             self.tell(move |group| group.applied(index, rows));
         }
-        // The group has failed, and says why.
+        // The Raft loop has failed, and its task reports the error.
         std::future::pending().await
     }
 }
 
 async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> Result<()> {
     let mut ticks = tokio::time::interval(TICK);
-    // A node that stood still has missed its leader's heartbeats, not the other way round.
+    // Do not replay missed ticks. After a pause, this member has missed the heartbeats; the leader
+    // has not failed to send them.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut batch = Vec::new();
     loop {
@@ -240,12 +248,14 @@ async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> R
     }
 }
 
-/// Raft panics where it finds one of its invariants broken. Nothing goes on then.
+/// Converts a panic into an error that stops the member. Raft panics when one of its invariants is
+/// violated.
 async fn loudly(task: impl Future<Output = Result<()>>) -> Result<()> {
     let ended = AssertUnwindSafe(task).catch_unwind().await;
     ended.unwrap_or_else(|_| {
         Err(Error::corrupt(
-            "this node has lost track of its cluster's log; the lines before say how",
+            "a Raft task panicked, so this node cannot continue; see the preceding log \
+             lines for the cause",
         ))
     })
 }

@@ -1,4 +1,5 @@
-//! The texts that `nexus-node cluster` prints. Where a function takes `root`, that is the name of the root zone.
+//! Formats the output of the `nexus-node cluster` commands. A `root` parameter is the name of the
+//! root zone.
 
 use nexus_kernel::{Error, Result};
 use serde_json::json;
@@ -17,7 +18,8 @@ fn role(status: &ClusterStatus, member: &MemberStatus) -> &'static str {
     }
 }
 
-/// The members with their roles and progress, and how many the cluster may lose.
+/// Formats a table of the members with their roles and progress, followed by the number of voters
+/// that the cluster can lose.
 #[must_use]
 pub fn table(status: &ClusterStatus) -> String {
     let mut text = String::new();
@@ -39,7 +41,7 @@ pub fn table(status: &ClusterStatus) -> String {
     }
     if status.zones_behind > 0 {
         let behind = status.zones_behind;
-        text += &format!("{behind} zones have yet to follow a change of the members\n");
+        text += &format!("{behind} zones have not yet applied a membership change\n");
     }
     let voters = status.members.iter().filter(|member| member.votes);
     let (quorum, answering) = (
@@ -48,14 +50,15 @@ pub fn table(status: &ClusterStatus) -> String {
     );
     text + &match (&status.leader, answering.saturating_sub(quorum)) {
         (None, _) => format!(
-            "no leader: {quorum} voters have to run and reach each other. If they are lost for good: nexus-node cluster recover\n"
+            "no leader: {quorum} voters must be running and connected. If they are \
+             permanently lost, run: nexus-node cluster recover\n"
         ),
         (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
-        (_, spare) => format!("the cluster goes on if it loses {spare}\n"),
+        (_, spare) => format!("the cluster keeps running if it loses {spare} of its voters\n"),
     }
 }
 
-/// The members with their roles and progress, as JSON.
+/// Returns the members with their roles and progress as JSON.
 #[must_use]
 pub fn to_json(status: &ClusterStatus) -> serde_json::Value {
     let is_known = status.leader.is_some();
@@ -77,14 +80,16 @@ fn shown<'a>(zone: &'a str, root: &'a str) -> &'a str {
     if zone == ROOT { root } else { zone }
 }
 
-/// Checks every zone on every node, and returns a line for each.
+/// Checks every zone on every member, and returns one line for each pair.
 ///
 /// # Errors
 ///
-/// `Corrupt` if the nodes differ or contents are lost, `Unavailable` if a node could not be checked.
+/// `Corrupt` if the members differ or file contents are lost, `Unavailable` if a member could not
+/// be checked.
 pub async fn compare(operator: &Operator, root: &str) -> Result<String> {
     let (mut sound, mut unsound, mut is_damaged) = (String::new(), String::new(), false);
-    // The root zone last: a node that differs there stops, and would be missed in the others.
+    // Check the root zone last. A member that differs there stops, and could not be checked in the
+    // other zones.
     for zone in operator.zones().await?.iter().rev() {
         let checked = operator.check(zone).await?;
         let is_sound = is_sound(&checked);
@@ -97,19 +102,19 @@ pub async fn compare(operator: &Operator, root: &str) -> Result<String> {
         }) += &findings(shown(zone, root), &checked);
     }
     match unsound.is_empty() {
-        true => Ok(sound + "all nodes have the same\n"),
+        true => Ok(sound + "all nodes have the same data\n"),
         false if !is_damaged => Err(Error::unavailable(format!(
             "no damage was found, but not all nodes could be checked; check again when all are up to date:\n{}",
             unsound.trim_end()
         ))),
         false => Err(Error::corrupt(format!(
-            "the nodes differ, or contents are lost:\n{}",
+            "the nodes differ, or file contents are lost:\n{}",
             unsound.trim_end()
         ))),
     }
 }
 
-/// Whether the nodes that were checked have the same, and all of it whole.
+/// Returns whether all checked members have the same rows and no lost blobs.
 fn is_sound(checked: &[Checked]) -> bool {
     let done = || checked.iter().filter(|one| one.failure.is_none());
     let first = done().next().map(|one| &one.checksum);
@@ -133,10 +138,10 @@ fn findings(zone: &str, checked: &[Checked]) -> String {
             .collect();
         let found = match &one.failure {
             Some(failure) => format!("not checked: {failure}"),
-            None => format!("rows {sum}, {blobs} blobs read, {mended} mended, {lost} lost"),
+            None => format!("rows {sum}, {blobs} blobs read, {mended} repaired, {lost} lost"),
         };
         let verdict = if one.is_quarantined {
-            "; QUARANTINED: remove it, and have a new folder join"
+            "; QUARANTINED: remove this node, and join again with an empty data folder"
         } else {
             ""
         };
@@ -145,23 +150,25 @@ fn findings(zone: &str, checked: &[Checked]) -> String {
     checked.iter().map(line).collect()
 }
 
-/// What a recovery keeps and loses.
+/// Describes what a recovery keeps and loses.
 #[must_use]
 pub fn plan(recovery: &Recovery, root: &str) -> String {
     let kept = recovery.zones.iter().map(|RecoveredZone { id, committed, last }| {
         format!("{}: this node has the log up to entry {last}, and knows it to be committed up to {committed}\n", shown(id, root))
     });
-    let lost = recovery
-        .lost
-        .iter()
-        .map(|zone| format!("{zone}: this node has nothing of it; destroy it afterwards\n"));
+    let lost = recovery.lost.iter().map(|zone| {
+        format!(
+            "{zone}: this node has no data for this zone; destroy the zone after the recovery\n"
+        )
+    });
     let rest = format!(
-        "it keeps all of that; what only other nodes have is lost, even if it was acknowledged\n\
-         {REVISIONS_LEFT_OUT} revisions are left out, so that none is used twice\n"
+        "recovery keeps all of these entries; a change that only other nodes have is \
+         lost, even if it was acknowledged\n{REVISIONS_LEFT_OUT} revisions are skipped, \
+         so that none is used twice\n"
     );
     let removed = recovery
         .removed
         .iter()
-        .map(|(id, address)| format!("removed for good: {id}  {address}\n"));
+        .map(|(id, address)| format!("permanently removed: {id}  {address}\n"));
     kept.chain(lost).chain([rest]).chain(removed).collect()
 }

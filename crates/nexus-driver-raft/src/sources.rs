@@ -1,4 +1,4 @@
-//! The other nodes that have a zone, for one that lacks something of it.
+//! Fetches snapshots and blobs of a zone from other members, with timeouts and a rate limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,18 +17,20 @@ pub(crate) struct Sources {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) zone: Arc<str>,
-    /// In the order in which they are asked.
+    /// The members, in the order in which they are tried.
     pub(crate) members: Vec<Member>,
 }
 
 impl Sources {
-    /// Of the first, which is to be believed of what blobs there are.
+    /// Fetches a snapshot from the first member, whose list of blobs is authoritative.
     pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
         let first = self.members.first().ok_or_else(cut_short)?;
         in_time(self.network.snapshot(first, &self.zone)).await
     }
 
-    /// As the first has it, or lacks it; from the others if that cannot give it whole. If none can, as the first has it.
+    /// Fetches a blob from the first member, or returns `None` if that member does not have it. If
+    /// the request fails or the copy is damaged, the other members are tried. If none has an intact
+    /// copy, the first member's result is returned.
     pub(crate) async fn blob(&self, key: &str) -> Result<Option<Bytes>> {
         let (first, others) = self.members.split_first().ok_or_else(cut_short)?;
         match in_time(self.network.blob(first, &self.zone, key)).await {
@@ -46,7 +48,7 @@ impl Sources {
         }
     }
 
-    /// From whichever has it whole.
+    /// Fetches a blob from the first member that has an intact copy.
     pub(crate) async fn intact_blob(&self, key: &str) -> Option<Bytes> {
         self.intact_among(&self.members, key).await
     }
@@ -61,7 +63,7 @@ impl Sources {
                         ?error,
                         key,
                         node = member.address,
-                        "a node does not give its copy of a blob"
+                        "could not fetch a blob from another member"
                     );
                 }
             }
@@ -70,7 +72,7 @@ impl Sources {
     }
 }
 
-/// Keeps work in the background from taking all of the disk.
+/// A rate limiter that keeps background work from saturating the disk.
 pub(crate) struct Pace {
     begun: Instant,
     bytes: AtomicU64,
@@ -100,5 +102,7 @@ pub(crate) async fn in_time<T>(step: impl Future<Output = Result<T>>) -> Result<
 }
 
 pub(crate) fn cut_short() -> Error {
-    Error::unavailable("what another node was asked for did not come whole; it is asked for again")
+    Error::unavailable(
+        "a transfer from another member was incomplete or timed out; it will be retried",
+    )
 }

@@ -1,7 +1,8 @@
-//! What the committed entries come to: the rows and blobs of one node.
+//! The Raft state machine, which applies committed entries to one member's rows and blobs.
 //!
-//! Nothing here waits for the disk. After a crash the rows say how far they have come, and the entries since are done
-//! again. Those for blobs may have been done already; done again in their order, they end the same.
+//! Applying an entry does not wait for a flush. After a crash, the position row records the last
+//! transaction that survived, and the later entries are replayed. Blob entries may already have
+//! been applied, but replaying them in order gives the same result.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -27,30 +28,31 @@ mod view;
 pub(crate) use snapshot::{RowPages, blob_names};
 pub(crate) use view::View;
 
-/// The key of the [`Position`]: the greatest there is. A range ends before a key, so none has this one in it.
+/// The row key of the [`Position`]. It is the highest possible key. A range excludes its end, so no
+/// range contains this key.
 pub(crate) static POSITION: [u8; Limits::STANDARD.key_bytes_max] = [0xFF; _];
 
-/// As many ids of transactions as the contract of `Txn::id` names.
+/// The number of recent transaction ids to remember, as the contract of `Txn::id` requires.
 const RECENT_MAX: usize = 4096;
 const ID_BYTES: usize = 16;
 const RECENT_BYTES: usize = ID_BYTES + 8;
 
-/// What is left of a store's limits beside the position.
+/// A store's standard limits, less what the position row needs in each transaction.
 pub(crate) const LIMITS: Limits = Limits {
     txn_items_max: Limits::STANDARD.txn_items_max - 1,
     txn_bytes_max: Limits::STANDARD.txn_bytes_max - RECENT_MAX * RECENT_BYTES - 2048,
     ..Limits::STANDARD
 };
 
-/// What came of an entry.
+/// The result of applying an entry.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Commit(Commit),
     Put(PutOutcome),
     Deleted(bool),
-    /// The rows as of this entry are to be compared.
+    /// The rows at this entry are to be compared in a consistency check.
     Check(u64),
-    /// By every node alike.
+    /// The transaction is invalid, and every member rejects it in the same way.
     Refused(Error),
 }
 
@@ -60,12 +62,13 @@ pub(crate) struct State {
     rows: Arc<dyn Metastore>,
     blobs: Arc<Blobs>,
     position: Position,
-    /// Its stores stay empty.
+    /// Whether this member is a witness, whose stores stay empty.
     is_witness: bool,
     view: Weak<View>,
 }
 
-/// Rows say that the blobs before them are there, so those become durable first.
+/// The object store, acting as the metastore's flush barrier. The position row implies that all
+/// earlier blobs exist, so blobs must become durable first.
 struct Blobs {
     store: Arc<dyn ObjectStore>,
     changes: AtomicU64,
@@ -76,7 +79,7 @@ impl State {
     pub(crate) async fn open(disk: Arc<dyn ZoneDisk>, head: &Head) -> Result<Self> {
         let blobs = Arc::new(Blobs {
             store: disk.objects(),
-            // What an earlier process left may not be durable yet.
+            // Start dirty, because blobs written by an earlier process may not be durable yet.
             changes: AtomicU64::new(1),
             durable: AtomicU64::new(0),
         });
@@ -91,7 +94,9 @@ impl State {
         let (rows, mut position) = open_rows(&*disk, generation, &blobs).await?;
         if position.revision < head.revision {
             return Err(Error::corrupt(
-                "the metastore is missing, or older than the cluster's log knows it; put it back, or remove this node and have it join anew",
+                "the metastore is missing or older than the Raft log expects; put the \
+                 current metastore back, or remove this node from the cluster and join it \
+                 again",
             )
             .with("revision", position.revision)
             .with("expected", head.revision));
@@ -108,7 +113,7 @@ impl State {
         })
     }
 
-    /// The last entry that it has.
+    /// Returns the index of the last applied entry.
     pub(crate) fn index(&self) -> u64 {
         self.position.index
     }
@@ -117,7 +122,8 @@ impl State {
         Arc::clone(&self.rows)
     }
 
-    /// None for an entry that is Raft's own, and of a witness.
+    /// Applies one entry. Returns `None` for an entry that is internal to Raft, and always on a
+    /// witness.
     pub(crate) async fn apply(
         &mut self,
         index: u64,
@@ -186,7 +192,7 @@ impl State {
         }
     }
 
-    /// Makes all that was applied durable, and answers its revision.
+    /// Makes all applied entries durable, and returns the current revision.
     pub(crate) async fn sync(&self) -> Result<u64> {
         self.blobs.flush().await?;
         self.rows.sync().await?;
@@ -194,7 +200,8 @@ impl State {
     }
 }
 
-/// Whether every store refuses it so: a counter that is none, or would overflow. A full disk is one node's.
+/// Returns whether every member's store would return this error, as for a counter that is malformed
+/// or would overflow. A full disk affects only one member.
 fn is_of_the_transaction(error: &Error) -> bool {
     error.kind() == Kind::InvalidArgument
         || error.kind() == Kind::LimitExceeded && error.fact("amount").is_some()
@@ -202,7 +209,8 @@ fn is_of_the_transaction(error: &Error) -> bool {
 
 fn diverged(revision: Revision, position: &Position) -> Error {
     Error::corrupt(
-        "the metastore was changed past the cluster's log; remove this node, and have it join anew",
+        "the metastore was modified outside the Raft log; remove this node from the \
+         cluster and join it again",
     )
     .with("revision", revision)
     .with("expected", position.revision)
@@ -237,7 +245,7 @@ pub(crate) async fn revision_of(rows: &dyn Metastore) -> Result<Revision> {
         .revision)
 }
 
-/// None if there is no such blob.
+/// Reads a whole blob, or returns `None` if it does not exist.
 pub(crate) async fn read_blob(store: &dyn ObjectStore, key: &str) -> Result<Option<Bytes>> {
     let body = match store.get(&ObjectKey::new(key)?, None).await {
         Err(error) if error.kind() == Kind::NotFound => return Ok(None),

@@ -1,4 +1,4 @@
-//! The messages of `proto/nexus/cluster`.
+//! The protobuf types generated from `proto/nexus/cluster`, and helper methods for them.
 
 use nexus_kernel::Result;
 use raft::eraftpb::ConfState;
@@ -24,7 +24,7 @@ pub(crate) fn decode<M: prost::Message + Default>(
     M::decode(bytes).map_err(|why| unreadable(what).because(why))
 }
 
-/// A node's id as people are shown it.
+/// Formats a member id for display.
 pub(crate) fn shown(id: u64) -> String {
     format!("{id:016x}")
 }
@@ -56,7 +56,7 @@ impl Membership {
             .map(|member| member.id)
     }
 
-    /// Those that no other zone is to have.
+    /// Returns the removed and leaving members, which the non-root zones must drop.
     pub(crate) fn outgoing(&self) -> Vec<u64> {
         self.removed.iter().copied().chain(self.leaving()).collect()
     }
@@ -67,7 +67,7 @@ impl Membership {
         self
     }
 
-    /// All that have rows and blobs.
+    /// Returns the members that store rows and blobs: all except witnesses and leaving members.
     pub(crate) fn keepers(&self) -> impl Iterator<Item = &Member> {
         self.members
             .iter()
@@ -82,6 +82,6 @@ impl Membership {
 impl Head {
     pub(crate) fn members(&self) -> &Membership {
         let membership = self.membership.as_ref();
-        membership.expect("a head without one is not loaded")
+        membership.expect("a head without a membership is never loaded")
     }
 }

@@ -1,4 +1,4 @@
-//! The barrier that what becomes durable waits for.
+//! Holds the flush barrier, which must complete before any commit becomes durable.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use nexus_kernel::{FlushBarrier, Result};
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 
-/// The [`FlushBarrier`] that somebody registered, if somebody did.
+/// The registered [`FlushBarrier`], if there is one.
 #[derive(Default)]
 pub(crate) struct Barrier(RwLock<Option<Registered>>);
 
 #[derive(Clone)]
 struct Registered {
     barrier: Arc<dyn FlushBarrier>,
-    /// Where its futures find their runtime.
+    /// The runtime that the barrier's futures need.
     runtime: Option<Handle>,
 }
 
@@ -23,7 +23,7 @@ impl Barrier {
         *self.0.write() = Some(Registered { barrier, runtime });
     }
 
-    /// Whether [`flush`](Self::flush) would do nothing.
+    /// Returns whether [`flush`](Self::flush) would do nothing.
     pub(crate) fn is_clean(&self) -> bool {
         let registered = self.0.read();
         let registered = registered.as_ref();

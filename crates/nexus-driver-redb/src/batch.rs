@@ -1,4 +1,4 @@
-//! Writing memtables into the file, with one flush.
+//! Writes memtables to the redb file in one write transaction.
 
 use nexus_kernel::{Error, Revision};
 use redb::{StorageError, WriteTransaction};
@@ -10,33 +10,34 @@ use crate::open::Opened;
 use crate::recent::TxnIds;
 use crate::{damage, error};
 
-/// What becomes durable together.
+/// The changes that become durable together.
 pub(crate) struct Batch<'a> {
-    /// The oldest first.
+    /// The memtables to write, oldest first.
     pub(crate) layers: &'a [&'a Memtable],
     pub(crate) ids: &'a [&'a TxnIds],
     pub(crate) newest: Revision,
     pub(crate) reserved: &'a Reserved,
-    /// Whether to write down which pages are free, so that a start after a kill need not walk through
-    /// the whole file. That takes a second flush, and half as long again or longer.
+    /// Whether to persist the allocator state (redb's quick repair), so that a restart after a
+    /// crash need not scan the whole file. This costs a second flush, and makes the write at least
+    /// 50% slower.
     pub(crate) notes_free_pages: bool,
 }
 
-/// How far readers may see before the next flush.
+/// The reservation to record: the highest revision that may become visible before the next flush.
 pub(crate) enum Reserved {
-    /// As far as the file says.
+    /// Keeps the reservation that the file already has.
     AsBefore,
     UpTo(Revision),
-    /// The store is closed, and goes on with the very next revision.
+    /// Clears the reservation. The store is closing, and will resume at the very next revision.
     Nothing,
 }
 
-/// Why something did not become durable.
+/// The reason why a batch did not become durable.
 pub(crate) enum Failure {
-    /// The barrier failed: nothing was written, and it may be tried again.
+    /// The flush barrier failed. Nothing was written, and the write may be retried.
     Barrier(Error),
-    /// The file could not be read or written; whether it was changed is not known when redb
-    /// had begun to commit.
+    /// The file could not be read or written. If redb had begun to commit, it is unknown whether
+    /// the file changed.
     File {
         error: redb::Error,
         committing: bool,
@@ -44,7 +45,7 @@ pub(crate) enum Failure {
 }
 
 impl Batch<'_> {
-    /// Writes and flushes; returns what the file holds then.
+    /// Writes and flushes the batch, and returns the file's new rows.
     pub(crate) fn write(&self, opened: &Opened) -> Result<FileRows, Failure> {
         damage::caught(|| self.commit(opened))
     }
@@ -73,7 +74,7 @@ impl Batch<'_> {
         Ok(())
     }
 
-    /// Each row once, as the newest layer has it.
+    /// Writes each row once, with its value from the newest layer.
     fn fill_rows(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {
         let mut rows = txn.open_table(ROWS)?;
         let mut row = Vec::new();
@@ -101,7 +102,7 @@ impl Batch<'_> {
 }
 
 impl From<StorageError> for Failure {
-    /// Of a call that did not end.
+    /// Converts the error of a call that did not complete, whose outcome is unknown.
     fn from(error: StorageError) -> Self {
         Self::during(error)
     }
@@ -122,7 +123,7 @@ impl Failure {
         }
     }
 
-    /// What is told to each of those who waited for it.
+    /// Returns the error for each caller that was waiting for the write.
     pub(crate) fn answer(&self) -> Error {
         match self {
             Self::Barrier(cause) => error::barrier(cause),
@@ -134,7 +135,7 @@ impl Failure {
         }
     }
 
-    /// Whether the store can go on.
+    /// Returns whether the store can keep running and retry the write.
     pub(crate) fn may_be_tried_again(&self) -> bool {
         matches!(self, Self::Barrier(_))
     }

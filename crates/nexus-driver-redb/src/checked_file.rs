@@ -1,14 +1,15 @@
-//! A file that redb works with, in which damage is found when it is read.
+//! A storage backend for redb that detects corruption whenever a page is read.
 //!
-//! redb names each page with its checksum, and compares it only when it walks through a whole file. Here each
-//! page is compared that is read: with what was written to it since the file was opened, or with the checksum
-//! that the page has which led to it.
+//! redb stores a checksum with each page reference, but verifies it only when it scans a whole
+//! file. This backend verifies every page that is read. It compares the page with what was written
+//! since the file was opened, or with the checksum in the parent page.
 //!
-//! redb commits with one flush. So it cannot tell a newest commit that a crash cut short from one that was
-//! damaged later, and would go back to the one before it in either case. Its format has a flag for a commit
-//! that is known to be whole, which redb sets for commits with two flushes. Here every commit gets it, after
-//! its flush and without another one: it is there when the process ends, and on the disk once the kernel
-//! writes the header back, which it does within half a minute.
+//! redb commits with one flush, so it cannot distinguish a last commit that a crash interrupted
+//! from one that was corrupted later. In both cases it would roll back to the previous commit. Its
+//! format has a flag that marks a commit as complete, which redb sets only for two-phase commits.
+//! This backend sets the flag after every commit's flush, without flushing again. The flag survives
+//! the end of the process, and reaches the disk when the kernel writes the header back, within half
+//! a minute.
 
 use std::io;
 use std::ops::Bound;
@@ -21,20 +22,21 @@ use redb::{BackendError, StorageBackend};
 use crate::format::{self, FLAGS_AT, Header, Link, PAGE_BYTES, Regions, Rows};
 use crate::known_pages::{Found, KnownPages};
 
-/// What redb gets.
+/// The storage backend that is passed to redb.
 #[derive(Debug)]
 pub(crate) struct CheckedFile(pub(crate) Arc<Checks>);
 
-/// A file and what is known of it.
+/// The underlying file, with the known checksums of its pages and its header.
 #[derive(Debug)]
 pub(crate) struct Checks {
     file: Box<dyn StorageBackend>,
     pages: KnownPages,
-    /// As it was written last; none in a file that is new.
+    /// The header as it was last written, or `None` in a new file.
     header: Mutex<Option<Header>>,
-    /// As it was when the file was flushed last.
+    /// The header at the last flush.
     flushed: Mutex<Option<Header>>,
-    /// Whether the newest commit is whole. Until that is found out, redb may read what a crash left.
+    /// Whether the newest commit is known to be complete. Until then, redb may read pages that a
+    /// crash left half written.
     trusted: AtomicBool,
 }
 
@@ -63,7 +65,7 @@ impl Checks {
         Ok(Arc::new(checks))
     }
 
-    /// From now on the file holds what redb wrote, and nothing else.
+    /// Starts verifying pages. From now on, the file must contain exactly what redb wrote.
     pub(crate) fn trust(&self) -> io::Result<()> {
         if self.trusted.load(Ordering::Acquire) {
             return Ok(());
@@ -78,7 +80,7 @@ impl Checks {
         Ok(())
     }
 
-    /// Where the rows of the newest commit begin that was flushed.
+    /// Returns the root page of the rows in the newest flushed commit.
     pub(crate) fn newest_rows(&self) -> io::Result<Option<Link>> {
         let Some(header) = *self.flushed.lock() else {
             return Ok(None);
@@ -87,7 +89,7 @@ impl Checks {
         Ok(rows)
     }
 
-    /// Reads a page back from the file; answers what it names.
+    /// Reads a page from the file, verifies it, and returns the pages that it references.
     pub(crate) fn read_back(&self, page: &Link) -> io::Result<Vec<Link>> {
         let mut bytes = vec![0; page.bytes];
         self.file.read(page.offset, &mut bytes)?;
@@ -117,13 +119,14 @@ impl Checks {
         self.header.lock().as_ref()?.regions()
     }
 
-    /// Notes in the file that its newest commit is whole.
+    /// Sets the flag in the file's header that marks the newest commit as complete.
     fn vouch(&self) {
         let mut header = self.header.lock();
         if let Some(flags) = header.as_mut().and_then(Header::set_whole)
             && let Err(cause) = self.file.write(FLAGS_AT as u64, &flags)
         {
-            tracing::warn!(%cause, "the next start cannot tell damage of the last commit from a crash");
+            tracing::warn!(%cause, "could not mark the last commit as complete; the next start cannot \
+                 distinguish corruption of that commit from a crash");
         }
         *self.flushed.lock() = *header;
     }
@@ -132,7 +135,7 @@ impl Checks {
 fn damaged() -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        "a page is not what was written to it",
+        "a page does not match its checksum",
     )
 }
 

@@ -1,4 +1,4 @@
-//! Decides what each transaction comes to, and what becomes durable when.
+//! The committer, which evaluates each transaction and decides when changes become durable.
 
 mod group;
 mod in_memory;
@@ -30,21 +30,23 @@ use crate::recent::RecentTxnIds;
 use crate::space::DiskSpace;
 use crate::stats::Counters;
 
-/// How much a caller's thread may have to write besides its own transaction.
+/// The most buffered bytes that a caller's thread may have to write in addition to its own
+/// transaction.
 const LIGHT_BYTES_MAX: usize = 256 << 10;
 
-/// When a flush is tried again whose barrier failed.
+/// The delay before a flush is retried after its barrier failed.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Whose thread it is.
+/// The thread in which the committer is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunsIn {
-    /// One that others need: it waits for one flush at most, and never for the barrier.
+    /// A caller's thread, which other tasks need. It waits for at most one flush, and never for the
+    /// barrier.
     Caller,
     Thread,
 }
 
-/// The only one that changes the store.
+/// The store's single writer.
 pub(crate) struct Committer {
     view: Shared,
     queue: Arc<Queue>,
@@ -52,25 +54,25 @@ pub(crate) struct Committer {
     counters: Arc<Counters>,
     newest: watch::Sender<Revision>,
     recent: RecentTxnIds,
-    /// Watched when the store stands on a file.
+    /// Monitors free disk space. `None` if the store is not backed by a file.
     space: Option<DiskSpace>,
-    /// What readers see.
+    /// The newest revision that readers see.
     visible: Revision,
-    /// What a power loss leaves.
+    /// The newest revision that would survive a power loss.
     durable: Revision,
-    /// How far readers may see without a flush.
+    /// The highest revision that may become visible without a flush.
     reserved: Revision,
     relaxed_delay_max: Duration,
     relaxed_commits_max: u64,
     memtable_bytes_max: usize,
-    /// When what is in memory must become durable.
+    /// The deadline by which the changes in memory must be flushed.
     flush_at: Option<Instant>,
-    /// Whether a [`Flush`] is under way.
+    /// Whether a [`Flush`] is in progress.
     flushing: bool,
     syncing: VecDeque<Syncing>,
 }
 
-/// What the committer shares with the store around it.
+/// The state that the committer shares with the rest of the store.
 pub(crate) struct SharedParts {
     pub(crate) view: Shared,
     pub(crate) queue: Arc<Queue>,
@@ -79,7 +81,7 @@ pub(crate) struct SharedParts {
 }
 
 impl Committer {
-    /// Goes on where `progress` says.
+    /// Creates a committer that resumes from `progress`.
     pub(crate) fn new(
         parts: SharedParts,
         progress: Progress,
@@ -107,13 +109,13 @@ impl Committer {
         }
     }
 
-    /// The newest revision readers see; ends when the committer does.
+    /// Returns a channel with the newest visible revision. It closes when the committer ends.
     pub(crate) fn newest(&self) -> watch::Receiver<Revision> {
         self.newest.subscribe()
     }
 
-    /// Commits and answers those who wait, as far as they fit in one group, and relaxed ones
-    /// at the head of the queue before it.
+    /// Commits the relaxed transactions at the head of the queue, and then as many waiting requests
+    /// as fit in one group, and responds to them.
     pub(crate) fn serve_waiting(&mut self, place: RunsIn) {
         self.serve_in_memory();
         if self.flushing || (place == RunsIn::Caller && !self.is_light()) {
@@ -127,13 +129,13 @@ impl Committer {
         }
     }
 
-    /// Seals what is due to become durable.
+    /// Seals the changes that are due to become durable, and returns the flush that writes them.
     pub(crate) fn begin_flush(&mut self) -> Option<Flush> {
         let now = Instant::now();
         if self.flushing || self.flush_at.is_none_or(|at| at > now) {
             return None;
         }
-        // Even a commit that changed no row has a revision that must not come again.
+        // Seal even if no row changed, because the commit's revision must never be reused.
         if self.view().sealed().is_none() && self.durable < self.visible {
             self.seal(now);
         }
@@ -156,7 +158,7 @@ impl Committer {
         Some(flush)
     }
 
-    /// Takes note of what became of a flush. A failure of the file closes the queue.
+    /// Records the result of a flush. An I/O error closes the queue.
     pub(crate) fn end_flush(&mut self, flushed: Flushed) {
         self.flushing = false;
         match flushed.base {
@@ -172,7 +174,8 @@ impl Committer {
         }
     }
 
-    /// Who waits for a later flush is told too: it begins with what failed now.
+    /// Handles a failed flush. Callers that wait for a later flush also get the error, because
+    /// their flush includes the changes that just failed.
     fn flush_failed(&mut self, failure: &Failure) {
         self.refuse_syncing(|| failure.answer());
         if failure.may_be_tried_again() {
@@ -183,7 +186,7 @@ impl Committer {
         }
     }
 
-    /// Takes nothing more after an error of the file.
+    /// Stops accepting requests after an I/O error.
     fn stop(&self, error: &Error) {
         self.queue.close(Closed::after(error));
         if error.kind() == Kind::Corrupt {
@@ -203,7 +206,8 @@ impl Committer {
         self.refuse_syncing(|| queue.why_closed());
     }
 
-    /// Makes everything durable, and lets the next start go on with the very next revision.
+    /// Makes everything durable and clears the reservation, so that the next start resumes at the
+    /// very next revision.
     fn settle(&mut self) -> Result<(), Failure> {
         if self.durable == self.visible && self.reserved <= self.visible {
             return Ok(());
@@ -213,7 +217,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Whether a flush of what is in memory takes hardly longer than one of nothing.
+    /// Returns whether the memtables are so small that flushing them takes little longer than an
+    /// empty flush.
     fn is_light(&self) -> bool {
         let view = self.view();
         let bytes = view.memtables().map(Memtable::bytes);
@@ -233,7 +238,7 @@ impl Committer {
     }
 }
 
-/// So that nobody waits for ever for a committer that is no more.
+/// A guard that closes the queue on a panic, so that no caller waits for ever for a dead committer.
 pub(crate) struct ClosesTheQueueInAPanic(pub(crate) Arc<Queue>);
 
 impl Drop for ClosesTheQueueInAPanic {

@@ -1,10 +1,11 @@
-//! Who drives the committer: its own thread, or for a moment a caller.
+//! The lock that decides which thread runs the committer: its own thread or, briefly, a caller's.
 //!
-//! Handing a request to a thread and getting the answer back costs two thread switches,
-//! about as much as a flush. So a caller commits in memory for itself, and while callers
-//! come one at a time it takes the lock for a flush too, also for those who came meanwhile.
-//! Under load the thread does it, and callers are free to go on. What gathered in memory
-//! the thread flushes, without the lock: in time, or at once for those who wait in `sync`.
+//! Passing a request to another thread and getting the response costs two context switches, about
+//! as much as a flush. A caller therefore performs in-memory commits itself. While callers arrive
+//! one at a time, a caller also performs the flush, including the requests that were queued
+//! meanwhile. Under load the committer's thread does this work, and callers do not block. That
+//! thread also flushes the memtables, without holding the lock, either on a timer or immediately
+//! when a caller waits in `sync`.
 
 use std::sync::Arc;
 use std::thread;
@@ -18,14 +19,15 @@ use crate::config::RedbConfig;
 use crate::evaluate::Verdict;
 use crate::queue::{Closed, Queue};
 
-/// How long a caller waits for the lock: longer than a commit in memory takes, and shorter
-/// than handing it to the thread.
+/// How long a caller waits for the lock. This is longer than an in-memory commit takes, and shorter
+/// than a hand-off to the committer's thread.
 const PATIENCE: Duration = Duration::from_micros(20);
 
-/// The one place from which anything is committed.
+/// The lock through which every commit passes.
 pub(crate) struct CommitterLock {
     committer: Mutex<Option<Committer>>,
-    /// Held by the thread around a flush, and while the file is replaced. Taken before the committer.
+    /// Held by the committer's thread during a flush, and while the file is replaced. It is
+    /// acquired before the `committer` lock.
     file: Mutex<()>,
     queue: Arc<Queue>,
 }
@@ -39,8 +41,8 @@ impl CommitterLock {
         }
     }
 
-    /// The body of the committer's thread: ends once the queue is closed and drained, or
-    /// a write has failed.
+    /// Runs the committer's thread. Returns once the queue is closed and drained, or a write has
+    /// failed.
     pub(crate) fn serve(&self) {
         let _panics = EndsTheCommitterInAPanic(self);
         while self.queue.wait_for_work() {
@@ -60,8 +62,8 @@ impl CommitterLock {
         }
     }
 
-    /// Commits in the caller's thread what needs no flush. `None` when it does, when others
-    /// wait already, or when somebody else is at it for long.
+    /// Commits a transaction that needs no flush in the caller's thread. Returns `None` if it needs
+    /// a flush, if other requests are queued, or if another thread holds the lock for too long.
     pub(crate) fn commit_in_memory(&self, txn: &Txn, bytes: usize) -> Option<Verdict> {
         let mut committer = self.committer.try_lock_for(PATIENCE)?;
         if !self.queue.is_idle() {
@@ -73,8 +75,8 @@ impl CommitterLock {
         verdict
     }
 
-    /// Commits one group in the caller's thread, unless somebody else is at it or it takes
-    /// long. Timed flushes are left to the committer's own thread.
+    /// Commits one group in the caller's thread, unless another thread holds the lock or the commit
+    /// would be slow. Timed flushes are left to the committer's own thread.
     pub(crate) fn serve_once_if_free(&self) {
         if let Some(mut committer) = self.committer.try_lock()
             && let Some(committer) = committer.as_mut()
@@ -83,18 +85,21 @@ impl CommitterLock {
         }
     }
 
-    /// Takes a step of a restore; `None` when the store is closed. Blocks until it is durable.
+    /// Performs one step of a restore, and blocks until it is durable. Returns `None` if the store
+    /// is closed.
     pub(crate) fn restore(&self, step: &RestoreStep) -> Option<Result<()>> {
         self.with_committer(|committer| committer.restore(step))
     }
 
-    /// Replaces the file by a copy without deleted data; `None` when the store is closed. Blocks until that is durable.
+    /// Replaces the file with a copy that contains no deleted data, and blocks until that is
+    /// durable. Returns `None` if the store is closed.
     pub(crate) fn rewrite(&self, config: &RedbConfig) -> Option<Result<()>> {
         let _file = self.file.lock();
         self.with_committer(|committer| committer.rewrite(config))
     }
 
-    /// For whoever found the lock taken until now: the thread may be busy with a flush.
+    /// Serves the requests that were queued while the lock was held, because the committer's thread
+    /// may be busy with a flush.
     fn serve_those_who_came(&self) {
         if self.queue.len() > 0
             && let Some(mut committer) = self.committer.try_lock()
@@ -102,7 +107,7 @@ impl CommitterLock {
         {
             committer.serve_in_memory();
         }
-        // What was put back by then has nobody else to call the thread.
+        // Nothing else would wake the thread for a request that was put back in the queue.
         self.queue.wake();
     }
 
@@ -116,7 +121,8 @@ impl CommitterLock {
     }
 }
 
-/// So that those who wait for the committer itself hear of its end.
+/// A guard that drops the committer on a panic, so that tasks waiting on it learn that it has
+/// ended.
 struct EndsTheCommitterInAPanic<'a>(&'a CommitterLock);
 
 impl Drop for EndsTheCommitterInAPanic<'_> {

@@ -1,34 +1,38 @@
+//! [`RedbConfig`], the settings of a redb metastore.
+
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Where the file is and how much memory and delay it may cost.
+/// The location of the database file, and the store's limits on memory, disk space and flush delay.
 #[derive(Clone, Debug)]
 pub struct RedbConfig {
     /// The database file. Its folder must exist.
     pub path: PathBuf,
-    /// Most memory for cached pages.
+    /// The maximum size of the page cache, in bytes.
     pub cache_bytes: usize,
-    /// Most transactions in one group.
+    /// The maximum number of transactions in one group commit.
     pub group_txns_max: usize,
-    /// Most bytes of transactions in one group; a larger transaction goes alone.
+    /// The maximum total size of the transactions in one group commit. A larger transaction is
+    /// committed alone.
     pub group_bytes_max: usize,
-    /// Most bytes of transactions waiting; beyond it, callers wait for room.
+    /// The maximum total size of the queued transactions. When the queue is full, callers wait.
     pub queue_bytes_max: usize,
-    /// Disk space to keep free: below it only transactions that delete something are
-    /// taken, so that the disk does not run full in the middle of a commit.
+    /// The disk space to keep free, so that the disk does not fill up in the middle of a commit.
+    /// Below it, the store accepts only transactions that delete something or that fit in space
+    /// already freed within the file.
     pub free_bytes_min: u64,
-    /// Most bytes of relaxed commits that are gathered in memory before they are written to the
-    /// file. As many again may gather while those are written.
+    /// The maximum bytes of relaxed commits that are buffered in memory before they are written to
+    /// the file. The same amount may be buffered again while they are being written.
     pub memtable_bytes_max: usize,
-    /// How long a relaxed commit may stay without being durable.
+    /// The maximum time before a relaxed commit is flushed.
     pub relaxed_delay_max: Duration,
-    /// How many commits there may be between two flushes. The first start after a crash leaves
-    /// out as many revisions, so that none that was seen comes again.
+    /// The maximum number of commits between two flushes. The first start after a crash skips this
+    /// many revisions, so that no revision that a reader has seen is reused.
     pub relaxed_commits_max: u64,
 }
 
 impl RedbConfig {
-    /// A store at `path` with the usual limits.
+    /// Returns the configuration of a store at `path` with the default limits.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
@@ -44,7 +48,7 @@ impl RedbConfig {
         }
     }
 
-    /// The folder that the file is in.
+    /// Returns the folder that contains the file.
     pub(crate) fn folder(&self) -> PathBuf {
         match self.path.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => folder.into(),

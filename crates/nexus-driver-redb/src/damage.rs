@@ -1,13 +1,13 @@
-//! Files that are no longer what was written. redb answers an error where it finds that, and at some
-//! places it panics.
+//! Handles redb's reactions to a corrupt file. redb returns an error for some kinds of corruption
+//! and panics on others.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::StorageError;
 
-/// Calls redb. Where it panics, the answer is that the file is damaged; what it had in hand must not be
-/// used any more, which [`reading::answer`](crate::reading::answer) sees to.
+/// Calls redb and converts a panic into a corruption error. The database must not be used after a
+/// panic, which [`reading::answer`](crate::reading::answer) ensures.
 pub(crate) fn caught<T, E: From<StorageError>>(
     call: impl FnOnce() -> Result<T, E>,
 ) -> Result<T, E> {

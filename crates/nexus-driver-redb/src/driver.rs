@@ -1,3 +1,5 @@
+//! [`RedbMetastore`], which implements the kernel's `Metastore` trait on one redb file.
+
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
@@ -24,12 +26,12 @@ use crate::space::DiskSpace;
 use crate::stats::{Counters, RedbStats};
 use crate::{error, reading};
 
-/// Memory that a guard or operation costs while it waits, besides its bytes.
+/// The memory that a queued guard or operation takes in addition to its bytes.
 const ITEM_BYTES: usize = 64;
 
 /// A [`Metastore`] in one redb file.
 ///
-/// Dropping the store closes it as [`close`](Self::close) does, and waits for that.
+/// Dropping the store closes it as [`close`](Self::close) does, and blocks until it is closed.
 #[derive(nexus_macros::SendSync)]
 pub struct RedbMetastore {
     view: Shared,
@@ -39,7 +41,7 @@ pub struct RedbMetastore {
     newest: watch::Receiver<Revision>,
     committer: Arc<CommitterLock>,
     thread: Mutex<Option<JoinHandle<()>>>,
-    /// None on a backend of the caller's.
+    /// `None` if the store runs on a backend that the caller supplied.
     file: Option<RedbConfig>,
 }
 
@@ -48,19 +50,20 @@ impl RedbMetastore {
     ///
     /// # Errors
     ///
-    /// `Unavailable` when another node has it open or it cannot be read, `Unsupported` when
-    /// a newer version wrote it, `Corrupt` when it is damaged.
+    /// `Unavailable` if another node has the file open or it cannot be read, `Unsupported` if a
+    /// newer version wrote it, `Corrupt` if it is damaged.
     pub fn open(config: &RedbConfig) -> Result<Arc<Self>> {
         let (opened, file) = (open::file(config)?, Some(config.clone()));
         Self::start(config, open::progress(&opened)?, opened, file)
     }
 
-    /// As [`open`](Self::open), for who keeps a log and commits again, in their order, all that a crash has taken
-    /// back. No revision is left out then, so each of them gets the one it had.
+    /// Opens the file like [`open`](Self::open), for a caller that keeps its own log and replays,
+    /// in order, every commit that a crash lost. No revisions are skipped, so each replayed commit
+    /// gets its original revision.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// The errors of [`open`](Self::open).
     pub fn open_to_replay(config: &RedbConfig) -> Result<Arc<Self>> {
         let (opened, file) = (open::file(config)?, Some(config.clone()));
         Self::start(config, open::progress_to_replay(&opened)?, opened, file)
@@ -70,13 +73,13 @@ impl RedbMetastore {
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// The errors of [`open`](Self::open).
     pub fn with_backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Arc<Self>> {
         let opened = open::backend(config, backend)?;
         Self::start(config, open::progress(&opened)?, opened, None)
     }
 
-    /// Numbers for metrics.
+    /// Returns the store's current statistics.
     #[must_use]
     pub fn stats(&self) -> RedbStats {
         let length = |file: &RedbConfig| file.path.metadata().ok().map(|meta| meta.len());
@@ -87,12 +90,12 @@ impl RedbMetastore {
             .read(self.queue.len(), memtable_bytes, file_bytes)
     }
 
-    /// Refuses new commits, serves those that wait, makes everything durable and closes
-    /// the file. Reads fail from then on.
+    /// Closes the store. It rejects new commits, completes the queued ones, makes everything
+    /// durable and closes the file. Reads fail afterwards.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when a write had failed, so that not everything may be durable.
+    /// `Unavailable` if an earlier write failed, in which case some commits may not be durable.
     pub async fn close(&self) -> Result<()> {
         self.queue.close(Closed::Gracefully);
         let mut newest = self.newest.clone();
@@ -154,7 +157,7 @@ impl RedbMetastore {
         Ok(())
     }
 
-    /// Looks at one state of the store.
+    /// Calls `see` with a consistent view of the store.
     fn look<T>(&self, see: impl FnOnce(&View) -> T) -> Result<T> {
         self.queue.check_undamaged()?;
         let view = self.view.read();
@@ -184,7 +187,8 @@ impl RedbMetastore {
         let wakes_the_thread = WakesTheThread(&self.queue);
         if self.queue.is_quiet() && may_flush_here() {
             if durability == Durability::Sync {
-                // Whoever else is about to ask does so first, and shares the flush.
+                // Yield, so that other tasks that are about to commit can queue first and share the
+                // flush.
                 tokio::task::yield_now().await;
             }
             self.committer.serve_once_if_free();
@@ -195,14 +199,15 @@ impl RedbMetastore {
     }
 }
 
-/// Whether a flush may take place in the caller's task: it holds up a worker of the runtime,
-/// so there must be others.
+/// Returns whether a flush may run in the caller's task. A flush blocks a runtime worker, so the
+/// runtime must have more than one.
 fn may_flush_here() -> bool {
     let runtime = tokio::runtime::Handle::try_current();
     runtime.is_ok_and(|runtime| runtime.metrics().num_workers() > 1)
 }
 
-/// Leaves to the thread what still waits, also when the caller gives up.
+/// A guard that wakes the committer's thread for any requests still queued, even if the caller is
+/// cancelled.
 struct WakesTheThread<'a>(&'a Queue);
 
 impl Drop for WakesTheThread<'_> {
@@ -215,7 +220,7 @@ impl Drop for RedbMetastore {
     fn drop(&mut self) {
         self.queue.close(Closed::Gracefully);
         if let Some(thread) = self.thread.lock().take() {
-            // If it panicked, everyone who waited was told.
+            // If the thread panicked, every waiting caller has already received an error.
             let _ = thread.join();
         }
     }
@@ -294,7 +299,7 @@ impl Metastore for RedbMetastore {
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        // What is in the file costs a snapshot nothing; what is in memory it copies.
+        // Flush first, because a snapshot shares the file's pages but has to copy the memtable.
         self.sync().await?;
         let most = self.limits().snapshots_max;
         let (added, checks) = self.look(|view| {

@@ -1,20 +1,20 @@
-//! What redb says, in the kernel's words.
+//! The driver's errors, and the conversion of redb and I/O errors into kernel errors.
 
 use std::io::{self, ErrorKind};
 
 use nexus_kernel::Error;
 
-/// An error of the open database.
+/// Converts an error from an open database.
 pub(crate) fn storage(error: impl Into<redb::Error>) -> Error {
     translate(&error.into())
 }
 
-/// As [`storage`], for an error that is told to several callers.
+/// Works like [`storage`], but borrows the error so that it can be returned to several callers.
 pub(crate) fn translate(error: &redb::Error) -> Error {
     let answer = match error {
         redb::Error::Corrupted(_) => corrupt(),
         redb::Error::TableDoesNotExist(_) | redb::Error::TableTypeMismatch { .. } => {
-            Error::corrupt("the file is no metastore of Nexus; choose another path")
+            Error::corrupt("the file is not a Nexus metastore; choose another path")
         }
         redb::Error::Io(error) => return io(error),
         _ => failed(),
@@ -22,7 +22,7 @@ pub(crate) fn translate(error: &redb::Error) -> Error {
     answer.because(error.to_string())
 }
 
-/// An error of the operating system.
+/// Converts an I/O error.
 pub(crate) fn io(error: &io::Error) -> Error {
     let answer = match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
@@ -34,7 +34,7 @@ pub(crate) fn io(error: &io::Error) -> Error {
     answer.because(error.to_string())
 }
 
-/// An error while the database is opened.
+/// Converts an error from opening the database.
 pub(crate) fn opening(error: redb::DatabaseError) -> Error {
     match error {
         redb::DatabaseError::DatabaseAlreadyOpen => in_use(),
@@ -43,10 +43,12 @@ pub(crate) fn opening(error: redb::DatabaseError) -> Error {
     }
 }
 
-/// What the machine has in memory of the file is not what the disk holds, and stays.
+/// Returns the error for cached pages that differ from the disk and cannot be evicted.
 pub(crate) fn not_on_disk(cause: &io::Error) -> Error {
     Error::unavailable(
-        "the machine shows another metastore than its disk holds; end the programs that have the file open, or restart the machine, then start the node again",
+        "the operating system's cached copy of the metastore differs from the disk; stop \
+         the programs that have the file open or restart the machine, then start the node \
+         again",
     )
     .because(cause.to_string())
 }
@@ -67,40 +69,45 @@ pub(crate) fn closed() -> Error {
     Error::unavailable("the metastore is closed; open it again")
 }
 
-/// Refuses a transaction while there is little room left.
+/// Returns the error for a transaction that is rejected because disk space is low.
 pub(crate) fn nearly_full(reserve: u64) -> Error {
     Error::limit(
-        "the disk is nearly full, and the rest is kept for what makes room; free some space: remove files, \
-         let their history go with policies of retention and old snapshots with it, then run gc",
+        "the disk is nearly full, and the remaining space is reserved for deletions; to \
+         free some space, remove files, prune their history with a retention policy, \
+         delete old snapshots, then run gc",
     )
     .with("bytes kept free", reserve)
 }
 
-/// Refuses a transaction when even what is kept for making room is used up.
+/// Returns the error for a transaction that is rejected because even the space reserved for
+/// deletions is used up.
 pub(crate) fn full(free: u64) -> Error {
     Error::limit(
-        "the disk is full, and what was kept for making room is used up; free some space by removing \
-         other files from it, then run gc",
+        "the disk is full, including the space reserved for deletions; free some space by \
+         removing other files from the disk, then run gc",
     )
     .with("bytes free", free)
 }
 
 pub(crate) fn corrupt() -> Error {
     Error::corrupt(
-        "the metastore file is damaged; put back a copy of the data folder, or import the last archive into a new one with `nexus-node import-zone`",
+        "the metastore file is damaged; restore a copy of the data folder, or import the \
+         latest archive into a new folder with `nexus-node import-zone`",
     )
 }
 
-/// A flush whose barrier failed.
+/// Returns the error for a flush whose barrier failed.
 pub(crate) fn barrier(cause: &Error) -> Error {
     Error::unavailable(
-        "what the change refers to cannot be made durable; check the object store, then try again",
+        "the file contents that this change refers to cannot be made durable; check the \
+         object store, then try again",
     )
     .because(format!("{cause:?}"))
 }
 
 fn failed() -> Error {
     Error::unavailable(
-        "the metastore file cannot be read or written; check the disk, mount it again if a write to it has failed, then restart the node",
+        "the metastore file cannot be read or written; check the disk, remount it if a \
+         write has failed, then restart the node",
     )
 }

@@ -1,4 +1,4 @@
-//! Guards and operations of a transaction over the layers of the store.
+//! Evaluates a transaction's guards and operations against the memtables and the file.
 
 use bytes::Bytes;
 use nexus_kernel::{Commit, Error, Guard, Op, Result, Revision, ScanDirection, Txn, Value};
@@ -9,21 +9,21 @@ use crate::damage;
 use crate::layers::Layers;
 use crate::memtable::Memtable;
 
-/// The answer to one transaction: it applied, met a conflict, or was refused.
+/// The outcome of one transaction: applied, in conflict, or rejected with an error.
 pub(crate) type Verdict = Result<Commit>;
 
-/// What a transaction comes to.
+/// The result of evaluating a transaction.
 pub(crate) enum Evaluated {
     Applies(Memtable),
-    /// It met a conflict or was refused.
+    /// A guard failed, or an operation was invalid.
     Rejected(Verdict),
 }
 
-/// Evaluates a transaction as `revision` over what the store holds before it.
+/// Evaluates a transaction as `revision` against the state `before` it.
 ///
 /// # Errors
 ///
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub(crate) fn evaluate(
     txn: &Txn,
     revision: Revision,
@@ -65,7 +65,7 @@ fn holds(guard: &Guard, before: Layers<'_>) -> Result<bool, StorageError> {
     }
 }
 
-/// The changes of a transaction over the state before it.
+/// A transaction's changes, layered over the state before it.
 struct Overlay<'a> {
     changes: Memtable,
     before: Layers<'a>,
@@ -124,8 +124,11 @@ fn counter(bytes: &[u8]) -> Option<i64> {
 
 fn sum(key: &[u8], now: Option<i64>, amount: i64) -> Result<i64> {
     let now = now.ok_or_else(|| {
-        Error::invalid("only an 8-byte counter can be added to; put one there first")
-            .with("key", key.escape_ascii())
+        Error::invalid(
+            "cannot add to a value that is not an 8-byte counter; store a counter at this key \
+             first",
+        )
+        .with("key", key.escape_ascii())
     })?;
     now.checked_add(amount).ok_or_else(|| {
         Error::limit("the counter would overflow; nothing was added")

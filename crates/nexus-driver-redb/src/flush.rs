@@ -1,4 +1,4 @@
-//! A flush without the lock on the committer: relaxed commits go on meanwhile.
+//! A background flush. It runs without the committer's lock, so relaxed commits continue meanwhile.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,18 +10,18 @@ use crate::batch::{Batch, Failure, Reserved};
 use crate::layers::{FileRows, FrozenLayers, Sealed};
 use crate::open::Opened;
 
-/// A sealed memtable on its way into the file.
+/// A pending write of the sealed memtable to the file.
 pub(crate) struct Flush {
     pub(crate) opened: Arc<Opened>,
     pub(crate) below: Arc<FrozenLayers>,
     pub(crate) barrier: Arc<Barrier>,
     pub(crate) relaxed_commits_max: u64,
-    /// Whether somebody waits for it.
+    /// Whether a caller is waiting for this flush.
     pub(crate) is_urgent: bool,
     pub(crate) started: Instant,
 }
 
-/// What became of it.
+/// The result of a flush.
 pub(crate) struct Flushed {
     pub(crate) base: Result<FileRows, Failure>,
     pub(crate) newest: Revision,
@@ -30,10 +30,10 @@ pub(crate) struct Flushed {
 }
 
 impl Flush {
-    /// Waits for the barrier, then writes.
+    /// Waits for the flush barrier, then writes the sealed memtable.
     pub(crate) fn run(self) -> Flushed {
         let sealed = self.below.sealed.as_ref();
-        let sealed = sealed.expect("a flush begins with something sealed");
+        let sealed = sealed.expect("a flush always has a sealed memtable");
         let reserved = Revision(sealed.newest.0 + self.relaxed_commits_max);
         Flushed {
             base: self.write(sealed, reserved),

@@ -1,47 +1,49 @@
-//! What a file of redb looks like, as far as its checksums go.
+//! Parses as much of redb's file format as is needed to verify page checksums.
 //!
-//! That is version 3 of its format: the header and its two commits (`page_store/header.rs` of redb), and trees
-//! in which each page is named with its checksum (`btree_base.rs`, `table_tree_base.rs`). redb compares the
-//! checksums only when it walks through a whole file, never when it reads.
+//! This is version 3 of the format. It has a header with two commit slots (redb's
+//! `page_store/header.rs`), and B-trees in which each page reference includes the page's checksum
+//! (`btree_base.rs`, `table_tree_base.rs`). redb verifies the checksums only when it scans a whole
+//! file, never on an ordinary read.
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The smallest page; others are so many of them as a power of two.
+/// The smallest page size. Larger pages are this size times a power of two.
 pub(crate) const PAGE_BYTES: usize = 4096;
-/// Where the flags of the header are. No checksum covers them, and the byte behind them is free.
+/// The offset of the header's flags. No checksum covers them, and the following byte is unused.
 pub(crate) const FLAGS_AT: usize = 9;
 
 const MAGIC: &[u8] = b"redb\x1A\x0A\xA9\x0D\x0A";
 const VERSION: u8 = 3;
 const SECOND_IS_NEWEST: u8 = 1;
-/// The newest commit was flushed before it became that.
+/// redb's two-phase commit flag: the newest commit was flushed before it was marked as the newest.
 const IS_WHOLE: u8 = 4;
 const COMMITS_AT: [usize; 2] = [64, 192];
-/// Where a commit names its two trees of tables: whether there are any, and the root.
+/// For each of a commit slot's two table trees, the offsets of its "is present" byte and of its
+/// root.
 const ROOTS_AT: [(usize, usize); 2] = [(1, 8), (2, 40)];
 
 const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
-/// The kind of table that the store has.
+/// The only kind of table that this store uses.
 const PLAIN_TABLE: u8 = 3;
 
-/// The beginning of a file.
+/// The header at the start of a redb file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header([u8; Self::BYTES]);
 
-/// How wide the keys or values of a tree are, where all are the same.
+/// The fixed size of a tree's keys or values, or `None` if the size varies.
 pub(crate) type Width = Option<u8>;
 
-/// What the pages of a tree hold.
+/// The layout of the entries in a tree's pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rows {
     pub(crate) key: Width,
     pub(crate) value: Width,
-    /// Whether the values name tables.
+    /// Whether the values are table definitions.
     pub(crate) are_tables: bool,
 }
 
-/// A page as the one above it names it.
+/// A reference to a page, as stored in its parent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Link {
     pub(crate) offset: u64,
@@ -50,7 +52,7 @@ pub(crate) struct Link {
     pub(crate) rows: Rows,
 }
 
-/// Where pages lie: in regions of one size.
+/// The geometry of the file, whose pages are arranged in regions of equal size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Regions {
     header_bytes: u64,
@@ -60,21 +62,21 @@ pub(crate) struct Regions {
 impl Header {
     pub(crate) const BYTES: usize = 320;
 
-    /// `None` when this is no header of this format.
+    /// Parses a header. Returns `None` if the bytes are not a header of this format.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         let header = Self(bytes.try_into().ok()?);
         let versions = COMMITS_AT.map(|at| header.0[at]);
         (header.0.starts_with(MAGIC) && versions == [VERSION; 2]).then_some(header)
     }
 
-    /// Whether its newest commit is known to be in the file as a whole. Otherwise redb goes back to the
-    /// one before it when something is wrong with it.
+    /// Returns whether the newest commit is known to be complete. If it is not, redb rolls back to
+    /// the previous commit when it finds a fault in the newest.
     pub(crate) fn is_whole(&self) -> bool {
         self.0[FLAGS_AT] & IS_WHOLE != 0
     }
 
-    /// Notes that it is. Answers the flags, and with them their inverse, which redb leaves out; `None` when
-    /// that stands there already.
+    /// Marks the newest commit as complete. Returns the two bytes to write: the flags and their
+    /// complement, which redb itself does not write. Returns `None` if the header already has them.
     pub(crate) fn set_whole(&mut self) -> Option<[u8; 2]> {
         let flags = self.0[FLAGS_AT] | IS_WHOLE;
         let noted = [flags, !flags];
@@ -85,7 +87,7 @@ impl Header {
         })
     }
 
-    /// Whether the flags are other ones than were noted.
+    /// Returns whether the flags disagree with their stored complement.
     pub(crate) fn has_damaged_flags(&self) -> bool {
         let inverse = self.0[FLAGS_AT + 1];
         inverse != 0 && inverse != !self.0[FLAGS_AT]
@@ -100,8 +102,8 @@ impl Header {
         })
     }
 
-    /// The tree of the store's tables, as of the newest commit, and that of redb's own. None has no page
-    /// while it is empty.
+    /// Returns the roots of the newest commit's two table trees: the store's tables and redb's
+    /// system tables. An empty tree has no root.
     pub(crate) fn roots(&self) -> Option<[Option<Link>; 2]> {
         let regions = self.regions()?;
         let newest = COMMITS_AT[usize::from(self.0[FLAGS_AT] & SECOND_IS_NEWEST)];
@@ -121,7 +123,7 @@ impl Header {
 }
 
 impl Regions {
-    /// A page number with the checksum behind it.
+    /// Parses a page number that is directly followed by its checksum.
     fn root(&self, bytes: &[u8], at: usize, rows: Rows) -> Option<Link> {
         self.link(bytes, at, at + 8, rows)
     }
@@ -141,7 +143,7 @@ impl Regions {
         })
     }
 
-    /// The pages that a page names. `None` when it is none of this format.
+    /// Returns the pages that `page` references, or `None` if it is not a page of this format.
     pub(crate) fn links(&self, page: &[u8], rows: Rows) -> Option<Vec<Link>> {
         let count = count(page)?;
         match page[0] {
@@ -161,9 +163,9 @@ impl Regions {
         }
     }
 
-    /// The root of a table, if it has rows.
+    /// Returns the root of the `nth` table, or `Some(None)` if the table is empty.
     fn table(&self, page: &[u8], count: usize, nth: usize) -> Option<Option<Link>> {
-        // All ends of the keys come first, then all ends of the values.
+        // The end offsets of all keys come first, followed by those of all values.
         let start = number(page, 4 * (count + nth))?;
         let table = page.get(start..)?;
         if *table.first()? != PLAIN_TABLE {
@@ -181,7 +183,8 @@ impl Regions {
     }
 }
 
-/// The checksum of a page, of as much of it as is used. `None` when it is no page of this format.
+/// Computes the checksum of the used part of a page. Returns `None` if it is not a page of this
+/// format.
 pub(crate) fn checksum(page: &[u8], rows: Rows) -> Option<u128> {
     let count = count(page)?;
     let end = match page[0] {
@@ -211,7 +214,7 @@ fn leaf_end(page: &[u8], count: usize, rows: Rows) -> Option<usize> {
     Some(keys_end + usize::from(value) * count)
 }
 
-/// How many keys a page has: one at least.
+/// Returns the number of keys in a page, which must be at least one.
 fn count(page: &[u8]) -> Option<usize> {
     let count = u16::from_le_bytes(array(page, 2)?);
     (count > 0).then_some(count.into())

@@ -1,4 +1,4 @@
-//! What the pages of a file must hold: eight bytes for each.
+//! The expected checksum of each page in the file, stored in eight bytes per page.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,15 +7,16 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::format::{self, Link, PAGE_BYTES, Rows, Width};
 
-/// Of each page what is known of it, in one number: 0 when that is nothing.
+/// One packed number per page, which holds its expected checksum and layout. The number is 0 if
+/// nothing is known.
 #[derive(Debug, Default)]
 pub(crate) struct KnownPages(RwLock<Vec<AtomicU64>>);
 
-/// The bits of a page that are not of its checksum.
+/// The bits that record where the expected checksum came from.
 const KIND_BITS: u64 = 0b11;
-/// Written since the file was opened: the checksum is of all its bytes.
+/// The page was written since the file was opened, and the checksum covers all its bytes.
 const WRITTEN: u64 = 1;
-/// Named by another page, which has the checksum of redb.
+/// The checksum is redb's own, and comes from the parent page.
 const LINKED: u64 = 2;
 const LINKED_TO_TABLES: u64 = 3;
 
@@ -23,42 +24,42 @@ const WIDTHS_SHIFT: u32 = 2;
 const WIDTHS_BITS: u64 = 0xFFFF << WIDTHS_SHIFT;
 const ANY_WIDTH: u8 = u8::MAX;
 
-/// What there is to say of a page that was read.
+/// The result of verifying a page that was read.
 pub(crate) enum Found {
-    /// It is what was written.
+    /// The page is intact, or nothing is known about it.
     Whole,
-    /// So is this one, and it may name others.
+    /// The page is intact, and may reference other pages whose checksums are not yet known.
     WholeAndLinks(Rows),
     Damaged,
 }
 
 impl KnownPages {
-    /// Makes room for a file of so many bytes, and forgets what lies beyond it.
+    /// Resizes the table for a file of `file_bytes`, and forgets any pages beyond its end.
     pub(crate) fn resize(&self, file_bytes: u64) {
         let pages = usize::try_from(file_bytes).map_or(0, |bytes| bytes.div_ceil(PAGE_BYTES));
         self.0.write().resize_with(pages, AtomicU64::default);
     }
 
-    /// Takes note of what is written to a page.
+    /// Records the checksum of a page that is being written.
     pub(crate) fn written(&self, offset: u64, page: &[u8]) {
         if let Some(known) = self.0.read().get(number(offset)) {
             known.store(of_written(page), Ordering::Relaxed);
         }
     }
 
-    /// Takes note of pages that others name, unless more is known of them.
+    /// Records the checksums of referenced pages, unless they are already known.
     pub(crate) fn linked<'a>(&self, links: impl IntoIterator<Item = &'a Link>) {
         let pages = self.0.read();
         for link in links {
             if let Some(known) = pages.get(number(link.offset)) {
-                // Whoever was first knew as much.
+                // An existing entry is at least as current, so failure is fine.
                 let _ =
                     known.compare_exchange(0, of_link(link), Ordering::Relaxed, Ordering::Relaxed);
             }
         }
     }
 
-    /// Compares a page that was read with what is known of it.
+    /// Verifies a page that was read against its expected checksum.
     pub(crate) fn compare(&self, offset: u64, page: &[u8]) -> Found {
         let pages = self.0.read();
         let known = pages.get(number(offset));

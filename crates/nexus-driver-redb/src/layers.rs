@@ -1,4 +1,4 @@
-//! What readers see: memtables over a state of the file.
+//! The state that readers see: memtables layered over a read transaction on the file.
 
 use std::sync::Arc;
 
@@ -20,43 +20,43 @@ use crate::snapshots::Snapshots;
 
 type Result<T, E = StorageError> = std::result::Result<T, E>;
 
-/// The state that readers see, until the store is closed. Only the committer changes it.
+/// The current view, or `None` once the store is closed. Only the committer changes it.
 pub(crate) type Shared = Arc<RwLock<Option<View>>>;
 
-/// One state of the store.
+/// A consistent state of the store.
 pub(crate) struct View {
     pub(crate) opened: Arc<Opened>,
-    /// Takes new commits.
+    /// The memtable that receives new commits.
     pub(crate) active: Memtable,
     pub(crate) below: Arc<FrozenLayers>,
     pub(crate) revision: Revision,
     pub(crate) snapshots: Snapshots,
-    /// While one has begun and not ended, nothing else is served.
+    /// The restore in progress, if any. No other request is served until it ends.
     pub(crate) restoring: Option<Restoring>,
 }
 
-/// What does not change under a reader: it may be read without a lock.
+/// The immutable layers, which may be read without a lock.
 pub(crate) struct FrozenLayers {
-    /// On its way into the file.
+    /// The memtable that is being flushed.
     pub(crate) sealed: Option<Sealed>,
     pub(crate) base: Arc<FileRows>,
 }
 
-/// A memtable that takes nothing more.
+/// A memtable that accepts no more changes.
 pub(crate) struct Sealed {
     pub(crate) changes: Memtable,
     pub(crate) ids: Option<TxnIds>,
     pub(crate) newest: Revision,
 }
 
-/// The rows of the file after some durable commit.
+/// The rows in the file as of one durable commit.
 pub(crate) struct FileRows {
     table: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    /// Dropped after the table.
+    /// Declared last, so that it is dropped after the table.
     _readers: Arc<Readers>,
 }
 
-/// Memtables, the newest first, over the rows of the file.
+/// Memtables, newest first, layered over the rows in the file.
 #[derive(Clone, Copy)]
 pub(crate) struct Layers<'a> {
     pub(crate) memtables: &'a [&'a Memtable],
@@ -84,7 +84,7 @@ impl View {
         self.below.sealed.as_ref()
     }
 
-    /// The memtables, the newest first.
+    /// Returns the memtables, newest first.
     pub(crate) fn memtables(&self) -> impl Iterator<Item = &Memtable> {
         std::iter::once(&self.active).chain(self.below.memtable())
     }
@@ -104,7 +104,7 @@ impl FrozenLayers {
 }
 
 impl FileRows {
-    /// The state after the last commit of redb.
+    /// Opens the rows as of redb's latest commit.
     pub(crate) fn newest(db: &Database, readers: Arc<Readers>) -> Result<Self, redb::Error> {
         damage::caught(|| {
             Ok(Self {
@@ -114,7 +114,7 @@ impl FileRows {
         })
     }
 
-    /// How much of the file its rows take.
+    /// Returns the number of bytes of the file that the rows occupy.
     pub(crate) fn bytes(&self) -> Result<u64> {
         let stats = self.table.stats()?;
         Ok(stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes())
@@ -131,7 +131,7 @@ impl FileRows {
 }
 
 impl<'a> Layers<'a> {
-    /// Shows the revision and the bytes of `key`'s value to `see`.
+    /// Calls `see` with the revision and bytes of the value of `key`.
     pub(crate) fn look<T>(
         &self,
         key: &[u8],
@@ -146,7 +146,7 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The rows of a range that have a value.
+    /// Returns the live rows in a range.
     pub(crate) fn rows(&self, range: &KeyRange, direction: ScanDirection) -> Result<Merge<'a>> {
         let mut sources = Vec::with_capacity(self.memtables.len() + 1);
         for memtable in self.memtables.iter().filter(|layer| !layer.is_empty()) {

@@ -1,31 +1,32 @@
-//! Tables, and how a row is written.
+//! The redb tables that the store uses, and the encoding of a row.
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Revision, Value};
 use redb::{StorageError, TableDefinition};
 
-/// The key space: a value is the revision that wrote it (8 bytes, big-endian), then its
-/// bytes.
+/// The store's rows. Each value is the revision that wrote it (8 bytes, big-endian), followed by
+/// its bytes.
 pub(crate) const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
 
-/// [`FORMAT_FACT`], [`REVISION_FACT`] and [`RESERVED_FACT`].
+/// The store's metadata: [`FORMAT_FACT`], [`REVISION_FACT`] and [`RESERVED_FACT`].
 pub(crate) const FACTS: TableDefinition<'_, &str, u64> = TableDefinition::new("facts");
 
-/// Transaction ids, by a revision that grows with every row; see `recent`.
+/// Recent transaction ids, with one row per flush, keyed by that flush's newest revision. See
+/// `recent`.
 pub(crate) const RECENT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("recent");
 
-/// A restore that has not ended: where it ends, and its note. No row otherwise.
+/// The target revision and note of an unfinished restore. The table has no row otherwise.
 pub(crate) const RESTORE: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("restore");
 
-/// Which layout the file has.
+/// The version of the file's layout.
 pub(crate) const FORMAT_FACT: &str = "format";
 /// The newest revision.
 pub(crate) const REVISION_FACT: &str = "revision";
-/// How far readers may see before the next flush. A store that was not closed goes on after it, for
-/// what they saw may be lost.
+/// The highest revision that may become visible before the next flush. After an unclean shutdown
+/// the store resumes after it, because readers may have seen commits that were lost.
 pub(crate) const RESERVED_FACT: &str = "reserved";
 
-/// The layout of this version.
+/// The layout version that this build reads and writes.
 pub(crate) const FORMAT: u64 = 1;
 
 const REVISION_LEN: usize = 8;
@@ -37,11 +38,11 @@ pub(crate) fn encode(row: &mut Vec<u8>, revision: Revision, bytes: &[u8]) {
     row.extend_from_slice(bytes);
 }
 
-/// The revision and the bytes of a row.
+/// Splits a stored row into its revision and its bytes.
 ///
 /// # Errors
 ///
-/// When it is too short to be one.
+/// Fails if the row is too short to hold a revision.
 pub(crate) fn split(row: &[u8]) -> Result<(Revision, &[u8]), StorageError> {
     let (revision, bytes) = row
         .split_first_chunk::<REVISION_LEN>()
@@ -49,11 +50,11 @@ pub(crate) fn split(row: &[u8]) -> Result<(Revision, &[u8]), StorageError> {
     Ok((Revision(u64::from_be_bytes(*revision)), bytes))
 }
 
-/// A row as the kernel's value.
+/// Decodes a stored row into a kernel value.
 ///
 /// # Errors
 ///
-/// As [`split`].
+/// The errors of [`split`].
 pub(crate) fn decode(row: &[u8]) -> Result<Value, StorageError> {
     let (revision, bytes) = split(row)?;
     Ok(Value {
@@ -62,7 +63,7 @@ pub(crate) fn decode(row: &[u8]) -> Result<Value, StorageError> {
     })
 }
 
-/// The bounds of a range of rows.
+/// Converts a key range into redb's range bounds.
 pub(crate) fn bounds(range: &KeyRange) -> std::ops::Range<&[u8]> {
     &range.start[..]..&range.end[..]
 }

@@ -1,38 +1,38 @@
-//! The local [`Metastore`](nexus_kernel::Metastore): one redb file, one committer.
+//! The local [`Metastore`](nexus_kernel::Metastore), stored in one redb file with a single writer.
 //! This crate is meant for users who embed Nexus.
 //!
-//! Relaxed transactions gather in a memtable over the file. What must be durable queues; the
-//! committer takes everything that waits, and writes it and the memtable in one redb
-//! transaction, flushes once, and answers everyone (group commit). Readers merge the memtables
-//! with a redb snapshot where they stand, without a thread hop.
+//! Relaxed transactions are buffered in a memtable that is layered over the file. Transactions that
+//! must be durable are queued. The committer takes everything in the queue, writes it together with
+//! the memtable in one redb transaction, flushes once, and responds to every caller (group commit).
+//! Readers merge the memtables with a redb snapshot in their own thread.
 //!
-//! | file | holds |
+//! | module | contents |
 //! | --- | --- |
-//! | `open` | where the file comes from: locks, first creation, format |
-//! | `lock` | keeps other nodes out |
-//! | `checked_file` | finds damage in what is read, and commits that a crash cut short |
-//! | `known_pages`, `format` | what pages must hold, and where redb's files say it |
-//! | `read_back` | compares all pages with their checksums |
-//! | `damage` | files that are no longer what was written |
-//! | `page_cache` | what the kernel shows of a file and its disk may not hold |
-//! | `recovery` | the walk through a file that was not closed |
-//! | `layout` | tables and how a row is written |
-//! | `queue` | who waits to be committed |
-//! | `committer_lock` | who drives the committer: its thread, or a caller |
-//! | `committer` | what each transaction comes to, in memory or in a group; when to flush |
-//! | `evaluate` | guards and operations over the layers |
-//! | `layers` | memtables over a state of the file; what readers see |
-//! | `memtable`, `ranges` | changes in memory, and the ranges they remove |
-//! | `merge` | layers as one ordered sequence |
-//! | `reading` | what callers read of the layers |
-//! | `snapshots` | states that stay while somebody reads them |
-//! | `restore` | an empty file on its way to the state of another store |
-//! | `rewrite` | a copy of the file without freed pages, which replaces it |
-//! | `flush`, `batch` | memtables on their way into the file |
-//! | `barrier` | what becomes durable before that |
-//! | `recent` | transaction ids for retries |
-//! | `space` | keeps the disk from running full in the middle of a flush |
-//! | `driver` | the [`Metastore`](nexus_kernel::Metastore) itself |
+//! | `open` | locking, creating and opening the file; the format check |
+//! | `lock` | the lock file that excludes other nodes |
+//! | `checked_file` | detecting corrupt pages and commits that a crash interrupted |
+//! | `known_pages`, `format` | expected page checksums, and where redb stores them |
+//! | `read_back` | verifying every page against its checksum |
+//! | `damage` | converting redb's panics into corruption errors |
+//! | `page_cache` | evicting cached pages that may differ from the disk |
+//! | `recovery` | redb's repair scan after an unclean shutdown |
+//! | `layout` | the tables and the encoding of a row |
+//! | `queue` | the queue of requests to the committer |
+//! | `committer_lock` | which thread runs the committer: its own, or a caller's |
+//! | `committer` | committing in memory or in a group, and deciding when to flush |
+//! | `evaluate` | evaluating guards and operations |
+//! | `layers` | the state that readers see: memtables over the file |
+//! | `memtable`, `ranges` | buffered changes and range deletions |
+//! | `merge` | merging the layers into one ordered sequence |
+//! | `reading` | point reads and scans |
+//! | `snapshots` | read snapshots |
+//! | `restore` | restoring another store's state into an empty file |
+//! | `rewrite` | replacing the file with a copy that has no freed pages |
+//! | `flush`, `batch` | writing memtables to the file |
+//! | `barrier` | the flush barrier, which completes before each flush |
+//! | `recent` | recent transaction ids, for recognising retries |
+//! | `space` | keeping the disk from filling up during a flush |
+//! | `driver` | the [`Metastore`](nexus_kernel::Metastore) implementation |
 #![deny(missing_docs)]
 
 mod barrier;

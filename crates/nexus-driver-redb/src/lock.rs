@@ -1,7 +1,8 @@
-//! The file beside the database that keeps other nodes out.
+//! The lock file beside the database, which stops other nodes from opening it.
 //!
-//! In it stands how the last store ended. That it was closed, and all of it flushed, matters as long as
-//! the kernel has pages of the database in memory, so that need not outlive them: it is never flushed.
+//! The lock file also records how the store last shut down. A clean shutdown matters only while the
+//! kernel still caches pages of the database, so that record need not survive a reboot and is never
+//! flushed.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -12,25 +13,25 @@ use nexus_kernel::Result;
 
 use crate::error;
 
-/// How the last store on a file ended.
+/// How the store last shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LastEnd {
-    /// Nobody said.
+    /// Nothing was recorded, as after a crash.
     Stopped,
-    /// In order, and its last flush worked.
+    /// The store closed cleanly, and its last flush succeeded.
     Closed,
-    /// It met something that nobody had written.
+    /// The store detected corruption.
     Damaged,
 }
 
 const CLOSED: &[u8] = b"closed\n";
 const DAMAGED: &[u8] = b"damaged\n";
 
-/// Let go when dropped.
+/// An exclusive lock, which is released when it is dropped.
 pub(crate) struct Lock(File);
 
 impl Lock {
-    /// Takes the lock, and tells how the last one who had it ended.
+    /// Acquires the lock, and returns how the previous holder shut down.
     pub(crate) fn take(path: &Path) -> Result<(Self, LastEnd)> {
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(false);
@@ -44,12 +45,12 @@ impl Lock {
         Ok((Self(file), last))
     }
 
-    /// Forgets how the last one ended.
+    /// Clears the record of the previous shutdown.
     pub(crate) fn begin(&self) -> io::Result<()> {
         self.0.set_len(0)
     }
 
-    /// Notes how this one ends.
+    /// Records how this store is shutting down.
     pub(crate) fn end(&self, how: LastEnd) {
         let noted = self.begin().and_then(|()| match how {
             LastEnd::Stopped => Ok(()),
@@ -60,7 +61,7 @@ impl Lock {
                 .and_then(|()| self.0.sync_all()),
         });
         if let Err(cause) = noted {
-            tracing::warn!(%cause, ?how, "the next start is not told how the metastore ended");
+            tracing::warn!(%cause, ?how, "could not record the metastore's shutdown state for the next start");
         }
     }
 }

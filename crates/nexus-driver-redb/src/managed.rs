@@ -1,4 +1,4 @@
-//! The metrics of the store, and how a node closes it.
+//! The `Managed` implementation, through which a node reads the store's metrics and closes it.
 
 use std::sync::Arc;
 
@@ -14,14 +14,14 @@ impl Managed for RedbMetastore {
         let s = self.stats();
         metrics! {
             "metastore_transactions" = Total(s.commits), "Transactions applied";
-            "metastore_rejections" = Total(s.rejections), "Transactions refused or in conflict";
-            "metastore_groups" = Total(s.groups), "Commits, each of one or more transactions";
+            "metastore_rejections" = Total(s.rejections), "Transactions that were rejected or in conflict";
+            "metastore_groups" = Total(s.groups), "Group commits, each of one or more transactions";
             "metastore_flushes" = Total(s.syncs), "Flushes to the disk";
-            "metastore_group_max" = Now(s.group_max), "Transactions in the largest group";
-            "metastore_flush_microseconds" = Now(s.last_sync_micros), "The last flush";
-            "metastore_waiting" = Now(s.waiting), "Transactions waiting";
-            "metastore_memtable_bytes" = Now(s.memtable_bytes), "Commits that are not in the file yet";
-            "metastore_bytes" = Now(s.file_bytes), "Size of the file";
+            "metastore_group_max" = Now(s.group_max), "Transactions in the largest group commit";
+            "metastore_flush_microseconds" = Now(s.last_sync_micros), "Duration of the last flush";
+            "metastore_waiting" = Now(s.waiting), "Transactions waiting to be committed";
+            "metastore_memtable_bytes" = Now(s.memtable_bytes), "Bytes of commits that are not yet written to the file";
+            "metastore_bytes" = Now(s.file_bytes), "Size of the metastore file";
         }
     }
 

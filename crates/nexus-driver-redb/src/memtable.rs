@@ -1,4 +1,4 @@
-//! Changes in memory that are not in the file yet.
+//! The memtable, which buffers changes that are not yet written to the file.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Range;
@@ -9,25 +9,25 @@ use nexus_kernel::{KeyRange, ScanDirection, Value};
 
 use crate::ranges::Ranges;
 
-/// What a row costs in memory besides its bytes.
+/// The memory that a row takes in addition to its bytes.
 const ROW_BYTES: usize = 96;
 
-/// Most of the file that one row makes redb write anew: its leaf, and one that splits off.
+/// The most that one row can make redb rewrite: its leaf page, and a second one if the leaf splits.
 const ROW_FILE_BYTES: u64 = 2 * 4096;
 
-/// The last change of each key, over whatever lies below.
+/// The latest change to each key. It overrides the layers below.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Memtable {
-    /// Values, and tombstones.
+    /// The values, with `None` for a tombstone.
     rows: BTreeMap<Bytes, Option<Value>>,
-    /// Keys that have no value unless `rows` has one.
+    /// The deleted ranges. A key in one has no value unless `rows` has one.
     removed: Ranges,
     bytes: usize,
 }
 
 impl Memtable {
-    /// The value of `key`, or none where it is removed; `None` when only what lies below
-    /// knows.
+    /// Returns `Some(Some(value))` if `key` is set, `Some(None)` if it is deleted, and `None` if
+    /// the layers below must be consulted.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Option<&Value>> {
         match self.rows.get(key) {
             Some(row) => Some(row.as_ref()),
@@ -51,7 +51,7 @@ impl Memtable {
         self.bytes += self.removed.insert(range);
     }
 
-    /// Takes over changes that came later.
+    /// Merges in the changes of a newer memtable.
     pub(crate) fn absorb(&mut self, newer: Self) {
         for range in newer.removed.iter() {
             self.remove_range(&range);
@@ -66,8 +66,8 @@ impl Memtable {
         self.rows.range::<Bytes, _>(bounds)
     }
 
-    /// A copy of as much of a range as the first `values` values of any merge with what lies
-    /// below can depend on.
+    /// Copies the part of a range that can affect the first `values` values of a merge with the
+    /// layers below.
     pub(crate) fn part(&self, range: &KeyRange, direction: ScanDirection, values: usize) -> Self {
         let rows = self.range(range);
         let rows = match direction {
@@ -96,12 +96,12 @@ impl Memtable {
         self.rows.is_empty() && self.removed.is_empty()
     }
 
-    /// About how much memory it takes.
+    /// Returns the approximate memory use.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// At most how much of the file has to be written for it.
+    /// Returns an upper bound on the bytes that flushing this memtable writes to the file.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.bytes as u64 + self.rows.len() as u64 * ROW_FILE_BYTES
     }

@@ -1,4 +1,4 @@
-//! Layers as one ordered sequence of rows.
+//! Merges the memtables and the file into one ordered sequence of rows.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, ScanDirection, Value};
@@ -7,7 +7,7 @@ use redb::{AccessGuard, StorageError};
 use crate::layout;
 use crate::ranges::Ranges;
 
-/// A row of the file: its key, and its value as [`layout`] writes it.
+/// A row in the file: its key, and its value as [`layout`] encodes it.
 pub(crate) type RowInFile<'a> = (Bytestring<'a>, Bytestring<'a>);
 
 type Bytestring<'a> = AccessGuard<'a, &'static [u8]>;
@@ -20,15 +20,15 @@ pub(crate) enum Row<'a> {
     InFile(Bytestring<'a>, Bytestring<'a>),
 }
 
-/// The rows of one layer in the order of the scan, the next one ready.
+/// The rows of one layer in scan order, with one row of lookahead.
 pub(crate) struct Source<'a> {
     next: Option<Row<'a>>,
     rest: Box<dyn Iterator<Item = Result<Row<'a>>> + 'a>,
-    /// What the layer takes away from those below.
+    /// The ranges that this layer deletes from the layers below.
     removed: Option<&'a Ranges>,
 }
 
-/// The rows that sources show together. The newest source comes first.
+/// An iterator over the merged rows of several sources, which are ordered newest first.
 pub(crate) struct Merge<'a> {
     sources: Vec<Source<'a>>,
     direction: ScanDirection,
@@ -67,7 +67,7 @@ impl<'a> Merge<'a> {
         Self { sources, direction }
     }
 
-    /// The next row that has a value.
+    /// Returns the next live row.
     pub(crate) fn next(&mut self) -> Result<Option<Row<'a>>> {
         while let Some(newest) = self.source_of_the_next_key() {
             let row = self.sources[newest].take()?;
@@ -86,7 +86,7 @@ impl<'a> Merge<'a> {
         Ok(None)
     }
 
-    /// Of the sources that have the next key, the newest.
+    /// Returns the newest of the sources that have the next key.
     fn source_of_the_next_key(&self) -> Option<usize> {
         let mut next: Option<(usize, &[u8])> = None;
         for (source, key) in self.sources.iter().map(Source::key).enumerate() {
@@ -115,12 +115,12 @@ impl Row<'_> {
         !matches!(self, Self::InMemory(_, None))
     }
 
-    /// The row for a caller; it has a value.
+    /// Converts a live row into an entry for the caller.
     pub(crate) fn into_entry(self) -> Result<Entry> {
         match self {
             Self::InMemory(key, value) => Ok(Entry {
                 key: key.clone(),
-                value: value.expect("a merge shows no tombstones").clone(),
+                value: value.expect("a merge returns no tombstones").clone(),
             }),
             Self::InFile(key, row) => Ok(Entry {
                 key: Bytes::copy_from_slice(key.value()),

@@ -1,4 +1,4 @@
-//! Where the file comes from: locks, first creation, format.
+//! Locks, creates and opens the database file, and checks its format version.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -18,10 +18,10 @@ use crate::lock::{LastEnd, Lock};
 use crate::recent::RecentTxnIds;
 use crate::{damage, error, page_cache, recovery, restore, rewrite};
 
-/// An open database, with the lock on its file when it stands on one. Dropping it closes
-/// the file before the lock is let go.
+/// An open database, with its lock if it is backed by a file. Dropping it closes the file and then
+/// releases the lock.
 pub(crate) struct Opened {
-    /// There until it is closed.
+    /// `None` once the database is closed.
     db: Option<Database>,
     pub(crate) checks: Arc<Checks>,
     lock: Mutex<Option<Lock>>,
@@ -29,7 +29,8 @@ pub(crate) struct Opened {
     readers: Mutex<Weak<Readers>>,
 }
 
-/// Shared by all who read one file. Once the file is replaced, this keeps it open until the last of them is done.
+/// A handle shared by all readers of one file. After the file is replaced, it keeps the old file
+/// open until the last reader is done.
 #[derive(Default)]
 pub(crate) struct Readers(OnceLock<Arc<Opened>>);
 
@@ -49,24 +50,25 @@ impl Opened {
 
     pub(crate) fn db(&self) -> &Database {
         let db = self.db.as_ref();
-        db.expect("it is closed when nobody has it any more")
+        db.expect("the database is closed only when it has no other users")
     }
 
-    /// Lets the next start check the whole of it.
+    /// Records that the file is corrupt, so that the next start checks all of it.
     pub(crate) fn note_damage(&self) {
         if !self.damaged.swap(true, Ordering::Relaxed) {
             self.end(LastEnd::Damaged);
         }
     }
 
-    /// Closes it; whether its last flush worked, so that what is in memory of it may be believed.
+    /// Closes the database. Returns whether it closed cleanly, in which case its cached pages can
+    /// be trusted.
     pub(crate) fn close(&mut self) -> bool {
         let Some(db) = self.db.take() else {
             return false;
         };
         let closed = damage::caught(|| db.close());
         if let Err(cause) = &closed {
-            tracing::warn!(%cause, "the metastore is not closed well; the next start checks it");
+            tracing::warn!(%cause, "the metastore did not close cleanly; it will be checked at the next start");
         }
         let is_well = closed.is_ok() && !self.damaged.load(Ordering::Relaxed);
         if is_well {
@@ -86,15 +88,15 @@ impl Drop for Opened {
     }
 }
 
-/// What the committer must know to go on where the last one stopped.
+/// The state from which the committer resumes.
 pub(crate) struct Progress {
-    /// No commit that anybody saw has a later one.
+    /// A revision at least as high as any that a reader has seen.
     pub(crate) revision: Revision,
     pub(crate) recent: RecentTxnIds,
     pub(crate) restoring: Option<Restoring>,
 }
 
-/// Opens the file of `config`, creating it when it is not there.
+/// Opens the file that `config` names, and creates it if it does not exist.
 pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     let at = |error: nexus_kernel::Error| error.with("file", config.path.display());
     let (lock, last_end) = Lock::take(&with_suffix(&config.path, ".lock")).map_err(at)?;
@@ -103,10 +105,10 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
         create(config).map_err(at)?;
     }
     let file = existing(config).map_err(|error| at(error::io(&error)))?;
-    // What fails here was written by somebody who never heard that it was durable.
+    // A failure here loses only writes that were never acknowledged as durable.
     let flushed = file.sync_all();
     if let Err(cause) = &flushed {
-        tracing::warn!(%cause, "what was written to the metastore last is lost");
+        tracing::warn!(%cause, "the last unacknowledged writes to the metastore could not be flushed and are lost");
     }
     if last_end != LastEnd::Closed || flushed.is_err() {
         let dropped = page_cache::drop_pages(&file, &config.path);
@@ -118,14 +120,15 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     let file = open_file(&config.path).map_err(|error| at(error::io(&error)))?;
     let file = FileBackend::new(file).map_err(|error| at(error::opening(error)))?;
     let opened = open(&builder, file).map_err(at)?;
-    // Not before: a damage is told again until the file is another one.
+    // Clear the shutdown record only now, so that every start reports corruption until the file is
+    // replaced.
     lock.begin().map_err(|error| at(error::io(&error)))?;
     *opened.lock.lock() = Some(lock);
     rewrite::remove_unfinished(&config.path).map_err(|error| at(error::io(&error)))?;
     Ok(opened)
 }
 
-/// Opens a database on `backend`, creating it when there is nothing.
+/// Opens a database on `backend`, and initialises it if it is empty.
 pub(crate) fn backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Opened> {
     let opened = open(&builder(config), backend)?;
     if is_blank(opened.db()).map_err(error::storage)? {
@@ -149,7 +152,7 @@ fn open(builder: &Builder, file: impl StorageBackend) -> Result<Opened> {
     })
 }
 
-/// Reads how far the store has come; refuses a format of another version.
+/// Reads the state to resume from. Fails if the file has an unsupported format version.
 pub(crate) fn progress(opened: &Opened) -> Result<Progress> {
     let read = damage::caught(|| read_progress(opened.db()));
     let (format, progress) = read.map_err(error::storage)?;
@@ -161,7 +164,8 @@ pub(crate) fn progress(opened: &Opened) -> Result<Progress> {
     Ok(progress)
 }
 
-/// The same, with the revision of the last commit that the file has, whichever may have been seen after it.
+/// Works like `progress`, but returns the revision of the last commit in the file, even if readers
+/// saw later ones.
 pub(crate) fn progress_to_replay(opened: &Opened) -> Result<Progress> {
     let progress = progress(opened)?;
     let stored = damage::caught(|| {
@@ -174,12 +178,13 @@ pub(crate) fn progress_to_replay(opened: &Opened) -> Result<Progress> {
     })
 }
 
-/// The file, whose name is durable: whoever made it may have been stopped before that.
+/// Opens the existing file. It syncs the folder first, because the process that created the file
+/// may have stopped before doing so.
 fn existing(config: &RedbConfig) -> io::Result<File> {
     File::open(config.folder())?.sync_all()?;
     let file = open_file(&config.path)?;
     if file.metadata()?.len() == 0 {
-        // redb would begin a new database in it.
+        // redb would silently create a new database in an empty file.
         return Err(io::Error::new(ErrorKind::InvalidData, "the file is empty"));
     }
     Ok(file)
@@ -195,8 +200,8 @@ fn builder(config: &RedbConfig) -> Builder {
     builder
 }
 
-/// Creates the file under another name first: one that a crash cut short in its creation
-/// could not be opened again.
+/// Creates the file under a temporary name and renames it, because a half-created file could not be
+/// opened after a crash.
 fn create(config: &RedbConfig) -> Result<()> {
     let unfinished = with_suffix(&config.path, ".new");
     remove_if_there(&unfinished).map_err(|error| error::io(&error))?;

@@ -1,10 +1,10 @@
-//! What the kernel has in memory of a file, and how to be rid of it.
+//! Evicts a file's pages from the kernel's page cache, so that reads return what is on the disk.
 //!
-//! A page that could not be written back is told of once, to a flush of that time. From then on it
-//! counts as clean: it is read as it was written, and later flushes answer yes
-//! (<https://wiki.postgresql.org/wiki/Fsync_Errors>). On ext4 even what is written to it again is lost,
-//! flushed or not, as long as the page stays in memory. So after an unclean stop nothing that is there
-//! may be believed or built on.
+//! When a page fails to be written back, the kernel reports the error once, to an `fsync` at that
+//! time. It then marks the page as clean: reads return the unwritten data, and later `fsync` calls
+//! succeed (<https://wiki.postgresql.org/wiki/Fsync_Errors>). On ext4, later writes to that page
+//! are also lost while it stays cached, even if they are flushed. Cached pages therefore cannot be
+//! trusted after an unclean shutdown.
 
 use std::fs::File;
 use std::io;
@@ -15,26 +15,28 @@ use std::ptr;
 use rustix::fs::{Advice, OFlags, fadvise, fstatfs};
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
-/// What reads past the page cache are aligned to.
+/// The alignment of direct I/O reads.
 const PAGE_BYTES: usize = 4096;
 const PIECE_BYTES: usize = 1 << 20;
 
-/// How often pages are asked to go: the kernel may be busy with some of them for a moment.
+/// How many times eviction is attempted, because the kernel may briefly be using some pages.
 const ROUNDS: usize = 10;
 
-/// Lets go of all pages of a file, so that what is read from now on is what the disk holds.
+/// Evicts all cached pages of a file, so that later reads return what is on the disk.
 ///
 /// # Errors
 ///
-/// When pages stay that are not what the disk holds.
+/// Fails if pages that differ from the disk stay cached.
 pub(crate) fn drop_pages(file: &File, path: &Path) -> io::Result<()> {
     if lies_in_memory(file)? {
         return Ok(());
     }
-    // Only what has been written back can go. What cannot be was never said to be durable.
+    // Only pages that have been written back can be evicted. A page that cannot be written was
+    // never acknowledged as durable.
     if let Err(cause) = file.sync_all() {
         let file = path.display();
-        tracing::warn!(%file, %cause, "what was written last before the stop is lost");
+        tracing::warn!(%file, %cause, "the last unacknowledged writes before the shutdown could not be flushed and are \
+             lost");
     }
     for _ in 0..ROUNDS {
         fadvise(file, 0, None, Advice::DontNeed)?;
@@ -42,33 +44,33 @@ pub(crate) fn drop_pages(file: &File, path: &Path) -> io::Result<()> {
             return Ok(());
         }
     }
-    // Somebody else has them mapped, or this kernel tells of no page that it went.
+    // Either another process has the pages mapped, or this kernel reports every page as resident.
     if is_as_on_disk(file, path)? {
         return Ok(());
     }
     Err(io::Error::other(
-        "pages stay in memory that the disk does not hold",
+        "cached pages differ from the disk and cannot be evicted",
     ))
 }
 
-/// Whether there is no disk below the file.
+/// Returns whether the file is on an in-memory filesystem.
 fn lies_in_memory(file: &File) -> io::Result<bool> {
     const TMPFS: u64 = 0x0102_1994;
     const RAMFS: u64 = 0x8584_58f6;
     Ok([TMPFS, RAMFS].contains(&(fstatfs(file)?.f_type as u64)))
 }
 
-/// Whether any page of the file is in memory.
-#[expect(unsafe_code, reason = "the kernel tells it of a mapping only")]
+/// Returns whether any page of the file is cached.
+#[expect(unsafe_code, reason = "`mincore` works only on a memory mapping")]
 fn has_pages(file: &File) -> io::Result<bool> {
-    /// What is mapped at once.
+    /// The number of bytes that are mapped at a time.
     const WINDOW_BYTES: u64 = 1 << 30;
     let length = file.metadata()?.len();
     for offset in (0..length).step_by(WINDOW_BYTES as usize) {
         let bytes = WINDOW_BYTES.min(length - offset) as usize;
         let mut pages = vec![0; bytes.div_ceil(PAGE_BYTES)];
-        // SAFETY: the mapping is new, nobody reads or writes through it, and it goes before this
-        // returns; no page is smaller than what `pages` has a byte for.
+        // SAFETY: the mapping is new, is never read or written, and is unmapped before this
+        // returns. `pages` has one byte per `PAGE_BYTES`, and no system page is smaller than that.
         let told = unsafe {
             let start = ptr::null_mut();
             let start = mmap(
@@ -94,7 +96,7 @@ fn has_pages(file: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Whether a read past the page cache finds the same as one through it.
+/// Returns whether direct I/O reads the same bytes as a read through the page cache.
 fn is_as_on_disk(file: &File, path: &Path) -> io::Result<bool> {
     let direct = OFlags::DIRECT.bits().cast_signed();
     let disk = File::options().read(true).custom_flags(direct).open(path)?;

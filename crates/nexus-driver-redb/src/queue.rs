@@ -1,4 +1,4 @@
-//! Who waits to be committed.
+//! The queue of commit and sync requests that wait for the committer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::config::RedbConfig;
 use crate::error;
 
-/// Bytes that one permit of [`Queue::room`] stands for.
+/// The number of bytes that one permit of [`Queue::room`] represents.
 const PERMIT_BYTES: usize = 4096;
 
-/// What a caller wants of the committer, and where the answer goes.
+/// A request to the committer, with the channel for its response.
 pub(crate) enum Request {
     Commit(Txn, oneshot::Sender<Result<Commit>>),
     Sync(oneshot::Sender<Result<Revision>>),
 }
 
-/// Requests in order, bounded in bytes, for one consumer at a time.
+/// A first-in, first-out queue of requests. It is bounded in bytes and has one consumer at a time.
 pub(crate) struct Queue {
     state: Mutex<State>,
     /// Wakes the committer's thread.
     work: Condvar,
-    /// Whether the last group was one request only.
+    /// Whether the last group had at most one request.
     quiet: AtomicBool,
-    /// Whether it was closed as [`Closed::Damaged`].
+    /// Whether the queue was closed with [`Closed::Damaged`].
     damaged: AtomicBool,
     room: Arc<Semaphore>,
     permits_max: usize,
@@ -39,26 +39,26 @@ pub(crate) struct Queue {
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Waiting>,
-    /// When there is work even if nobody waits.
+    /// When the next timed flush is due, even if the queue is empty.
     flush_at: Option<Instant>,
     closed: Option<Closed>,
 }
 
-/// A request with its room in the queue.
+/// A queued request with its share of the queue's capacity.
 pub(crate) struct Waiting {
     pub(crate) request: Request,
     pub(crate) bytes: usize,
     _room: OwnedSemaphorePermit,
 }
 
-/// Why nothing more is taken.
+/// The reason why the queue accepts no more requests.
 #[derive(Clone, Copy)]
 pub(crate) enum Closed {
-    /// Somebody closed the store.
+    /// The store was closed normally.
     Gracefully,
-    /// A write failed: what the file holds is known only after it is opened again.
+    /// A write failed. The file's contents are unknown until it is reopened.
     AfterFailure,
-    /// The file is not what was written.
+    /// The file is corrupt.
     Damaged,
 }
 
@@ -73,7 +73,7 @@ impl Closed {
         }
     }
 
-    /// Why a store ends that has met this error.
+    /// Returns the reason for closing after `error`.
     pub(crate) fn after(error: &Error) -> Self {
         match error.kind() {
             Kind::Corrupt => Self::Damaged,
@@ -97,8 +97,8 @@ impl Queue {
         }
     }
 
-    /// Adds a request of `bytes`, once there is room for it. Somebody has to
-    /// [`wake`](Self::wake) the committer or to be it.
+    /// Waits for space and adds a request of `bytes`. The caller must then [`wake`](Self::wake) the
+    /// committer's thread or run the committer itself.
     pub(crate) async fn push(&self, request: Request, bytes: usize) -> Result<()> {
         let room = self.room.clone();
         let Ok(room) = room.acquire_many_owned(self.permits(bytes)).await else {
@@ -116,14 +116,14 @@ impl Queue {
         Ok(())
     }
 
-    /// Wakes the committer's thread if there is something for it.
+    /// Wakes the committer's thread if any request is queued.
     pub(crate) fn wake(&self) {
         if !self.state.lock().waiting.is_empty() {
             self.work.notify_one();
         }
     }
 
-    /// Sets when there is work even if nobody waits.
+    /// Sets when the next timed flush is due.
     pub(crate) fn set_flush_at(&self, flush_at: Option<Instant>) {
         let before = std::mem::replace(&mut self.state.lock().flush_at, flush_at);
         if flush_at.is_some_and(|at| before.is_none_or(|before| at < before)) {
@@ -131,7 +131,7 @@ impl Queue {
         }
     }
 
-    /// Waits until there is work; false once the queue is closed and drained.
+    /// Blocks until there is work. Returns false once the queue is closed and drained.
     pub(crate) fn wait_for_work(&self) -> bool {
         let mut state = self.state.lock();
         loop {
@@ -148,7 +148,7 @@ impl Queue {
         }
     }
 
-    /// Takes the first request unless it is a commit that must be durable before it is seen.
+    /// Takes the first request, unless it is a commit that must be durable before it is visible.
     pub(crate) fn take_unhurried(&self) -> Option<Waiting> {
         let mut state = self.state.lock();
         let must_flush = |txn: &Txn| txn.durability == Durability::Sync;
@@ -156,7 +156,7 @@ impl Queue {
         state.waiting.pop_front_if(unhurried)
     }
 
-    /// Takes as many of the requests that wait as make a group.
+    /// Takes as many queued requests as fit in one group.
     pub(crate) fn take_group(&self) -> Vec<Waiting> {
         let mut state = self.state.lock();
         let mut group = Vec::with_capacity(state.waiting.len().min(self.group_txns_max));
@@ -174,7 +174,7 @@ impl Queue {
         group
     }
 
-    /// Makes what was taken last the first again.
+    /// Puts requests back at the front of the queue.
     pub(crate) fn put_back(&self, group: Vec<Waiting>) {
         let mut state = self.state.lock();
         for waiting in group.into_iter().rev() {
@@ -182,19 +182,19 @@ impl Queue {
         }
     }
 
-    /// Whether nobody waits and the queue is open.
+    /// Returns whether the queue is empty and open.
     pub(crate) fn is_idle(&self) -> bool {
         let state = self.state.lock();
         state.waiting.is_empty() && state.closed.is_none()
     }
 
-    /// Whether callers come one at a time.
+    /// Returns whether callers are arriving one at a time.
     pub(crate) fn is_quiet(&self) -> bool {
         self.quiet.load(Ordering::Relaxed)
     }
 
-    /// Refuses new requests. After a failure those that wait are refused too; otherwise
-    /// they are still served. A failure stays the reason, whatever else there was.
+    /// Rejects new requests. After a failure the queued requests are rejected too; otherwise they
+    /// are still served. A failure always takes precedence as the recorded reason.
     pub(crate) fn close(&self, reason: Closed) {
         let mut state = self.state.lock();
         let reason = match (state.closed, reason) {
@@ -218,13 +218,13 @@ impl Queue {
         }
     }
 
-    /// The error for callers that come too late.
+    /// Returns the error for a request that arrives after the queue has closed.
     pub(crate) fn why_closed(&self) -> Error {
         let closed = self.state.lock().closed;
         closed.unwrap_or(Closed::Gracefully).error()
     }
 
-    /// An error when a failure closed the queue.
+    /// Returns an error if a failure closed the queue.
     pub(crate) fn check_closed_gracefully(&self) -> Result<()> {
         match self.state.lock().closed {
             Some(failed @ (Closed::AfterFailure | Closed::Damaged)) => Err(failed.error()),
@@ -232,7 +232,7 @@ impl Queue {
         }
     }
 
-    /// An error when the file is damaged: then nothing of it is served any more, not even to readers.
+    /// Returns an error if the file is corrupt. No request is served then, not even a read.
     pub(crate) fn check_undamaged(&self) -> Result<()> {
         match self.damaged.load(Ordering::Relaxed) {
             true => Err(Closed::Damaged.error()),
@@ -258,14 +258,14 @@ impl Request {
         }
     }
 
-    /// Answers a commit. Who no longer waits does not mind.
+    /// Responds to a commit. It does not matter if the caller has stopped waiting.
     pub(crate) fn answer(self, verdict: Result<Commit>) {
         if let Self::Commit(_, answer) = self {
             drop(answer.send(verdict));
         }
     }
 
-    /// Answers with an error. Who no longer waits does not mind.
+    /// Responds with an error. It does not matter if the caller has stopped waiting.
     pub(crate) fn refuse(self, error: Error) {
         match self {
             Self::Commit(_, answer) => drop(answer.send(Err(error))),

@@ -1,4 +1,4 @@
-//! A set of keys that is made of ranges.
+//! A set of row keys, stored as ranges. A memtable uses it for range deletions.
 
 #[cfg(test)]
 mod tests;
@@ -9,7 +9,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use nexus_kernel::KeyRange;
 
-/// Ranges that neither overlap nor touch: ends by starts.
+/// Ranges that neither overlap nor touch, as a map from start to end.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ranges(BTreeMap<Bytes, Bytes>);
 
@@ -20,7 +20,7 @@ impl Ranges {
         nearest.is_some_and(|(_, end)| key < &end[..])
     }
 
-    /// Adds the keys of `range`; returns how many bytes the set has become larger by.
+    /// Adds the keys of `range`. Returns the number of bytes to add to the estimate of memory use.
     pub(crate) fn insert(&mut self, range: &KeyRange) -> usize {
         if range.start >= range.end {
             return 0;
@@ -46,7 +46,7 @@ impl Ranges {
         self.0.is_empty()
     }
 
-    /// A range that overlaps or touches `range`.
+    /// Returns a stored range that overlaps or touches `range`.
     fn neighbour(&self, range: &KeyRange) -> Option<(Bytes, Bytes)> {
         let nearest = self.0.range::<Bytes, _>(..=&range.end).next_back();
         let (start, end) = nearest.filter(|(_, end)| **end >= range.start)?;

@@ -1,17 +1,17 @@
-//! Reading back all pages of a state, while others go on.
+//! Verifies every page of a committed state against its checksum while the store stays in use.
 
 use std::io;
 
 use crate::checked_file::Checks;
 use crate::format::Link;
 
-/// About how much is read in one step.
+/// The approximate number of bytes read in one step.
 const STEP_BYTES: u64 = 256 << 10;
 
-/// A walk through the rows of the file, from the top down. Who walks has to hold a read transaction of
-/// redb that began before it: until that ends, no page is used again that the walk may come to.
+/// A depth-first traversal of the pages that hold the rows. The caller must hold a redb read
+/// transaction that began earlier, so that no page that the traversal may reach is reused.
 pub(crate) struct ReadBack {
-    /// Pages that were named and not read, those of one way down.
+    /// The stack of referenced pages that have not been read yet.
     left: Vec<Link>,
 }
 
@@ -21,7 +21,7 @@ impl ReadBack {
         Ok(Self { left })
     }
 
-    /// Reads some pages; answers how many bytes they have, and `None` when there is none left.
+    /// Verifies some pages. Returns their size in bytes, or `None` if no page is left.
     pub(crate) fn step(&mut self, checks: &Checks) -> io::Result<Option<u64>> {
         let mut bytes = 0;
         while bytes < STEP_BYTES

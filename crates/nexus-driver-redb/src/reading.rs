@@ -1,5 +1,5 @@
-//! What callers read. The lock on the view is held only for what the active memtable has;
-//! the rest does not change, and is read without it.
+//! Point reads and scans. The view's lock is held only while the active memtable is read. The other
+//! layers are immutable and are read without it.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::memtable::Memtable;
 use crate::queue::{Closed, Queue};
 use crate::{damage, error};
 
-/// Where the value of a key is.
+/// The result of looking a key up in the active memtable: its value, or the layers to search next.
 pub(crate) enum Found {
     Here(Option<Value>),
     Below(Arc<FrozenLayers>),
 }
 
-/// What a scan may need of one state of the store.
+/// The part of one state of the store that a scan may need.
 pub(crate) struct PinnedState {
     active: Memtable,
     below: Arc<FrozenLayers>,
@@ -32,9 +32,9 @@ impl View {
         }
     }
 
-    /// What a scan has to look through.
+    /// Captures the state that `scan` needs.
     pub(crate) fn part(&self, scan: &Scan) -> PinnedState {
-        // One more than the page has tells whether the range goes on.
+        // One extra value shows whether the range continues after the page.
         let values = scan.limit + 1;
         PinnedState {
             active: self.active.part(&scan.range, scan.direction, values),
@@ -43,7 +43,7 @@ impl View {
         }
     }
 
-    /// What any scan has to look through.
+    /// Captures the whole state, for any scan.
     pub(crate) fn whole(&self) -> PinnedState {
         PinnedState {
             active: self.active.clone(),
@@ -109,8 +109,8 @@ impl PinnedState {
     }
 }
 
-/// The answer to who met an error in a read. Nothing is served of a damaged file from then on, and the
-/// next start checks the whole of it.
+/// Converts the error of a failed read. If the file is corrupt, the store stops serving requests,
+/// and the next start checks the whole file.
 pub(crate) fn answer(cause: StorageError, view: &Shared, queue: &Queue) -> Error {
     let error = error::storage(cause);
     if error.kind() == Kind::Corrupt {

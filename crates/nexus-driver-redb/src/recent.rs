@@ -1,34 +1,34 @@
-//! The transaction ids that make a retry recognisable.
+//! Remembers the ids of recent transactions, so that a retry is recognised and not applied twice.
 //!
-//! In memory a map; on disk one row per flush, its ids and revisions one after another,
-//! so that a flush pays for one small row however many ids it carries. The ids of whole
-//! flushes are forgotten once enough younger ones are there.
+//! In memory the ids are in a map. On disk each flush writes one row with its ids and revisions
+//! concatenated, so a flush costs one small row however many ids it has. The ids of a whole flush
+//! are forgotten once there are enough newer ones.
 
 use std::collections::{HashMap, VecDeque};
 
 use nexus_kernel::{Revision, TxnId};
 use redb::{ReadableTable, StorageError, Table};
 
-/// How many ids are remembered at least.
+/// The minimum number of ids that are remembered.
 const REMEMBERED_MIN: usize = 4096;
 
 const ID_LEN: usize = 16;
 const RECORD_LEN: usize = ID_LEN + 8;
 
-/// Ids of applied transactions and their revisions.
+/// The ids of recently applied transactions, with their revisions.
 #[derive(Default)]
 pub(crate) struct RecentTxnIds {
     revisions: HashMap<TxnId, Revision>,
     flushes: VecDeque<Vec<TxnId>>,
-    /// Those that no flush has taken yet.
+    /// The ids that have not been passed to a flush yet.
     fresh: Vec<TxnId>,
 }
 
-/// What one flush changes in the table of ids.
+/// The changes that one flush makes to the table of ids.
 pub(crate) struct TxnIds {
     row: u64,
     records: Vec<u8>,
-    /// How many rows of the oldest go.
+    /// The number of oldest rows to delete.
     forgotten: usize,
 }
 
@@ -57,7 +57,7 @@ impl RecentTxnIds {
         self.fresh.push(id);
     }
 
-    /// What the flush of everything up to `newest` has to store; forgets ids that are old
+    /// Returns the ids that the flush up to `newest` must store, and forgets those that are old
     /// enough.
     pub(crate) fn take_fresh(&mut self, newest: Revision) -> Option<TxnIds> {
         if self.fresh.is_empty() {

@@ -1,4 +1,4 @@
-//! redb on its walk through a database that was not closed.
+//! Speeds up redb's repair scan after an unclean shutdown, and logs its progress.
 
 use std::fs::File;
 use std::io;
@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use redb::Builder;
 
-/// How often a long recovery says how far it is.
+/// How often a long recovery logs its progress.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
-/// Says how far it is when redb has to walk through the whole database, and lets it walk through
-/// `file` in memory: it does so in the order of its trees, which a disk is slow at.
+/// Installs a repair callback that logs progress and first reads `file` sequentially into the page
+/// cache. redb scans in tree order, which is slow on a disk.
 pub(crate) fn follow(builder: &mut Builder, file: File) {
     builder.set_repair_callback(move |session| {
         if session.progress() == 0.0
             && let Err(cause) = read_through(&file)
         {
-            tracing::warn!(%cause, "the metastore cannot be read as a whole");
+            tracing::warn!(%cause, "could not read the whole metastore file ahead of its check");
         }
         let percent = (session.progress() * 100.0).round();
-        tracing::info!(percent, "the metastore was not closed; it is checked");
+        tracing::info!(percent, "the metastore was not closed cleanly; checking it");
     });
 }
 
@@ -33,7 +33,11 @@ fn read_through(file: &File) -> io::Result<()> {
         if reported.elapsed() >= REPORT_EVERY {
             reported = Instant::now();
             let percent = offset * 100 / length;
-            tracing::info!(percent, "the metastore was not closed; it is read");
+            tracing::info!(
+                percent,
+                "the metastore was not closed cleanly; it is read into the page cache before \
+                 the check"
+            );
         }
     }
     Ok(())

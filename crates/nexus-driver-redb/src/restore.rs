@@ -1,5 +1,5 @@
-//! An empty file on its way to the state of another store: straight into the file, each step one
-//! durable transaction of redb. A row of the table [`RESTORE`] says that it is not there yet.
+//! Restores another store's state into an empty file. Each step writes directly to the file in one
+//! durable redb transaction. A row in the [`RESTORE`] table marks the restore as unfinished.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, RestoreStep, Restoring, Revision};
@@ -12,7 +12,7 @@ use crate::layout::{self, FACTS, RESTORE, REVISION_FACT, ROWS};
 
 type Result<T, E = redb::Error> = std::result::Result<T, E>;
 
-/// The restore that has begun and not ended.
+/// Returns the unfinished restore, if there is one.
 pub(crate) fn read(txn: &ReadTransaction) -> Result<Option<Restoring>> {
     let table = match txn.open_table(RESTORE) {
         // Nothing was ever restored into this file.
@@ -31,7 +31,7 @@ pub(crate) fn read(txn: &ReadTransaction) -> Result<Option<Restoring>> {
     }))
 }
 
-/// Takes a step that was checked, durably; answers where the restore is then.
+/// Durably performs a step that has been validated, and returns the restore's new progress.
 pub(crate) fn take(
     db: &Database,
     step: &RestoreStep,

@@ -1,4 +1,4 @@
-//! A copy of the file that holds its rows and nothing else.
+//! Rewrites the file as a copy that contains only the live rows, in order to erase deleted data.
 //!
 //! redb leaves deleted values in freed pages and in the unused ends of live ones. A copy has neither, needs only redb's
 //! public interface, and replaces the file by one rename, so a crash leaves the old file or the new one.
@@ -20,19 +20,19 @@ use crate::layout::{FACTS, RECENT, ROWS};
 use crate::open::{self, Opened, remove_if_there, with_suffix};
 use crate::{damage, error};
 
-/// The real file behind any symbolic link, and the name of its copy.
+/// Returns the real path of the file, with symbolic links resolved, and the path of its copy.
 fn paths(path: &Path) -> io::Result<(PathBuf, PathBuf)> {
     let file = path.canonicalize()?;
     let copy = with_suffix(&file, ".rewritten");
     Ok((file, copy))
 }
 
-/// Removes the copy that a crash or a failure left.
+/// Removes a copy that a crash or a failure left behind.
 pub(crate) fn remove_unfinished(path: &Path) -> io::Result<()> {
     remove_if_there(&paths(path)?.1)
 }
 
-/// Writes a durable copy beside the file, and opens it. Nobody may commit meanwhile.
+/// Writes a durable copy beside the file, and opens it. No commit may run meanwhile.
 pub(crate) fn copy(from: &Database, config: &RedbConfig) -> Result<Opened> {
     let create = || {
         let (file, copy) = paths(&config.path)?;
@@ -68,7 +68,8 @@ fn copy_table<K: Key + 'static, V: Value + 'static>(
     Ok(())
 }
 
-/// Gives the copy the name of the file. Returns their folder: the rename is durable once that is flushed.
+/// Renames the copy over the file. Returns their folder, which must be synced to make the rename
+/// durable.
 pub(crate) fn replace(path: &Path) -> Result<File> {
     let rename = || {
         let (file, copy) = paths(path)?;

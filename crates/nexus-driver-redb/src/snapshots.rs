@@ -1,8 +1,8 @@
-//! States that stay while somebody reads them.
+//! Read snapshots, which keep one state of the store readable while commits continue.
 //!
-//! They lie with what readers see and go with it when the store is closed, so that a snapshot that
-//! somebody forgot does not keep the file open. A state of the file is a read transaction of redb:
-//! its pages are not written again until it goes.
+//! The view owns the snapshots' states and drops them when the store is closed, so a forgotten
+//! snapshot does not keep the file open. Each state holds a redb read transaction, whose pages are
+//! not reused until it is dropped.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,17 +18,18 @@ use crate::queue::Queue;
 use crate::read_back::ReadBack;
 use crate::reading::{self, PinnedState};
 
-/// The states that are held, by their places.
+/// The states of the open snapshots, by slot number.
 #[derive(Default)]
 pub(crate) struct Snapshots(Mutex<BTreeMap<u64, Arc<PinnedState>>>);
 
 impl Snapshots {
-    /// Keeps a state; answers its place and its revision.
+    /// Stores a state, and returns its slot number and its revision.
     pub(crate) fn add(&self, state: PinnedState, most: usize) -> Result<(u64, Revision)> {
         let mut held = self.0.lock();
         if held.len() >= most {
             return Err(Error::limit(
-                "too many snapshots are held; end another export or backup first",
+                "too many metastore snapshots are open; wait for another export or backup \
+                 to finish",
             )
             .with("most", most));
         }
@@ -47,15 +48,15 @@ impl Snapshots {
     }
 }
 
-/// One of them.
+/// A handle on one open snapshot.
 pub(crate) struct RedbSnapshot {
     view: Shared,
     queue: Arc<Queue>,
-    /// Of the file that it reads, which may have been replaced since.
+    /// The checksums of the file that the snapshot reads, which may have been replaced since.
     checks: Weak<Checks>,
     place: u64,
     revision: Revision,
-    /// Once somebody verifies it.
+    /// The verification in progress, once `verify_next` has been called.
     read_back: Mutex<Option<ReadBack>>,
 }
 

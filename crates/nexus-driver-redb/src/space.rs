@@ -1,5 +1,5 @@
-//! Keeps the disk from running full in the middle of a flush, after which the store would
-//! have to be opened again; and keeps some room for what makes room.
+//! Monitors free disk space. It keeps the disk from filling up during a flush, after which the
+//! store would have to be reopened, and it reserves space for the transactions that free space.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -15,21 +15,21 @@ use crate::layers::FileRows;
 #[cfg(test)]
 mod tests;
 
-/// How long an answer of the operating system is good for.
+/// How long a reading of the free space is reused.
 const RECHECK: Duration = Duration::from_millis(100);
 
-/// What a deletion leaves free. It adds rows itself, of history and log, so that many deletions
-/// would use up what is needed to let that history go.
+/// The space that a deletion must leave free. A deletion adds history and log rows, so many
+/// deletions could otherwise use up the space needed to prune that history.
 const KEPT_BY_DELETIONS: u64 = 16 << 20;
 
-/// What a transaction leaves free that deletes more rows than it writes.
+/// The space that a transaction must leave free if it deletes more rows than it writes.
 const KEPT_BY_COLLECTION: u64 = 4 << 20;
 
-/// What an operation takes in the file besides its bytes, about: rows that are changed together
-/// mostly share their pages.
+/// The approximate file space that an operation takes in addition to its bytes. Rows that change
+/// together mostly share pages.
 const OP_FILE_BYTES: u64 = 1024;
 
-/// The free space on the disk that the file is on.
+/// The free space on the disk that holds the file.
 pub(crate) struct DiskSpace {
     folder: PathBuf,
     file: PathBuf,
@@ -39,11 +39,11 @@ pub(crate) struct DiskSpace {
     inside: FreeInFile,
 }
 
-/// What the file has room for without growing: it keeps the space of what was deleted.
+/// The free space within the file, which keeps the pages of deleted data for reuse.
 #[derive(Default)]
 struct FreeInFile {
     bytes: u64,
-    /// To find out takes a look at every page in use, so it is not done again before this.
+    /// Measuring visits every page in use, so it is not repeated before this time.
     good_until: Option<Instant>,
 }
 
@@ -59,26 +59,26 @@ impl DiskSpace {
         }
     }
 
-    /// Looks again, when the last look was long enough ago; and always while there is little room,
-    /// so that whoever makes some is not refused once more.
+    /// Measures the free space again if the last reading is old. While space is low it always
+    /// measures, so that space which has just been freed counts immediately.
     pub(crate) fn refresh(&mut self, now: Instant) {
         let is_recent = self.checked.is_some_and(|then| now < then + RECHECK);
         if is_recent && !self.is_short() {
             return;
         }
         self.checked = Some(now);
-        // Where the space cannot be told, the disk itself says when it is full.
+        // If the free space cannot be determined, rely on the write failing when the disk is full.
         let disk = rustix::fs::statvfs(&self.folder);
         self.free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     }
 
-    /// How much may be written beyond what is kept free.
+    /// Returns the number of bytes that may be written without using the reserve.
     pub(crate) fn spare(&self) -> u64 {
         self.free.saturating_sub(self.reserve)
     }
 
-    /// Refuses a transaction for which there is no room. While there is little, it has to delete
-    /// something, or to fit into what was deleted before.
+    /// Rejects a transaction for which there is no space. While space is low, a transaction must
+    /// delete something or fit in the free space within the file.
     pub(crate) fn admit(&mut self, txn: &Txn, base: &FileRows) -> Result<()> {
         if !self.is_short() {
             return Ok(());
@@ -101,7 +101,7 @@ impl DiskSpace {
         Ok(())
     }
 
-    /// Refuses anything while there is little room.
+    /// Returns an error if space is low.
     pub(crate) fn check(&self) -> Result<()> {
         if self.is_short() {
             return Err(error::nearly_full(self.reserve));
@@ -114,11 +114,12 @@ impl DiskSpace {
     }
 
     fn inside(&mut self, base: &FileRows) -> u64 {
-        /// So much longer than it took to find out, the answer is good.
+        /// A measurement is reused for this many times as long as it took.
         const TIMES_MIN: u32 = 50;
         let began = Instant::now();
         if self.inside.good_until.is_none_or(|until| until <= began) {
-            // What cannot be told does not count. If the file cannot be read, the commit says so.
+            // Space that cannot be measured counts as zero. If the file is unreadable, the commit
+            // reports it.
             let file = fs::metadata(&self.file).map_or(0, |file| file.blocks() * 512);
             let used = base.bytes().unwrap_or(u64::MAX);
             let ended = Instant::now();

@@ -1,31 +1,33 @@
+//! [`RedbStats`], the statistics of a redb metastore, and the counters behind them.
+
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// What the committer has done since the store was opened.
+/// Statistics of a store. The counters start when the store is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RedbStats {
-    /// Transactions applied.
+    /// The number of transactions applied.
     pub commits: u64,
-    /// Transactions that met a conflict or were refused while being applied.
+    /// The number of transactions that were in conflict or were rejected during evaluation.
     pub rejections: u64,
-    /// Groups committed, in memory or to the file, each of one or more transactions.
+    /// The number of groups committed, in memory or to the file. Each has one or more transactions.
     pub groups: u64,
-    /// Flushes to the disk.
+    /// The number of flushes to the disk.
     pub syncs: u64,
-    /// Transactions in the largest group.
+    /// The number of transactions in the largest group.
     pub group_max: u64,
     /// How long the last flush took, in microseconds.
     pub last_sync_micros: u64,
-    /// Transactions waiting now.
+    /// The number of requests currently queued.
     pub waiting: u64,
-    /// Memory that commits take which are not in the file yet.
+    /// The memory used by commits that are not yet written to the file, in bytes.
     pub memtable_bytes: u64,
-    /// Size of the database file; 0 when the store does not stand on a file.
+    /// The size of the database file in bytes, or 0 if the store is not backed by a file.
     pub file_bytes: u64,
 }
 
-/// The committer's side of [`RedbStats`].
+/// The counters that the committer updates for [`RedbStats`].
 #[derive(Default)]
 pub(crate) struct Counters {
     commits: AtomicU64,

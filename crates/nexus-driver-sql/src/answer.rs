@@ -1,8 +1,8 @@
-//! An answer that grows up to its limits.
+//! Collects the rows of a query result up to its row and byte limits.
 
 use nexus_store_api::{Cell, QueryLimits, Rows};
 
-/// What a value takes on the wire at most, beside its text.
+/// The most bytes that a value takes on the wire in addition to its text.
 const CELL_BYTES: usize = 13;
 
 pub(crate) struct Answer {
@@ -23,7 +23,7 @@ impl Answer {
         }
     }
 
-    /// Takes a row if there is room for it, and says so.
+    /// Adds a row if it fits within the limits, and returns whether it did.
     pub(crate) fn takes(&mut self, row: Vec<Cell>) -> bool {
         let bytes = row.iter().map(|cell| match cell {
             Cell::Text(text) => CELL_BYTES + text.len(),

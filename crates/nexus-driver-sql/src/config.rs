@@ -1,19 +1,19 @@
-//! Where the tables are.
+//! The configuration of a record store on SQLite or PostgreSQL.
 
 use std::path::PathBuf;
 
-/// A file of SQLite.
+/// The configuration of a SQLite database file.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SqliteConfig {
-    /// It is made when it is needed.
+    /// The database file, which is created when it is first needed.
     pub file: PathBuf,
-    /// Room on its disk that the tables leave free.
+    /// The disk space that the database must leave free, in bytes.
     pub reserve_bytes: u64,
 }
 
 impl SqliteConfig {
-    /// Without a reserve.
+    /// Returns the configuration for `file`, with no reserved disk space.
     #[must_use]
     pub fn new(file: impl Into<PathBuf>) -> Self {
         Self {
@@ -23,19 +23,20 @@ impl SqliteConfig {
     }
 }
 
-/// A database of PostgreSQL. Its addresses may have passwords, so it cannot be printed.
+/// The configuration of a PostgreSQL database. It does not implement `Debug`, because its URLs may
+/// contain passwords.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct PostgresConfig {
-    /// For the role that makes and writes the tables.
+    /// The connection URL of the role that creates and writes the tables.
     pub address: String,
-    /// The same database for a role that may change nothing; without one there are no questions. It has
-    /// to be a login of its own: a question could take a `SET ROLE` back.
+    /// The connection URL of a read-only role in the same database. Without it, queries are not
+    /// available. It must be a separate login, because a query could revert a `SET ROLE`.
     pub reader: Option<String>,
 }
 
 impl PostgresConfig {
-    /// With these two addresses.
+    /// Returns the configuration for the writer's URL `address` and the optional URL of a `reader`.
     #[must_use]
     pub fn new(address: String, reader: Option<String>) -> Self {
         Self { address, reader }

@@ -1,4 +1,4 @@
-//! What was worked out of contents, in a file of SQLite.
+//! A SQLite cache of the data that search derives from file contents.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,16 +10,18 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension};
 use crate::config::SqliteConfig;
 use crate::engine::Engine;
 
-/// With `secure_delete` freed pages are overwritten: <https://sqlite.org/pragma.html#pragma_secure_delete>.
+/// The statements that initialise a connection. `secure_delete` overwrites freed pages:
+/// <https://sqlite.org/pragma.html#pragma_secure_delete>.
 const OPENING: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;
     CREATE TABLE IF NOT EXISTS derived (content TEXT, kind TEXT, value BLOB NOT NULL, PRIMARY KEY (content, kind))";
 
-/// A [`DerivedStore`] in a file, which is made when something is put in, and anew when it is damaged or gone.
+/// A [`DerivedStore`] in a SQLite file. The file is created on first use, and created again if it
+/// is damaged or missing.
 #[derive(Clone)]
 pub struct SqliteDerivedStore(Arc<(SqliteConfig, Mutex<Option<Connection>>)>);
 
 impl SqliteDerivedStore {
-    /// It opens nothing yet.
+    /// Creates the store without opening its file.
     #[must_use]
     pub fn new(config: SqliteConfig) -> Self {
         Self(Arc::new((config, Mutex::default())))
@@ -32,11 +34,9 @@ impl SqliteDerivedStore {
         let store = self.clone();
         let done = tokio::task::spawn_blocking(move || store.blocking(work)).await;
         let failed = |cause: &dyn std::fmt::Display| {
-            Error::unavailable(
-                "the store of the search index cannot be used; it may be deleted at any time",
-            )
-            .with("file", self.0.0.file.display())
-            .with("cause", cause)
+            Error::unavailable("the search cache cannot be used; its file can safely be deleted")
+                .with("file", self.0.0.file.display())
+                .with("cause", cause)
         };
         done.map_err(|why| failed(&why))?
             .map_err(|why| failed(&why))
@@ -61,7 +61,7 @@ impl SqliteDerivedStore {
                 why.sqlite_error_code(),
                 Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
             ) {
-                // If it stays, the next attempt says the same.
+                // If the file cannot be removed, the next attempt reports the same error.
                 let _ = std::fs::remove_file(&config.file);
             }
         })
@@ -117,7 +117,7 @@ impl DerivedStore for SqliteDerivedStore {
                 all.execute("DELETE FROM derived WHERE content = ?", [content])?;
             }
             all.commit()?;
-            // The log still has the pages as they were.
+            // The write-ahead log still contains the old pages.
             store.execute_batch("PRAGMA incremental_vacuum; PRAGMA wal_checkpoint(TRUNCATE)")
         })
         .await

@@ -1,4 +1,4 @@
-//! The tables, their version, and the lease to write them.
+//! [`SqlRecordStore`], which migrates and updates the SQL tables under a write lease.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -16,21 +16,22 @@ use crate::edits::statements;
 use crate::engine::Engine;
 use crate::error::{away, of_orm};
 
-/// How long a lease lasts, by the database's clock.
+/// The duration of a lease, measured by the database's clock.
 const LEASE_MS: i64 = 6_000;
-/// A database that says nothing for so long is away. Deleting millions of rows takes less.
+/// The timeout for one database call. Deleting millions of rows takes less time than this.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
-/// How long a node that stops waits for it.
+/// How long a stopping node waits for the database.
 const CLOSE_WITHIN: Duration = Duration::from_secs(1);
-/// No lease has this fence.
+/// A fencing token that no lease has.
 const NO_FENCE: i64 = -1;
 
-/// The tables of one zone in one database. It must be made inside a runtime of tokio.
+/// The SQL tables of one zone in one database. It must be created inside a tokio runtime.
 #[derive(nexus_macros::SendSync)]
 pub struct SqlRecordStore {
     writer: DatabaseConnection,
     engine: Box<dyn Engine>,
-    /// Of the lease that was taken last. Each taking raises it in the database.
+    /// The fencing token of the lease that this store acquired last. Each acquisition increments
+    /// the token in the database.
     fence: AtomicI64,
 }
 
@@ -51,7 +52,7 @@ impl SqlRecordStore {
         }
     }
 
-    /// None where there are no tables yet.
+    /// Reads the progress row. Returns `None` if the tables do not exist yet.
     async fn progress(&self, db: &impl ConnectionTrait) -> Result<Option<Progress>> {
         let dialect = self.engine.dialect();
         if row(db, dialect.has_tables).await?.is_none() {
@@ -64,7 +65,8 @@ impl SqlRecordStore {
         let found = row(db, &sql).await?.as_ref().map(Progress::read);
         match found.transpose().map_err(of_orm)? {
             Some(found) if found.version > dialect.migrations.len() => Err(Error::unsupported(
-                "the tables were made by a newer Nexus; run that version, or give this one an empty database",
+                "the SQL tables were created by a newer version of Nexus; run that \
+                 version, or use an empty database",
             )
             .with("schema", found.version)
             .with("supported", dialect.migrations.len())),
@@ -104,7 +106,7 @@ impl SqlRecordStore {
         )
     }
 
-    /// Takes a lease that has run out, unless its holder is in the middle of an update.
+    /// Acquires an expired lease, unless its holder is in the middle of an update.
     async fn take(&self, found: &Progress) -> Result<bool> {
         let free = match self.engine.dialect().now_ms {
             Some(now) => format!(
@@ -155,7 +157,7 @@ impl RecordStore for SqlRecordStore {
         let Update { mut edits, mark } = update;
         self.engine.check_room()?;
         let tx = answered(self.writer.begin()).await?;
-        // First, so that the row is locked for all that follows.
+        // Update the progress row first, so that it is locked for the rest of the transaction.
         let moved = format!(
             "zone = {}, revision = {}, witness = {}, witness_time = {} WHERE fence = {} AND revision {}",
             mark.zone.0,
@@ -167,7 +169,8 @@ impl RecordStore for SqlRecordStore {
         );
         if !set(&tx, &moved).await? {
             return Err(Error::conflict(
-                "another node has written the tables meanwhile; give each zone a database of its own",
+                "another node has written to the SQL tables; give each zone its own \
+                 database",
             ));
         }
         // The next edit is read from the zone while the database works on this one.
@@ -236,7 +239,7 @@ impl Progress {
     }
 }
 
-/// Changes the row of progress; says whether the condition held.
+/// Updates the progress row, and returns whether the `WHERE` condition matched.
 async fn set(db: &impl ConnectionTrait, change: &str) -> Result<bool> {
     let done =
         answered(db.execute_unprepared(&format!("UPDATE nexus_progress SET {change}"))).await?;

@@ -1,4 +1,5 @@
-//! Edits as statements. Names come from the tables' description, and all values are parameters.
+//! Converts table edits into SQL statements. Identifiers come from the table definitions, and all
+//! values are bound as parameters.
 
 use std::fmt::Write;
 
@@ -6,8 +7,8 @@ use nexus_store_api::tables::{Column, ColumnKind, Table};
 use nexus_store_api::{Cell, Edit};
 use sea_orm::{DbBackend, Statement, Value};
 
-/// How many rows a statement has: few sizes, so that each is prepared once. SQLite takes 32,766
-/// parameters, PostgreSQL 65,535.
+/// The numbers of rows that a statement may have. There are few sizes, so that each statement is
+/// prepared once. SQLite allows 32,766 parameters and PostgreSQL 65,535.
 const SIZES: [usize; 4] = [128, 16, 4, 1];
 
 pub(crate) fn statements(backend: DbBackend, edit: Edit) -> Vec<Statement> {
@@ -86,7 +87,8 @@ impl Text {
             Cell::Null => Value::String(None),
             Cell::Integer(number) => number.into(),
             Cell::Real(number) => number.into(),
-            // No text of PostgreSQL holds a zero, and one such row would stop all that follow.
+            // PostgreSQL text cannot contain a NUL character, and one such row would block all
+            // later updates.
             Cell::Text(text) if text.contains('\0') => text.replace('\0', "\u{fffd}").into(),
             Cell::Text(text) => text.into(),
         });
@@ -95,7 +97,7 @@ impl Text {
         }
         _ = write!(self.sql, "${}", self.values.len());
         if column.kind == ColumnKind::Time {
-            // sqlx puts its sessions in UTC.
+            // sqlx sets the time zone of its connections to UTC.
             self.add("::timestamptz");
         }
     }

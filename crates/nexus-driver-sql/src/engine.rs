@@ -1,21 +1,22 @@
-//! What differs between databases.
+//! The `Engine` trait, which hides the differences between SQLite and PostgreSQL.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 use nexus_store_api::{QueryLimits, Rows};
 use sea_orm::DatabaseConnection;
 
-/// A database's own words.
+/// The SQL that is specific to one database.
 pub(crate) struct Dialect {
     pub name: &'static str,
-    /// What leads to each version of the tables, from 1. One that was released never changes.
+    /// The migration to each schema version, starting at version 1. A released migration never
+    /// changes.
     pub migrations: &'static [&'static str],
-    /// Finds a row if there are tables.
+    /// A query that returns a row if the tables exist.
     pub has_tables: &'static str,
-    /// Keeps other nodes from migrating until the transaction ends.
+    /// A statement that stops other nodes from migrating until the transaction ends.
     pub lock: Option<&'static str>,
-    /// The database's time in milliseconds, where several nodes may use it. Without it, whoever comes
-    /// last has the lease.
+    /// An expression for the database's time in milliseconds, if several nodes may share the
+    /// database. Without it, the last node to claim the lease has it.
     pub now_ms: Option<&'static str>,
 }
 
@@ -23,25 +24,26 @@ pub(crate) struct Dialect {
 pub(crate) trait Engine: Send + Sync + 'static {
     fn dialect(&self) -> &'static Dialect;
 
-    /// Refuses to write on where there is too little room.
+    /// Returns an error if there is too little disk space to continue writing.
     fn check_room(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Says what would keep questions from being answered.
+    /// Returns an error if queries could not be run.
     async fn check_reader(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Says what would keep the tables from being written, and whether the database is there yet.
+    /// Returns an error if the tables could not be written. Otherwise returns whether the database
+    /// exists yet.
     async fn check(&self, writer: &DatabaseConnection) -> Result<bool>;
 
-    /// Called when the lease was taken.
+    /// Grants the read-only role access to the views. Called after the lease is acquired.
     async fn admit_readers(&self, _writer: &DatabaseConnection) -> Result<()> {
         Ok(())
     }
 
-    /// As [`RecordStore::scrub`](nexus_store_api::RecordStore::scrub).
+    /// Implements [`RecordStore::scrub`](nexus_store_api::RecordStore::scrub).
     async fn scrub(&self, _writer: &DatabaseConnection) -> Result<Vec<String>> {
         Ok(vec![
             "PostgreSQL keeps deleted rows of the SQL tables until VACUUM FULL, and in its write-ahead log".into(),

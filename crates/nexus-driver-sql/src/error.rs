@@ -1,4 +1,4 @@
-//! What databases say, as errors of Nexus.
+//! Converts SQLite and PostgreSQL errors into Nexus errors.
 //!
 //! The codes are those of SQLite's "Result and Error Codes", and of appendix A of PostgreSQL's manual.
 
@@ -36,7 +36,8 @@ pub(crate) fn of_sqlite(extended_code: i32) -> Error {
         ffi::SQLITE_READONLY | ffi::SQLITE_PERM => read_only(),
         ffi::SQLITE_CANTOPEN => cannot_open(),
         ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => Error::corrupt(
-            "the file of the record store is damaged, or no database; stop the node and remove it, and it is made anew",
+            "the record store's file is damaged or is not a database; stop the node and \
+             delete the file, and it will be rebuilt",
         ),
         ffi::SQLITE_ERROR => other_tables(),
         _ => away(),
@@ -49,17 +50,19 @@ pub(crate) fn of_postgres(code: &str) -> Error {
         "25006" => read_only(),
         "42501" | "3F000" => no_rights(),
         "28000" | "28P01" => Error::denied(
-            "the database does not let this role in; check its name, and the password in its address or in PGPASSWORD",
+            "the database rejected the login; check the role's name, and the password in \
+             the URL or in PGPASSWORD",
         ),
         "3D000" | "42704" => {
-            Error::not_found("there is no such database or role; make it, or check the address")
+            Error::not_found("the database or role does not exist; create it, or check the URL")
         }
         "42P07" | "42P01" | "42703" => other_tables(),
         _ => refused(),
     }
 }
 
-/// For a code without a message of its own. PgBouncer sends nearly all of its errors with one code, 08P01.
+/// Returns the error for a code that has no specific message. PgBouncer sends nearly all of its
+/// errors with one code, 08P01.
 pub(crate) fn refused() -> Error {
     Error::unavailable(
         "PostgreSQL, or the pooler in front of it, refused the request; the cause and the server's log say why",
@@ -68,49 +71,59 @@ pub(crate) fn refused() -> Error {
 
 pub(crate) fn away() -> Error {
     Error::unavailable(
-        "the database of records does not answer; check that it runs, and its address",
+        "the record store's database is not responding; check that it is running and that \
+         its URL is correct",
     )
 }
 
 pub(crate) fn cannot_open() -> Error {
     Error::denied(
-        "the file of the record store cannot be opened; check that its folder is there, and that this user may write to it",
+        "the record store's file cannot be opened; check that its folder exists and that \
+         this user can write to it",
     )
 }
 
 pub(crate) fn full() -> Error {
-    Error::limit("the disk of the record store is full; make room, and it catches up by itself")
+    Error::limit(
+        "the record store's disk is full; free some space, and the tables will catch up \
+         automatically",
+    )
 }
 
 pub(crate) fn read_only() -> Error {
-    Error::denied("the database of records is read-only; name one that can be written")
+    Error::denied("the record store's database is read-only; use a writable database")
 }
 
 pub(crate) fn no_rights() -> Error {
     Error::denied(
-        "the node's role may not make or write its tables; let it own the database, or grant it CREATE on the schema",
+        "the node's database role cannot create or write its tables; make it the owner of \
+         the database, or grant it CREATE on the schema",
     )
 }
 
 fn other_tables() -> Error {
     Error::conflict(
-        "the database has other tables than Nexus made, or lacks some; give it an empty database or schema",
+        "the database's tables conflict with those that Nexus expects, or some are \
+         missing; use an empty database or schema",
     )
 }
 
 pub(crate) fn wrong_sql(problem: impl Display) -> Error {
-    Error::invalid("the database cannot answer this SQL; `nexus sql --schema` tells the tables and the dialect")
-        .with("problem", problem)
+    Error::invalid(
+        "the SQL query is invalid; `nexus sql --schema` shows the tables and the dialect",
+    )
+    .with("problem", problem)
 }
 
 pub(crate) fn does_more_than_read(problem: impl Display) -> Error {
     Error::invalid(
-        "a question is one SELECT that only reads the tables; change files, and the tables follow",
+        "a query must be a single read-only SELECT; the tables change only when files \
+         change",
     )
     .with("problem", problem)
 }
 
 pub(crate) fn too_slow(time: Duration) -> Error {
-    Error::limit("the question took too long; ask by an indexed column, or allow more time")
+    Error::limit("the query timed out; filter on an indexed column, or increase the timeout")
         .with("timeout_ms", time.as_millis())
 }

@@ -1,13 +1,16 @@
-//! [`RecordStore`](nexus_store_api::RecordStore) on SQLite and, with the feature `postgres`, on
+//! A [`RecordStore`](nexus_store_api::RecordStore) on SQLite and, with the `postgres` feature, on
 //! PostgreSQL. This crate is meant for users who embed Nexus.
 //!
-//! `driver` keeps the tables, the same way on both, through sea-orm; `edits` makes its statements.
-//! `sqlite` and `postgres` have what differs: above all how the database itself keeps a question from
-//! doing anything but read. Tables are called `nexus_…`; questions go to views with plain names.
+//! The `driver` module maintains the tables through sea-orm, in the same way on both databases, and
+//! `edits` builds its statements. The `sqlite` and `postgres` modules contain the differences,
+//! chiefly how each database restricts a user's query to reading. Table names start with `nexus_`,
+//! and queries use views without that prefix.
 //!
-//! `derived` keeps what search works out of contents, in a file of its own.
+//! The `derived` module caches the data that search derives from file contents, in a separate
+//! SQLite file.
 //!
-//! `zones` is another thing: the zones themselves in a database of PostgreSQL, for nodes that take turns at serving them.
+//! The `zones` module is independent of the record store. It stores the zones themselves in
+//! PostgreSQL, for deployments with one active node and standby nodes.
 #![deny(missing_docs)]
 
 mod answer;

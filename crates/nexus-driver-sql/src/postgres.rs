@@ -1,4 +1,4 @@
-//! The tables on a server of PostgreSQL, in the first schema of the role's search path.
+//! The record store on PostgreSQL. Its tables are in the first schema of the role's search path.
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Kind, Result};
@@ -34,11 +34,13 @@ const DIALECT: Dialect = Dialect {
 };
 
 const WRITER: Settings = &[
-    // A node that vanishes in an update does not keep the lease.
+    // Stops a node that disappears during an update from keeping the lease.
     ("idle_in_transaction_session_timeout", "60s"),
-    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    // Otherwise a plan that was prepared for an empty table is still used when the table has
+    // millions of rows.
     ("enable_seqscan", "off"),
-    // That makes the scan of one row look dear enough to compile it.
+    // Disabling sequential scans inflates the cost of a one-row scan enough to trigger JIT
+    // compilation.
     ("jit", "off"),
 ];
 
@@ -48,11 +50,11 @@ struct Postgres {
 }
 
 impl SqlRecordStore {
-    /// The tables in a database of PostgreSQL.
+    /// Creates a record store in a PostgreSQL database. It connects on first use.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for what is no address.
+    /// `InvalidArgument` if a URL is invalid, or if the two URLs name different databases.
     pub fn postgres(config: &PostgresConfig) -> Result<Self> {
         let address = parsed(&config.address)?;
         let writer = session::pool(WRITER)
@@ -64,7 +66,8 @@ impl SqlRecordStore {
             .is_some_and(|reader| reader.get_database() != address.get_database())
         {
             return Err(Error::invalid(
-                "`record_reader` names another database than `record_store`; name the same, with another role",
+                "`record_reader` and `record_store` name different databases; use the \
+                 same database with a different role",
             ));
         }
         let engine = Postgres {
@@ -92,7 +95,10 @@ impl Engine for Postgres {
         row(writer, creates).await?.ok_or_else(no_rights)?;
         let holds_all_names = "SELECT 1 WHERE getdatabaseencoding() IN ('UTF8', 'SQL_ASCII')";
         row(writer, holds_all_names).await?.ok_or_else(|| {
-            Error::unsupported("the encoding of the database does not hold every name; make one with ENCODING 'UTF8' TEMPLATE template0")
+            Error::unsupported(
+                "the database's encoding cannot represent every file name; create a database \
+                 with ENCODING 'UTF8' TEMPLATE template0",
+            )
         })?;
         Ok(true)
     }
@@ -120,7 +126,8 @@ impl Engine for Postgres {
         match answered(writer.execute_unprepared(&grant)).await {
             Err(error) if error.kind() == Kind::NotFound => {
                 tracing::warn!(
-                    "the database lacks the role of `record_reader`; make it, and start the node again"
+                    "the role in `record_reader` does not exist in the database; create \
+                     it, then restart the node"
                 );
                 Ok(())
             }
@@ -130,7 +137,10 @@ impl Engine for Postgres {
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         let reader = self.reader.as_ref().ok_or_else(|| {
-            Error::unsupported("questions to PostgreSQL take a role that can only read; make one, and give the node its address in `record_reader`")
+            Error::unsupported(
+                "queries on PostgreSQL need a read-only role; create one, and set \
+                 `record_reader` to its URL",
+            )
         })?;
         reader.answer(sql, limits).await
     }

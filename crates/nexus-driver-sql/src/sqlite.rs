@@ -1,4 +1,4 @@
-//! The tables in a file.
+//! The record store in a SQLite file.
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
@@ -31,18 +31,19 @@ const DIALECT: Dialect = Dialect {
     now_ms: None,
 };
 
-/// Memory for pages, and what the write-ahead log shrinks to.
+/// The size of the page cache, and the size to which the write-ahead log is truncated.
 const CACHE_BYTES: u64 = 16 << 20;
 const CHECKPOINT_ATTEMPTS: usize = 3;
 
 impl SqlRecordStore {
-    /// The tables in a file of SQLite.
+    /// Creates a record store in a SQLite file. It opens the file on first use.
     #[must_use]
     pub fn sqlite(config: SqliteConfig) -> Self {
         let options = SqliteConnectOptions::new()
             .filename(&config.file)
             .create_if_missing(true)
-            // Readers wait for no writer. A loss of power takes whole transactions, with their mark.
+            // In WAL mode, readers never wait for the writer. A power loss drops only whole
+            // transactions, together with their progress mark.
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Normal)
             .pragma("cache_size", format!("-{}", CACHE_BYTES >> 10))
@@ -53,7 +54,8 @@ impl SqlRecordStore {
         let pool = SqlitePoolOptions::new()
             .max_connections(1)
             .test_before_acquire(false)
-            // A file that was removed is made anew, and not written on where nobody finds it.
+            // Reconnect if the file was deleted, so that it is created again and no writes go to an
+            // unlinked file.
             .before_acquire(move |_, _| Box::pin(std::future::ready(Ok(file.exists()))))
             .connect_lazy_with(options);
         Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), config)
@@ -76,7 +78,8 @@ impl Engine for SqliteConfig {
         })?;
         let mut log = self.file.clone().into_os_string();
         log.push("-wal");
-        // Pages in memory still go to the log, and all of the log into the file.
+        // Allow for cached pages still being written to the write-ahead log, and for the whole log
+        // being copied into the file.
         let to_come = std::fs::metadata(log).map_or(0, |log| log.len()) + 2 * CACHE_BYTES;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < self.reserve_bytes.saturating_add(to_come)
         {
@@ -98,7 +101,7 @@ impl Engine for SqliteConfig {
         // VACUUM copies the whole database, which must not happen in memory.
         let vacuum = "PRAGMA temp_store = file; VACUUM; PRAGMA temp_store = memory";
         answered(writer.execute_unprepared(vacuum)).await?;
-        // The log still has the pages as they were. Each attempt waits a while for readers.
+        // The write-ahead log still contains the old pages. Each attempt waits a while for readers.
         for _ in 0..CHECKPOINT_ATTEMPTS {
             let done = row(writer, "PRAGMA wal_checkpoint(TRUNCATE)").await?;
             if done.is_some_and(|done| matches!(done.try_get_by_index::<i64>(0), Ok(0))) {
@@ -106,7 +109,8 @@ impl Engine for SqliteConfig {
             }
         }
         Err(Error::conflict(
-            "a long query keeps SQLite's write-ahead log in use; let it end",
+            "a long query is keeping SQLite's write-ahead log in use; wait for it to \
+             finish, then try again",
         ))
     }
 

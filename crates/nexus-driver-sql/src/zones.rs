@@ -1,7 +1,8 @@
-//! Zones in a database of PostgreSQL, for one node at a time.
+//! Stores zones in a PostgreSQL database, which one node uses at a time.
 //!
-//! That node holds an advisory lock, and makes every change in the session that has it. So a node that has lost the lock changes
-//! nothing, and the next one finds all that the last has committed. Reads go through a pool.
+//! The active node holds an advisory lock, and makes every change on the connection that holds it.
+//! A node that has lost the lock therefore cannot change anything, and its successor sees
+//! everything that it committed. Reads use a connection pool.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,31 +36,36 @@ const FORMAT: i32 = 1;
 
 const WRITER_SETTINGS: Settings = &[
     ("synchronous_commit", "on"),
-    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    // Otherwise a plan that was prepared for an empty table is still used when the table has
+    // millions of rows.
     ("enable_seqscan", "off"),
     ("jit", "off"),
-    // The server ends the session of a node that stands still or is cut off, and with it the lock. The first setting is of version 14.
+    // The server closes the connection of a hung or partitioned node, which releases the lock.
+    // `idle_session_timeout` needs PostgreSQL 14.
     ("idle_session_timeout", "10s"),
     ("idle_in_transaction_session_timeout", "10s"),
 ];
 
-/// All zones of a deployment, in the first schema of the role's search path. Cheap to clone; the last one lets go of the lock.
+/// All zones of a deployment, stored in the first schema of the role's search path. It is cheap to
+/// clone, and dropping the last clone releases the lock.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct ZoneDatabase {
     writer: Writer,
     readers: Arc<Readers>,
-    /// By the names of zones, what ends the stores that were answered last.
+    /// For each zone name, the guard that invalidates the stores most recently returned for it.
     open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
 
 #[compile_once]
 impl ZoneDatabase {
-    /// Takes the database for this node, and makes its tables if there are none. None while another node has it.
+    /// Locks the database for this node, and creates the tables if they do not exist. Returns
+    /// `None` while another node holds the lock.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if the server does not answer, `Unsupported` for tables of a newer version or a pooler in transaction mode; else each says what is wrong with
-    /// the address or the role.
+    /// `Unavailable` if the server does not respond. `Unsupported` if a newer version created the
+    /// tables or the URL leads to a pooler in transaction mode. Other errors describe a problem
+    /// with the URL or the role.
     pub async fn take(address: &str) -> Result<Option<Self>> {
         const LOCK: &str = "SELECT pg_try_advisory_lock(hashtext('nexus_store'), hashtext(coalesce(current_schema(), '')))";
         let address = parsed(address)?;
@@ -69,7 +75,7 @@ impl ZoneDatabase {
             .await
             .map_err(failed)?
         {
-            // Else the server logs a lost connection at each try.
+            // Close cleanly, or the server logs a lost connection at each attempt.
             drop(session.close().await);
             return Ok(None);
         }
@@ -81,11 +87,12 @@ impl ZoneDatabase {
         }))
     }
 
-    /// How long a round trip to the server takes, if the role may make tables there. It takes nothing, and leaves nothing.
+    /// Checks that the role can create tables, and returns the round-trip time to the server. It
+    /// does not take the lock, and leaves the database unchanged.
     ///
     /// # Errors
     ///
-    /// As [`take`](Self::take).
+    /// The errors of [`take`](Self::take).
     pub async fn probe(address: &str) -> Result<Duration> {
         const WRITES: &str = "BEGIN; CREATE TABLE nexus_store_probe (); ROLLBACK";
         let mut session = connect(&parsed(address)?).await?;
@@ -97,11 +104,12 @@ impl ZoneDatabase {
         Ok(began.elapsed())
     }
 
-    /// The stores of a zone, which are empty at first. Those that were answered for it before change nothing from now on.
+    /// Returns the stores of a zone, and creates empty ones if the zone is new. Stores that were
+    /// returned earlier for the same zone can no longer make changes.
     ///
     /// # Errors
     ///
-    /// `Unavailable` once the database is [lost](Self::lost).
+    /// `Unavailable` once the lock is [lost](Self::lost).
     pub async fn zone(&self, name: &str) -> Result<(Arc<dyn Metastore>, Arc<dyn ObjectStore>)> {
         const ZONE: &str = "WITH new AS (INSERT INTO nexus_store_zones (name) SELECT $1 WHERE NOT EXISTS \
             (SELECT FROM nexus_store_zones WHERE name = $1) RETURNING *) \
@@ -125,11 +133,11 @@ impl ZoneDatabase {
         ))
     }
 
-    /// Whether [`zone`](Self::zone) has made it.
+    /// Returns whether [`zone`](Self::zone) has created the zone.
     ///
     /// # Errors
     ///
-    /// As that.
+    /// The errors of [`zone`](Self::zone).
     pub async fn has_zone(&self, name: &str) -> Result<bool> {
         Ok(self.number_of(name).await?.is_some())
     }
@@ -143,11 +151,11 @@ impl ZoneDatabase {
             .map_err(failed)
     }
 
-    /// Removes all of a zone. Cut short, it goes on when it is asked again.
+    /// Deletes all data of a zone. If it is interrupted, calling it again resumes the deletion.
     ///
     /// # Errors
     ///
-    /// As [`zone`](Self::zone).
+    /// The errors of [`zone`](Self::zone).
     pub async fn erase(&self, name: &str) -> Result<()> {
         const SOME_BLOBS: &str = "DELETE FROM nexus_store_blobs WHERE ctid = ANY (ARRAY \
             (SELECT ctid FROM nexus_store_blobs WHERE zone = $1 LIMIT 16)) RETURNING 1";
@@ -166,7 +174,9 @@ impl ZoneDatabase {
         self.writer.run(query(THE_REST).bind(zone)).await.map(drop)
     }
 
-    /// In steps, between which other zones commit. By `key IN`, the subquery would run for each row of a zone that is not analysed yet.
+    /// Deletes a zone's rows in batches, so that other zones can commit in between. It selects by
+    /// `ctid`, because with `key IN` the subquery would run once per row in a zone that has not
+    /// been analysed yet.
     async fn erase_rows(&self, zone: i32) -> Result<()> {
         const SOME: &str = "DELETE FROM nexus_store_rows WHERE ctid = ANY (ARRAY \
             (SELECT ctid FROM nexus_store_rows WHERE zone = $1 LIMIT 5000)) RETURNING 1";
@@ -174,23 +184,25 @@ impl ZoneDatabase {
         Ok(())
     }
 
-    /// Makes sure that no other node had the database at that moment. It takes no message if a change has been made since.
+    /// Verifies that no other node held the lock at `then`. No message is sent if a change has been
+    /// made since.
     ///
     /// # Errors
     ///
-    /// `Unavailable` once the database is [lost](Self::lost).
+    /// `Unavailable` once the lock is [lost](Self::lost).
     pub async fn confirm_since(&self, then: Instant) -> Result<()> {
         self.writer.confirm_since(then).await
     }
 
-    /// Cancelled when the session with the lock has ended. Nothing is changed from then on.
+    /// Returns a token that is cancelled when the connection that holds the lock has ended. No
+    /// change is possible after that.
     #[must_use]
     pub fn lost(&self) -> CancellationToken {
         self.writer.lost.child_token()
     }
 }
 
-/// A session that is fit to hold the lock.
+/// Opens a connection that is suitable for holding the lock.
 async fn connect(address: &PgConnectOptions) -> Result<PgConnection> {
     session::refuse_shared_sessions(address, failed).await?;
     let mut session = session::connect(address).await.map_err(failed)?;
@@ -203,7 +215,7 @@ async fn connect(address: &PgConnectOptions) -> Result<PgConnection> {
 async fn lay_out(session: &mut PgConnection) -> Result<()> {
     let is_new = query_scalar::<_, bool>("SELECT to_regclass('nexus_store') IS NULL");
     if is_new.fetch_one(&mut *session).await.map_err(failed)? {
-        // The statements of one message are one transaction.
+        // Statements sent in one message run as one transaction.
         sqlx::Executor::execute(
             &mut *session,
             raw_sql(include_str!("migrations/zones-1.sql")),
@@ -218,7 +230,7 @@ async fn lay_out(session: &mut PgConnection) -> Result<()> {
     {
         FORMAT => Ok(()),
         format => Err(Error::unsupported(
-            "the database was written by a newer Nexus; run that version",
+            "the database was written by a newer version of Nexus; run that version",
         )
         .with("format", format)),
     }

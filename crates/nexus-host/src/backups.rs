@@ -1,5 +1,5 @@
-//! The backups that a running node makes, checks and restores. Folders are the business of `nexus`; buckets are the
-//! node's, which has their drivers and credentials.
+//! Creates, checks and restores backups on a running node. The node handles backups in buckets,
+//! because it has their drivers and credentials. The `nexus` command handles backups in folders.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,21 +38,22 @@ use source::NodeSource;
 pub(crate) use status::Record;
 use status::Status;
 
-/// In the data folder.
+/// The name of the scratch folder within the data folder.
 const SCRATCH_FOLDER: &str = "scratch";
 
-/// How a node makes backups.
+/// A node's backup settings.
 #[derive(Clone)]
 pub struct BackupSettings {
-    /// Where the scheduled backups are. None without a bucket, and on a node that only reads.
+    /// The destination of scheduled backups. `None` if the node has no bucket or is read-only.
     pub own_bucket: Option<Arc<OwnBucket>>,
-    /// The time between scheduled backups; none if they are off.
+    /// The interval between scheduled backups, or `None` if they are disabled.
     pub every: Option<Duration>,
     /// How many scheduled backups are kept.
     pub keep: usize,
-    /// Whether contents are moving from another store, which suspends scheduled backups.
+    /// Whether file contents are being migrated from another store, which suspends scheduled
+    /// backups.
     pub is_moving: bool,
-    /// What this node calls itself in the lock of a destination.
+    /// The name under which this node locks a backup destination.
     pub holder: String,
 }
 
@@ -65,11 +66,12 @@ pub(crate) struct NodeBackups {
     origin: Timestamp,
     pub(crate) status: Arc<Status>,
     record: Record,
-    /// None on a node in memory.
+    /// The parent of temporary folders. `None` on an in-memory node.
     scratch: Option<PathBuf>,
-    /// Held by a backup or prune. It has the last backup that this process made in its own bucket.
+    /// Held during a backup or prune. It holds the manifest of the last backup that this process
+    /// wrote to the node's own bucket.
     writing: Mutex<Option<Manifest>>,
-    /// Shared by restores and checks, whose backup must not be pruned.
+    /// Read-locked by restores and checks, so that their backup is not pruned.
     reading: RwLock<()>,
 }
 
@@ -107,7 +109,7 @@ impl NodeBackups {
         Ok(backups)
     }
 
-    /// The node's own bucket, if the request names that or nothing.
+    /// Returns the node's own bucket, if the request names it or names no destination.
     fn own_if_named(&self, named: Option<&str>) -> Option<&Arc<OwnBucket>> {
         let is_own = |own: &&Arc<OwnBucket>| {
             named.is_none_or(|url| url.parse().is_ok_and(|uri| is_same_place(&uri, &own.uri)))
@@ -120,7 +122,8 @@ impl NodeBackups {
             (Some(own), _) => own.destination().await.cloned(),
             (None, Some(url)) => Destination::requested(url, &self.host.environment).await,
             (None, None) => Err(Error::invalid(
-                "this node keeps its contents in no bucket; name a folder or a bucket for its backups",
+                "this node does not store file contents in a bucket, so backups have no \
+                 default destination; specify a folder or a bucket",
             )),
         }
     }
@@ -136,12 +139,14 @@ impl NodeBackups {
     async fn back_up_metadata(&self, own: &OwnBucket, zones: &ServedZones) -> Result<BackupInfo> {
         if self.settings.is_moving {
             return Err(Error::conflict(
-                "the metadata is not backed up while `object_store_from` is set; remove that setting once all contents have moved",
+                "metadata cannot be backed up while `object_store_from` is set; remove \
+                 that setting once all file contents have moved",
             ));
         }
         let mut last = self.writing.lock().await;
         if let Err(error) = self.root_stores.check_owner().await {
-            // The other zones notice a takeover too, and then refuse changes.
+            // Check the other zones as well, so that they also detect the takeover and refuse
+            // changes.
             if error.kind() == Kind::Conflict {
                 for stores in self.host.monitors().await {
                     drop(stores.check_owner().await);
@@ -157,7 +162,7 @@ impl NodeBackups {
         Ok(repository.info(last.insert(made)))
     }
 
-    /// None while a restore or check reads a backup.
+    /// Prunes old backups. Returns `None` if a restore or check is reading a backup.
     async fn prune_unless_read(
         &self,
         zones: &ServedZones,
@@ -210,12 +215,12 @@ impl Backups for NodeBackups {
     }
 
     async fn prune(&self, zones: &ServedZones, ask: PruneBackups) -> Result<PrunedBackups> {
-        let keep = ask
-            .keep
-            .ok_or_else(|| Error::invalid("say with `keep` how many backups are to remain"))?;
+        let keep = ask.keep.ok_or_else(|| {
+            Error::invalid("`keep` is required; set it to the number of backups to retain")
+        })?;
         let pruned = self.prune_unless_read(zones, ask.destination.as_deref(), keep as usize);
         pruned.await?.ok_or_else(|| {
-            Error::conflict("a backup is being restored or checked; prune when that has ended")
+            Error::conflict("a backup is being restored or checked; prune after that has finished")
         })
     }
 

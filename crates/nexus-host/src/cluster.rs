@@ -1,7 +1,9 @@
-//! A running member. While it leads it opens the zones and serves the clients of all nodes; else it reads for its own, and passes
-//! the rest on.
+//! The life cycle of a cluster member. The leader opens the zones and serves the clients of all
+//! members. A follower serves reads for its own clients and forwards their other requests to the
+//! leader.
 //!
-//! A zone is opened anew for each term. So all that it and its services keep in memory is right, as on a single node.
+//! Zones are reopened for each term. Everything that a zone and its services cache in memory is
+//! therefore valid, as on a single node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,40 +25,43 @@ pub use follower::for_the_leader;
 
 mod follower;
 
-/// How long requests under way have to be told that the term has ended.
+/// How long requests in progress have to return a response after the term has ended.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
-/// How long they have when the node stops. Meanwhile it leads, and the whole cluster takes no new ones.
+/// How long requests in progress have to finish when the node stops. The node is still the leader
+/// meanwhile, so the whole cluster accepts no new requests.
 const FINISH_WITHIN: Duration = Duration::from_secs(1);
 
-/// The consensus protocol, as one member sees it.
+/// One member's interface to the consensus protocol.
 #[async_trait]
 pub trait Cluster: Send + Sync + 'static {
-    /// Waits until this node leads.
+    /// Waits until this member is the leader, and returns its term.
     async fn term(&self) -> Arc<dyn Term>;
 
-    /// This node's replica of a zone, and a future that is ready when the replica must be opened again.
+    /// Returns this member's replica of a zone, and a future that completes when the replica must
+    /// be reopened.
     async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)>;
 
-    /// Whether this node is a follower that may answer reads. Waits up to `patience` for an election.
+    /// Returns whether this member is a follower that may serve reads. Waits up to `patience` for
+    /// an election.
     async fn follows(&self, patience: Duration) -> bool;
 
-    /// The connections that members forward to this node.
+    /// Returns the client connections that members forward to this one.
     fn clients(&self) -> BoxStream<'static, Box<dyn Stream>>;
 
-    /// Forwards a connection to the leader, or returns it with the reason.
+    /// Forwards a connection to the leader. On failure, returns the connection with the error.
     async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)>;
 
-    /// Waits until this node cannot remain a member, and returns why.
+    /// Waits until this node can no longer be a member, and returns the reason.
     async fn failed(&self) -> Error;
 
-    /// Makes another node the leader, if this one leads.
+    /// Transfers leadership to another member, if this one is the leader.
     async fn hand_over(&self);
 }
 
-/// All zones, for one term in which this node leads.
+/// Access to all zones for one term in which this member is the leader.
 #[async_trait]
 pub trait Term: SharedZones {
-    /// Asks a quorum whether the term still lasts.
+    /// Confirms with a quorum that the term has not ended.
     async fn confirm(&self) -> Result<()>;
 
     /// Waits until the term is over.
@@ -65,22 +70,23 @@ pub trait Term: SharedZones {
 
 /// A member of a cluster.
 pub struct Member {
-    /// Its view of the cluster.
+    /// The member's interface to the cluster.
     pub cluster: Arc<dyn Cluster>,
-    /// What its zones have in common.
+    /// The drivers and settings that its zones share.
     pub environment: Environment,
-    /// The certificate of the port for clients.
+    /// The TLS configuration of the client port.
     pub tls: Option<Tls>,
-    /// Whether it answers reads while it does not lead.
+    /// Whether the member serves reads while it is a follower.
     pub follower_reads: bool,
     /// The longest that a shutdown may wait for requests.
     pub shutdown_deadline: Duration,
-    /// Cancelled to stop it.
+    /// Cancel this token to stop the member.
     pub stop: CancellationToken,
 }
 
 impl Member {
-    /// Serves until it is stopped, and then hands over; or until it fails.
+    /// Serves clients until the member fails or is stopped. When it is stopped, it transfers
+    /// leadership first.
     #[compile_once]
     pub async fn serve(&self, listener: TcpListener) -> Result<()> {
         let follower = Arc::new(Follower::new(&self.cluster, self.follower_reads));
@@ -90,7 +96,7 @@ impl Member {
                     Err(error) if term.confirm().await.is_ok() => return Err(error),
                     Err(error) => tracing::debug!(
                         ?error,
-                        "the zone was not closed well, as the term had ended"
+                        "the zone did not close cleanly because the term had ended"
                     ),
                     Ok(()) => {}
                 }
@@ -106,7 +112,7 @@ impl Member {
         }
     }
 
-    /// For one term, or until the node stops.
+    /// Serves as the leader for one term, or until the node stops.
     async fn lead(&self, term: &Arc<dyn Term>) -> Result<()> {
         let mut environment = self.environment.clone();
         environment.storage.shared = Some(term.clone());
@@ -122,7 +128,7 @@ impl Member {
         tracing::info!("serving");
         tokio::select! {
             () = nexus_server::serve_relayed(self.cluster.clients(), app, services, async { _ = ending().await }) => {}
-            () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("requests still under way are cut off"),
+            () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("aborting requests that are still in progress"),
         }
         node.close().await
     }

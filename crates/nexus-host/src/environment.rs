@@ -1,4 +1,4 @@
-//! What all zones of a node have in common.
+//! [`Environment`], the drivers, secrets and settings that all zones of a node share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::backups::BackupSettings;
 use crate::mounts::Opener;
 use crate::storage::Storage;
 
-/// The caches of the root zone may be so many times as large as those of another zone.
+/// The root zone's caches may be this many times as large as those of any other zone.
 pub const CACHE_SHARE: u64 = 4;
 
 /// The drivers, secrets and settings that all zones of a node have in common.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Environment {
-    /// Where the zones are.
+    /// Where the zones are stored.
     pub storage: Storage,
     /// The settings of the root zone's filesystem, with the node's clock.
     pub zone: ZoneConfig,
@@ -26,29 +26,29 @@ pub struct Environment {
     pub entropy: Arc<dyn Entropy>,
     /// The keys that encrypt credentials.
     pub masters: MasterKeys,
-    /// Where users sign in, if not only by passwords.
+    /// The identity provider through which users can sign in, in addition to passwords.
     pub provider: Option<Arc<dyn IdentityProvider>>,
-    /// How often a key may make requests.
+    /// The request rate limit for each API key.
     pub rate: Option<Rate>,
     /// Whether new personal directories are private.
     pub private_directories: bool,
-    /// What search depends on; none if it is off.
+    /// The dependencies of search, or `None` if search is disabled.
     pub knowledge: Option<nexus_knowledge::Means>,
     /// Whether the root zone is indexed before its first search.
     pub indexes_at_start: bool,
-    /// What automation depends on.
+    /// The dependencies of automation.
     pub automation: nexus_automation::Means,
-    /// The beginnings of the URLs of stores that may be mounted, or backed up to.
+    /// The URL prefixes of the stores that may be attached or used for backups.
     pub mountable: Vec<String>,
-    /// The kinds of stores that this build can mount.
+    /// The kinds of stores that this build can attach.
     pub openers: &'static [Opener],
     /// The services that are the same in every zone. Each zone adds its own.
     pub services: Services,
-    /// `/__sys__` of the root zone.
+    /// The files under `/__sys__` in the root zone.
     pub system_files: Arc<SystemFiles>,
-    /// How the node makes backups.
+    /// The node's backup settings.
     pub backups: BackupSettings,
-    /// After how long a shared zone that nobody uses is closed.
+    /// How long a shared zone may be unused before it is closed.
     pub zone_idle: Duration,
     /// The zones that the setting `cluster.copies` names.
     pub zones_with_own_copies: Vec<String>,

@@ -1,4 +1,5 @@
-//! Imports the archive of a zone: from a stream, or from a file into the data of a node that does not run.
+//! Imports a zone's archive, either from a stream or from a file into the data folder of a stopped
+//! node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -46,14 +47,14 @@ pub(crate) async fn import_stream(
 async fn check_zone(beginning: &[u8], name: &str) -> Result<()> {
     match &Reader::begin(beginning).await?.header().zone {
         own if own == name => Ok(()),
-        own => Err(
-            Error::invalid("this is the archive of another zone; name that one")
-                .with("zone", own.escape_debug()),
-        ),
+        own => Err(Error::invalid(
+            "the archive belongs to a different zone; specify that zone's name",
+        )
+        .with("zone", own.escape_debug())),
     }
 }
 
-/// Enough of an archive to hold its header.
+/// Reads enough of an archive to include its header.
 async fn beginning(archive: &mut ByteStream) -> Result<Vec<u8>> {
     const ENOUGH: usize = 4 << 10;
     let mut bytes = Vec::new();
@@ -66,7 +67,7 @@ async fn beginning(archive: &mut ByteStream) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The file of an archive, open for an import into the data of a node that does not run.
+/// An archive file that is open for import into the data folder of a stopped node.
 pub struct ArchiveFile {
     file: BufReader<File>,
     zone: String,
@@ -74,10 +75,10 @@ pub struct ArchiveFile {
 
 #[compile_once]
 impl ArchiveFile {
-    /// Opens the archive that is to become `zone`.
+    /// Opens an archive that will be imported as `zone`.
     pub async fn open(path: &Path, zone: &str) -> Result<Self> {
         let file = File::open(path).await.map_err(|error| {
-            Error::not_found("the archive cannot be read; check its name")
+            Error::not_found("the archive cannot be opened; check its path")
                 .with("file", path.display())
                 .with("cause", &error)
                 .because(error)
@@ -87,16 +88,19 @@ impl ArchiveFile {
             zone.to_owned(),
         );
         if zone != ROOT_ZONE {
-            // Before a place is made, which a node would take for an empty zone.
+            // Check before the zone's stores are created, because a node would treat them as an
+            // empty zone.
             let beginning = file.fill_buf().await.map_err(|error| {
-                Error::invalid("the archive cannot be read; name a file").with("cause", error)
+                Error::invalid("the archive cannot be read; specify a regular file")
+                    .with("cause", error)
             })?;
             check_zone(beginning, &zone).await?;
         }
         Ok(Self { file, zone })
     }
 
-    /// Imports it, and reports how many bytes are done. An unfinished import is resumed, or with `anew` discarded.
+    /// Imports the archive, and sends the number of bytes processed to `done`. An unfinished import
+    /// is resumed, or discarded first if `anew` is set.
     pub async fn import(
         self,
         storage: &Storage,
@@ -113,7 +117,7 @@ impl ArchiveFile {
                 Zone::abandon_import(stores).await?;
             }
             Zone::import_skipping_ahead(stores, self.file, SystemClock.now(), |_, progress| {
-                // The import goes on if nobody listens.
+                // The import continues even if the receiver was dropped.
                 let _ = done.send(progress.bytes);
             })
             .await
@@ -123,8 +127,9 @@ impl ArchiveFile {
     }
 }
 
-/// The entry of a zone in the root zone's list. A zone that has no stores here yet gets this node's bucket, or none,
-/// since the listed one may still be another node's.
+/// Returns a zone's entry in the root zone's list. If the zone has no local stores yet, its entry
+/// is changed to this node's bucket, or to none, because the listed bucket may still belong to
+/// another node.
 async fn place_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>> {
     let root = storage.open(None).await?;
     let rows = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
@@ -138,7 +143,8 @@ async fn place_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>> {
         .find(|zone| zone.name == name && !zone.destroyed);
     let listed = listed.ok_or_else(|| {
         Error::not_found(
-            "the root zone lists no such zone; import its archive first, one that was exported with --secrets, or start the node and use `nexus zone restore`",
+            "the root zone does not list this zone; first import a root zone archive that \
+             was exported with --secrets, or start the node and use `nexus zones restore`",
         )
         .with("zone", name.escape_debug())
     })?;

@@ -1,7 +1,8 @@
 //! Runs the zones of a node: opens them with their services, backs them up, restores them, and serves them as a member
 //! of a cluster. This crate is internal to Nexus.
 //!
-//! It names no driver and reads no setting. `nexus-node` passes both in, as an [`Environment`] with its [`Drivers`].
+//! The crate depends on no specific driver and reads no settings. `nexus-node` passes both in, as
+//! an [`Environment`] with its [`Drivers`].
 #![deny(missing_docs)]
 
 mod backups;

@@ -1,4 +1,4 @@
-//! The metrics of a zone's drivers and automation, as `/metrics` reads them.
+//! Exposes the metrics of a zone's drivers and automation to `/metrics`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,12 +32,12 @@ impl Managed for AutomationCounts {
     fn metrics(&self) -> Vec<Metric> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         metrics! {
-            "automation_runs_open" = Now(read(&self.0.runs_open)), "Runs of workflows that have not ended";
-            "automation_runs_succeeded" = Total(read(&self.0.runs_succeeded)), "Runs of workflows that succeeded";
-            "automation_runs_failed" = Total(read(&self.0.runs_failed)), "Runs of workflows that failed";
-            "automation_deliveries_pending" = Now(read(&self.0.deliveries_pending)), "Events that wait to be sent to a webhook again";
-            "automation_deliveries_dead" = Total(read(&self.0.deliveries_dead)), "Events that are sent to a webhook no more";
-            "automation_hooks_failed" = Total(read(&self.0.hooks_failed)), "Calls of hooks that failed or were dropped";
+            "automation_runs_open" = Now(read(&self.0.runs_open)), "Workflow executions that have not ended";
+            "automation_runs_succeeded" = Total(read(&self.0.runs_succeeded)), "Workflow executions that succeeded";
+            "automation_runs_failed" = Total(read(&self.0.runs_failed)), "Workflow executions that failed";
+            "automation_deliveries_pending" = Now(read(&self.0.deliveries_pending)), "Webhook deliveries waiting to be retried";
+            "automation_deliveries_dead" = Total(read(&self.0.deliveries_dead)), "Webhook deliveries that were abandoned";
+            "automation_hooks_failed" = Total(read(&self.0.hooks_failed)), "Hook calls that failed or were dropped";
         }
     }
 

@@ -1,4 +1,5 @@
-//! Stores that may be mounted in their own layout.
+//! Validates and opens attached stores: external buckets and folders that are shown in the tree in
+//! their own layout.
 
 use std::sync::{Arc, Weak};
 
@@ -9,7 +10,7 @@ use nexus_platform::store_uri::StoreUri;
 use nexus_services::vault::Vault;
 use nexus_store_api::{ExternalStore, OpenExternal};
 
-/// The option of an address that names a credential in the vault.
+/// The URL option that names a credential in the vault.
 const CREDENTIALS: &str = "credentials=";
 
 /// Opens one kind of store.
@@ -18,24 +19,26 @@ pub struct Opener {
     pub scheme: &'static str,
     /// Checks a URL without connecting.
     pub check: fn(&StoreUri) -> Result<()>,
-    /// Opens it for writing if the flag says so; with the text of a credential, or with the node's own.
+    /// Opens the store at a URL. The flag requests write access. The last argument is the text of a
+    /// credential; with `None`, the node's own credentials are used.
     pub open: fn(StoreUri, bool, Option<String>) -> Opening,
 }
 
 type Opening = BoxFuture<'static, Result<Arc<dyn ExternalStore>>>;
 
-/// Opens those whose address begins with one of these.
+/// Opens external stores whose URL starts with one of the `allowed` prefixes.
 pub(crate) struct Mounts {
     pub(crate) allowed: Vec<String>,
     pub(crate) openers: &'static [Opener],
-    /// Not kept alive: it holds the zone, and that holds this.
+    /// A weak reference avoids a cycle, because the vault holds the zone and the zone holds this
+    /// value.
     pub(crate) vault: Weak<Vault>,
     /// Whether the zone may use the node's own credentials, folders and network.
     pub(crate) is_root: bool,
 }
 
 impl Mounts {
-    /// The address for the driver, and the name of its credential.
+    /// Validates a URL. Returns the URL for the driver, the name of its credential and its opener.
     fn find<'a>(&self, address: &'a str) -> Result<(StoreUri, Option<&'a str>, &'static Opener)> {
         let of_a_bucket = address
             .split_once('?')
@@ -56,13 +59,16 @@ impl Mounts {
             || credential.is_some() && options.iter().all(|option| self.is_for_every_zone(option)))
         {
             return Err(Error::denied(
-                "beside the root zone only buckets are mounted, with credentials of the zone's own (`nexus credentials set NAME`, then ?credentials=NAME) and no endpoint that the setting `mountable` lacks",
+                "a zone other than the root zone can attach only buckets, with its own \
+                 credentials (`nexus credentials set NAME`, then ?credentials=NAME), and \
+                 only with an endpoint that the `mountable` setting lists",
             ));
         }
         let uri: StoreUri = address.parse().map_err(|why: &str| Error::invalid(why))?;
         if !self.allowed.iter().any(|begin| address.starts_with(begin)) {
             return Err(Error::denied(
-                "the setting `mountable` of this node does not allow that store; check how the address begins",
+                "this node's `mountable` setting does not allow that store; its URL must \
+                 start with one of the listed prefixes",
             )
             .with("mountable", self.allowed.join(" "))
             .with("store", &uri));
@@ -72,8 +78,8 @@ impl Mounts {
         let opener = opener.ok_or_else(|| {
             let schemes: Vec<_> = self.openers.iter().map(|opener| opener.scheme).collect();
             Error::unsupported(
-                "this build mounts no such stores; build the node with --features driver-s3, \
-                 driver-gcs or driver-azure",
+                "this build cannot attach that kind of store; build the node with \
+                 --features driver-s3, driver-gcs or driver-azure",
             )
             .with("store", &uri)
             .with("available", schemes.join(", "))

@@ -1,4 +1,4 @@
-//! All zones of a node, open.
+//! [`OpenNode`], which owns the open zones of a node and closes them in order.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::zones::ZoneStores;
 pub struct OpenNode {
     others: Arc<ZoneStores>,
     root: OpenZone,
-    /// Last, so that nobody else opens the stores before they are closed.
+    /// Declared last, so that no other process opens the stores before they are closed.
     lock: Option<DataFolder>,
 }
 
@@ -31,7 +31,8 @@ impl OpenNode {
         Self::open_with(environment, lock, None).await
     }
 
-    /// Without `rates`, requests are counted in a cache store that closes with the node.
+    /// Opens the root zone. Without `rates`, requests are counted in a cache store that closes with
+    /// the node.
     pub(crate) async fn open_with(
         environment: Environment,
         lock: Option<DataFolder>,
@@ -52,22 +53,23 @@ impl OpenNode {
         Ok(Self { others, root, lock })
     }
 
-    /// The root zone.
+    /// Returns the root zone.
     pub fn zone(&self) -> &Zone {
         &self.root.zone
     }
 
-    /// What the root zone shows under `/__sys__`.
+    /// Returns the files that the root zone shows under `/__sys__`.
     pub fn system_files(&self) -> Arc<SystemFiles> {
         Arc::clone(&self.others.environment.system_files)
     }
 
-    /// The keys of the root zone.
+    /// Returns the API keys of the root zone.
     pub fn keys(&self) -> &Keys {
         &self.root.keys
     }
 
-    /// Starts what the protocols need of the root zone, including backups and the route to the other zones.
+    /// Starts the root zone's services for the protocol front ends, including backups and routing
+    /// to the other zones.
     pub async fn start_services(&mut self) -> Result<(App, Services)> {
         let (others, root) = (&self.others, &mut self.root);
         let (mut app, mut services) = root.start_services(&others.environment).await?;
@@ -77,7 +79,7 @@ impl OpenNode {
         let list = ZoneList::open(root.parts.clone()).await?;
         for zone in &others.environment.zones_with_own_copies {
             if list.find(zone).is_err() {
-                tracing::warn!(zone, "`cluster.copies` names a zone that is not there");
+                tracing::warn!(zone, "`cluster.copies` names a zone that does not exist");
             }
         }
         let zones = Zones::new(list, others.clone(), Arc::clone(&others.rates));
@@ -85,7 +87,8 @@ impl OpenNode {
         Ok((app, services))
     }
 
-    /// Unlists the zones that have no folder, as after the import of only the root zone. Returns their names.
+    /// Removes the zones that have no folder from the list, as is needed after only the root zone
+    /// was imported. Returns their names.
     pub async fn forget_absent_zones(&self) -> Result<Vec<String>> {
         let (list, mut names) = (ZoneList::open(self.root.parts.clone()).await?, Vec::new());
         for zone in list.all() {
@@ -98,7 +101,7 @@ impl OpenNode {
         Ok(names)
     }
 
-    /// Closes everything, whatever fails on the way. Returns the first error.
+    /// Closes everything, even if some steps fail. Returns the first error.
     pub async fn close(self) -> Result<()> {
         let closed = self.others.close().await;
         let closed = closed.and(self.root.close().await);

@@ -1,4 +1,4 @@
-//! One zone with its stores and services.
+//! Opens one zone with its stores and services, and closes them in order.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,10 +26,10 @@ use crate::metrics::{AutomationCounts, DriverGauges};
 use crate::mounts::Mounts;
 use crate::storage::OpenStores;
 
-/// Dropped in this order.
+/// An open zone. The fields are dropped in the order in which they are declared.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct OpenZone {
-    /// None where the zone is only read.
+    /// `None` if the zone is read-only.
     automation: Option<Arc<Automation>>,
     people: People,
     jobs: Option<Arc<Jobs>>,
@@ -37,16 +37,17 @@ pub(crate) struct OpenZone {
     shares: Arc<Shares>,
     vault: Arc<Vault>,
     pub keys: Keys,
-    /// What its services stand on.
+    /// The dependencies that the zone's services share.
     pub parts: KeyParts,
     pub zone: Zone,
     stores: OpenStores,
-    /// For the trail of refusals, of which a follower keeps none.
+    /// The folder for the audit log of denied requests. `None` on a follower, which keeps no such
+    /// log.
     folder: Option<PathBuf>,
 }
 
 impl OpenZone {
-    /// `listed` is none for the root zone.
+    /// Opens a zone on `stores`. `listed` is `None` for the root zone.
     pub(crate) async fn open(
         stores: OpenStores,
         listed: Option<&ListedZone>,
@@ -121,7 +122,8 @@ impl OpenZone {
         Ok(open)
     }
 
-    /// Before any door or mount, so that nothing gets past a hook.
+    /// Opens automation. This runs before any protocol or mount is served, so that no operation
+    /// bypasses a hook.
     async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
         if self.stores.is_read_only {
             return Hooks::check_none_reads(&self.zone).await;
@@ -140,7 +142,7 @@ impl OpenZone {
         Ok(())
     }
 
-    /// Starts what only a zone with doors needs.
+    /// Starts the services that are needed only when the zone is served over a protocol.
     pub(crate) async fn start_services(
         &mut self,
         environment: &Environment,
@@ -197,7 +199,7 @@ impl OpenZone {
         Monitor::of(&self.stores.managed)
     }
 
-    /// Everything is closed, whatever fails on the way; the first error is returned.
+    /// Closes everything, even if some steps fail. Returns the first error.
     pub(crate) async fn close(self) -> Result<()> {
         if let Some(automation) = self.automation {
             automation.close().await;

@@ -1,4 +1,4 @@
-//! Restoring all zones of a backup into the data folder of a new node.
+//! Restores all zones of a backup into the data folder of a new node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use crate::backups::{Destination, Record, Scratch};
 use crate::import::import_stream;
 use crate::storage::{OfflineRoot, OpenStores, Storage};
 
-/// The backups in a folder or bucket, by default in the node's own bucket; oldest first.
+/// Lists the backups in a folder or bucket, oldest first. The default source is the node's own
+/// bucket.
 #[compile_once]
 pub async fn list_backups(storage: &Storage, source: Option<&str>) -> Result<Vec<BackupInfo>> {
     let from = Destination::to_read(source, storage).await?;
@@ -43,16 +44,17 @@ pub async fn check_backup(
 
 /// A backup that is about to be restored.
 pub struct Restore {
-    /// Which one.
+    /// The backup's description.
     pub backup: BackupInfo,
-    /// Whether its contents are in the node's own bucket, which the stores must then adopt.
+    /// Whether the backup's file contents are in the node's own bucket, which the stores must then
+    /// adopt.
     pub is_in_place: bool,
     is_resumed: bool,
     from: Destination,
     manifest: Manifest,
     scratch: Scratch,
     data: PathBuf,
-    /// What names the backup in the data folder until the restore is finished.
+    /// The marker that identifies the backup in the data folder until the restore has finished.
     mark: String,
 }
 
@@ -73,7 +75,8 @@ impl Restore {
         let mark = format!("{} {}\n", backup.id, backup.created.0);
         if begun.as_ref().is_some_and(|begun| *begun != mark) {
             return Err(Error::conflict(
-                "the restore of another backup was begun in this data folder; finish that one, or name a new folder with --data",
+                "this data folder has an unfinished restore of a different backup; finish \
+                 that restore, or specify a new folder with --data",
             ));
         }
         let buckets = from.bucket.as_ref().zip(storage.bucket.as_ref());
@@ -93,10 +96,14 @@ impl Restore {
     /// Restores all zones, the root zone first. The caller holds the lock of the data folder.
     pub async fn run(&self, storage: &Storage) -> Result<Vec<RestoreReport>> {
         let zones = &self.manifest.zones;
-        let (root, others) = zones.split_first().expect("it has a root zone");
+        let (root, others) = zones
+            .split_first()
+            .expect("a manifest always has a root zone");
         if !self.is_resumed && is_used(storage).await? {
             return Err(Error::conflict(
-                "a node has used these stores, and a restore replaces nothing; name a new folder with --data, or restore one zone into the running node with `nexus zone restore`",
+                "these stores already hold a node's data, and a restore never overwrites \
+                 data; specify a new folder with --data, or restore one zone into the \
+                 running node with `nexus zones restore`",
             )
             .with("folder", self.data.display()));
         }
@@ -116,9 +123,10 @@ impl Restore {
         Ok(reports)
     }
 
-    /// A backup is recorded after it is made, so its own rows name the backup before it.
+    /// Records the restored backup as the last one. A backup is recorded after it is taken, so its
+    /// own rows refer to the previous backup.
     async fn record(&self, root: &KeyParts) -> Result<()> {
-        // The node reads those in its own bucket from there.
+        // The node reads the status of backups in its own bucket directly from the bucket.
         if self.is_in_place {
             return Ok(());
         }
@@ -159,7 +167,8 @@ impl Restore {
     }
 }
 
-/// Whether there is a root zone. This opens no bucket, which could take it over.
+/// Returns whether the stores already have a root zone. It opens no bucket, because that could take
+/// the bucket over.
 async fn is_used(storage: &Storage) -> Result<bool> {
     let (metastore, drivers) = if storage.shared.is_some() {
         let root = storage.open(None).await?;
@@ -174,7 +183,8 @@ async fn is_used(storage: &Storage) -> Result<bool> {
     Ok(has_rows? == Some(true))
 }
 
-/// Zones are backed up one after the other, so the root zone's list may differ from the manifest, which decides.
+/// Makes the root zone's list of zones match the manifest. The two may differ, because zones are
+/// backed up one after another.
 async fn relist(
     list: &ZoneList,
     zones: &[ZoneBackup],

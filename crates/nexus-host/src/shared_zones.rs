@@ -1,4 +1,4 @@
-//! Zones that several nodes keep: in a cluster, or in a database.
+//! The interface to zones whose stores several nodes share, in a Raft cluster or in a database.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use nexus_kernel::Result;
 use nexus_server::Gate;
 use tokio::time::Instant;
 
-/// The stores of zones that several nodes keep, by their ids. The root zone's id is empty.
+/// The stores of the zones that several nodes share, addressed by zone id. The root zone's id is
+/// empty.
 #[async_trait]
 pub trait SharedZones: Send + Sync + 'static {
     /// Creates the stores of a new zone.
@@ -20,12 +21,13 @@ pub trait SharedZones: Send + Sync + 'static {
     /// Removes the stores of a zone.
     async fn erase(&self, id: &str) -> Result<()>;
 
-    /// Whether a zone is imported into this node's own stores, and shared only when it is [replicated](Self::replicate).
+    /// Returns whether a zone is imported into this node's local stores, and shared only when it is
+    /// [replicated](Self::replicate).
     fn imports_locally(&self) -> bool {
         false
     }
 
-    /// Waits until an imported zone survives the loss of this node.
+    /// Waits until an imported zone would survive the loss of this node.
     async fn replicate(&self, _id: &str) -> Result<()> {
         Ok(())
     }
@@ -34,21 +36,21 @@ pub trait SharedZones: Send + Sync + 'static {
 /// The open stores of a shared zone.
 #[derive(Clone)]
 pub struct SharedZone {
-    /// They may be used for as long as the barrier lets requests pass.
+    /// The stores, which may be used for as long as the barrier admits requests.
     pub stores: Stores,
-    /// Each request passes it.
+    /// The barrier that each request must pass.
     pub barrier: Arc<dyn ReadBarrier>,
     /// Whether this node only reads the zone.
     pub is_read_only: bool,
 }
 
-/// Confirms that what this node remembers of a shared zone is still true.
+/// Confirms that this node's cached state of a shared zone is still current.
 #[async_trait]
 pub trait ReadBarrier: Send + Sync + 'static {
-    /// Succeeds if a request that had arrived by `then` may be answered.
+    /// Succeeds if a request that arrived by `then` may be served.
     async fn confirm_since(&self, then: Instant) -> Result<()>;
 
-    /// Succeeds if a change may be tried. Its answer is confirmed afterwards.
+    /// Succeeds if a change may be attempted. Its response is confirmed afterwards.
     async fn admit_change(&self) -> Result<()> {
         self.confirm_since(Instant::now()).await
     }

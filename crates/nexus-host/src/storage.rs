@@ -19,22 +19,26 @@ use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
 
 use crate::shared_zones::{BarrierGate, SharedZones};
 
-/// Opens the drivers that a node is configured with. `zone` is none for the root zone, and `folder` is that zone's.
+/// Opens the drivers that a node is configured with. In each method, `zone` is `None` for the root
+/// zone, and `folder` is the zone's folder.
 #[async_trait]
 pub trait Drivers: Send + Sync + 'static {
-    /// This node's own stores of a zone. Blocks, after an unclean stop for as long as recovery takes.
+    /// Opens this node's local stores of a zone. It blocks, and after an unclean shutdown it does
+    /// so until recovery has finished.
     async fn open(&self, zone: Option<&ListedZone>, folder: &Path) -> Result<OpenStores>;
 
-    /// Temporary stores. With a bucket, they read its contents without taking it from its owner.
+    /// Opens temporary stores. Given a bucket, they read its contents without taking ownership of
+    /// it.
     async fn open_scratch(&self, folder: &Path, bucket: Option<StoreUri>) -> Result<OpenStores>;
 
-    /// Only the root zone's metastore.
+    /// Opens only the root zone's metastore.
     fn open_metastore(&self) -> Result<Opened<dyn Metastore>>;
 
-    /// The cache store, which all zones share.
+    /// Opens the cache store, which all zones share.
     async fn open_cache(&self) -> Result<Opened<dyn CacheStore>>;
 
-    /// A bucket without a local cache; none if `uri` names no bucket that this build can open.
+    /// Opens a bucket without a local cache. Returns `None` if `uri` is not a bucket that this
+    /// build can open.
     async fn open_bucket(
         &self,
         uri: &StoreUri,
@@ -44,14 +48,14 @@ pub trait Drivers: Send + Sync + 'static {
     /// Empties the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
 
-    /// The tables for SQL, if the zone has any.
+    /// Returns the record store that holds the zone's SQL tables, if it has one.
     fn record_store(
         &self,
         zone: Option<&ListedZone>,
         folder: &Path,
     ) -> Result<Option<Arc<dyn RecordStore>>>;
 
-    /// Where search caches its results, if anywhere.
+    /// Returns the store in which search caches derived data, if there is one.
     fn derived_store(&self, folder: &Path) -> Option<Arc<dyn DerivedStore>>;
 }
 
@@ -60,13 +64,13 @@ pub trait Drivers: Send + Sync + 'static {
 pub struct Storage {
     /// The drivers of this node's own stores.
     pub drivers: Arc<dyn Drivers>,
-    /// The data folder; none on a node in memory, and on a follower.
+    /// The data folder. `None` on an in-memory node and on a follower.
     pub data: Option<PathBuf>,
-    /// Whether both metadata and contents outlive the process.
+    /// Whether both metadata and file contents survive a restart.
     pub is_durable: bool,
-    /// The bucket for contents, if they are in one.
+    /// The bucket that holds file contents, if there is one.
     pub bucket: Option<StoreUri>,
-    /// Set if the zones are in a cluster or a database.
+    /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
 }
 
@@ -76,7 +80,7 @@ impl Storage {
         Some(zone.map_or_else(|| data.to_owned(), |zone| zone_folder(data, &zone.id)))
     }
 
-    /// The bucket as the list of zones records it.
+    /// Returns the bucket's URL in the form that the list of zones records.
     pub(crate) fn bucket_url(&self) -> Option<String> {
         self.bucket.as_ref().map(StoreUri::unmasked)
     }
@@ -116,20 +120,22 @@ impl Storage {
 
 /// The open stores of one zone.
 pub struct OpenStores {
-    /// As the filesystem sees them.
+    /// The stores that the filesystem uses.
     pub stores: Stores,
-    /// The tables for SQL. They have not connected to their database yet.
+    /// The record store for SQL queries. It has not connected to its database yet.
     pub records: Option<Arc<dyn RecordStore>>,
     /// Whether this node only reads the zone.
     pub is_read_only: bool,
-    /// What each request passes, if the zone is shared.
+    /// The read barrier that each request must pass, if the zone is shared.
     pub gate: Option<Arc<dyn Gate>>,
-    /// In the order in which they close. The metastore precedes the contents, so that nothing names new blobs then.
+    /// The drivers, in the order in which they are closed. The metastore closes before the object
+    /// store, so that no later commit can refer to new blobs.
     pub managed: Vec<Arc<dyn Managed>>,
 }
 
 impl OpenStores {
-    /// Closes everything. Returns the error of the work that was done on the stores, or else the first of closing.
+    /// Closes everything. Returns the error in `outcome` if there is one, and otherwise the first
+    /// error from closing.
     pub async fn close_after<T>(self, outcome: Result<T>) -> Result<T> {
         drop(self.stores);
         let closed = managed::close(self.managed).await;
@@ -148,7 +154,7 @@ pub(crate) async fn open_bare(stores: &Stores, name: &str) -> Result<Zone> {
     .await
 }
 
-/// The root zone of a node that does not run, open for changes to the rows of its services.
+/// The root zone of a stopped node, opened in order to change its service rows.
 pub(crate) struct OfflineRoot {
     zone: Zone,
     stores: OpenStores,

@@ -1,4 +1,4 @@
-//! Opens, imports and erases the stores of the zones beside the root zone.
+//! Opens, imports and erases the stores of every zone except the root zone.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,11 +26,11 @@ use crate::storage::open_bare;
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct ZoneStores {
     pub environment: Environment,
-    /// Those of all zones.
+    /// The rate limits, which all zones share.
     pub rates: Arc<Rates>,
-    /// By id.
+    /// The open zones, by id.
     open: Mutex<HashMap<String, OpenZone>>,
-    /// Shared by those who open one.
+    /// Read-locked while a zone is being opened, so that closing waits for it.
     is_closed: RwLock<bool>,
 }
 
@@ -44,7 +44,7 @@ impl ZoneStores {
         }
     }
 
-    /// Closes all, whatever fails; answers the first error.
+    /// Closes all zones, even if some fail. Returns the first error.
     pub(crate) async fn close(&self) -> Result<()> {
         *self.is_closed.write().await = true;
         let open = std::mem::take(&mut *self.open.lock().await);
@@ -52,13 +52,14 @@ impl ZoneStores {
         closing.join_all().await.into_iter().collect()
     }
 
-    /// Of the zones that are open.
+    /// Returns the monitors of the open zones.
     pub(crate) async fn monitors(&self) -> Vec<Monitor> {
         let open = self.open.lock().await;
         open.values().map(OpenZone::monitor).collect()
     }
 
-    /// The contents of such a zone are removed with the last backup that refers to them.
+    /// Returns whether a backup refers to the zone's contents. Those contents are deleted with the
+    /// last such backup.
     async fn is_in_a_backup(&self, zone: &ListedZone) -> Result<bool> {
         match &self.environment.backups.own_bucket {
             Some(own) if zone.bucket.is_some() => own.refers_to(&zone.id).await,
@@ -71,7 +72,7 @@ impl ZoneStores {
         if let Some(open) = open
             && let Err(error) = open.close().await
         {
-            tracing::warn!(?error, zone = zone.name, "a zone did not close well");
+            tracing::warn!(?error, zone = zone.name, "a zone did not close cleanly");
         }
     }
 }
@@ -100,7 +101,7 @@ impl ZoneHost for ZoneStores {
         let is_closed = self.is_closed.read().await;
         if *is_closed {
             return Err(Error::unavailable(
-                "the node is stopping; ask again when it is back",
+                "the node is stopping; retry after it has restarted",
             ));
         }
         match storage.folder_of(Some(zone)) {
@@ -166,10 +167,12 @@ impl ZoneHost for ZoneStores {
         let (zones, folder) = (data.join(ZONES), zone_folder(data, &zone.id));
         if zones.is_symlink() && !zones.exists() {
             return Err(Error::unavailable(
-                "`zones` in the data folder leads nowhere, so nothing was erased; bring its disk back, and destroy the zone again",
+                "`zones` in the data folder is a broken symbolic link, so nothing was \
+                 erased; reconnect its disk, and destroy the zone again",
             ));
         }
-        // The folder goes last. Without one all is gone, or the list came in an archive and the bucket is another node's.
+        // The folder is removed last. If it is missing, either everything is already erased, or the
+        // list was imported from an archive and the bucket belongs to another node.
         if folder.exists() && !self.is_in_a_backup(zone).await? {
             storage.drivers.erase_bucket(zone, &folder).await?;
         }
@@ -177,7 +180,8 @@ impl ZoneHost for ZoneStores {
     }
 }
 
-/// Runs before the restored stores are served, so that no crash brings a revoked key back.
+/// Copies the replaced zone's revocations into the restored stores. This runs before they are
+/// served, so that no crash can bring a revoked API key back.
 async fn keep_revocations(
     replaced: &Zone,
     restored: &Stores,
@@ -186,9 +190,9 @@ async fn keep_revocations(
 ) -> Result<()> {
     let in_force = match InForce::read(&replaced.settings()).await {
         Ok(in_force) => in_force,
-        // Such damage is a reason to restore.
+        // Do not fail, because this damage may be the reason for the restore.
         Err(error) if error.kind() == Kind::Corrupt => {
-            tracing::warn!(%error, zone = name, "the zone is damaged, so its revocations are not kept");
+            tracing::warn!(%error, zone = name, "the replaced zone is damaged, so its revocations cannot be carried over");
             return Ok(());
         }
         Err(error) => return Err(error),

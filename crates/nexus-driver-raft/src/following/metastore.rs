@@ -1,4 +1,5 @@
-//! Reads from this node's rows; once the view has ended, from those that it had last.
+//! A follower's read-only metastore. It reads the local rows and, once the view has ended, the
+//! snapshot that was taken at that moment.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use crate::state::{LIMITS, POSITION, View, revision_of};
 pub(super) struct Followed(pub(super) Arc<View>);
 
 impl Followed {
-    /// Asked after a read of the rows, which is void if this answers any.
+    /// Returns the final snapshot if the view has ended. Call it after reading the live rows, and
+    /// discard that read if it returns a snapshot.
     fn last(&self) -> Result<Option<&Arc<dyn MetastoreSnapshot>>> {
         match self.0.ended.is_cancelled() {
             true => self.0.last.get().ok_or_else(behind).map(Some),
@@ -85,7 +87,7 @@ impl Metastore for Followed {
         }
     }
 
-    /// All that is visible is durable.
+    /// Every visible commit is already durable in the Raft log.
     async fn sync(&self) -> Result<Revision> {
         revision_of(self).await
     }

@@ -1,4 +1,4 @@
-//! Reads from this node's blobs.
+//! A follower's read-only object store, which reads the local blobs.
 
 use std::fs::File;
 use std::ops::Range;

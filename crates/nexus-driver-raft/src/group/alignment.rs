@@ -1,36 +1,39 @@
-//! The root zone changes its voters only when the other zones can bear it: a node gets its vote there last, and loses it
-//! there first. It is removed, and stops, when no zone needs its vote any more.
+//! Coordinates membership changes between the root zone and the other zones. The root zone changes
+//! its voters only when the other zones are ready: a member becomes a voter in the root zone last,
+//! and stops being one there first. A leaving member is removed, and stops, when no zone needs its
+//! vote.
 
 use nexus_kernel::Result;
 
 use super::Group;
 use crate::wire::Membership;
 
-/// What the members of every zone are to be.
+/// The membership that every zone must reach.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Goal {
     pub(super) voters: Vec<u64>,
     pub(super) removed: Vec<u64>,
-    /// The voters that answered when it was set. The others are not waited for.
+    /// The voters that were reachable when the goal was set. The others are not waited for.
     pub(super) answering: Vec<u64>,
-    /// One of the voters is none of the root zone yet.
+    /// Whether one of the voters is not yet a voter in the root zone.
     pub(crate) has_newcomer: bool,
 }
 
-/// The goals of one leader for the members as they are.
+/// The goals that one leader has set for the current membership.
 #[derive(Default)]
 pub(super) struct Alignment {
-    /// Each with what came of it.
+    /// Each goal with its outcome, once that is known.
     goals: Vec<(Goal, Option<Result<()>>)>,
     pub(super) zones_behind: u64,
 }
 
 impl Group {
-    /// Whether these voters vote in all zones, and none that is leaving by now. If not, that is seen to.
+    /// Returns whether the voters of `next` vote in every zone, and no zone still has a leaving
+    /// member. If that is not yet known, it records a goal for the alignment task.
     ///
     /// # Errors
     ///
-    /// Why it could not be, once.
+    /// The error with which the goal failed. It is returned once, and the next call tries again.
     pub(super) fn are_zones_ready(&mut self, next: &Membership) -> Result<bool> {
         let goal = Goal {
             voters: next.voters().collect(),

@@ -1,4 +1,5 @@
-//! A node that needs entries which are gone from the log fetches the leader's state instead.
+//! Snapshot installation. A member that needs entries which the leader has compacted fetches a
+//! snapshot of the state instead.
 
 use nexus_kernel::{Error, Result};
 use raft::eraftpb::Message;
@@ -12,15 +13,17 @@ use crate::wire::{self, Member, SnapshotHead, shown};
 pub(super) enum CatchingUp {
     Fetching {
         offer: Box<Message>,
-        /// Entries that are applied after the blobs were fetched could take one away that the snapshot needs.
+        /// The last entry sent to the state machine when the fetch began. An entry applied after
+        /// the fetch could delete a blob that the snapshot needs.
         handed: u64,
     },
-    /// Raft has taken it; the log has yet to store that.
+    /// Raft has accepted the snapshot, but the log task has not yet persisted that fact.
     Switching(SnapshotHead),
 }
 
 impl Group {
-    /// Meanwhile Raft may not stand for election: it would look for entries that are gone, and panic.
+    /// Returns whether a snapshot is being installed. Raft must not start an election meanwhile,
+    /// because it would look for compacted entries and panic.
     pub(super) fn is_switching(&self) -> bool {
         matches!(self.catching_up, Some(CatchingUp::Switching(_)))
     }
@@ -30,7 +33,7 @@ impl Group {
         if about.index <= raft.raft_log.committed
             || raft.raft_log.match_term(about.index, about.term)
         {
-            // Raft only answers that it needs none.
+            // Raft will simply respond that it needs no snapshot.
             return logger::ignored(self.raw.step(offer));
         }
         let from = self.member(offer.from).filter(|_| offer.term >= raft.term);
@@ -52,7 +55,8 @@ impl Group {
         self.offers += 1;
     }
 
-    /// The leader first. If that is a witness, each of the others in turn.
+    /// Returns the members to fetch from, with the leader first. If the leader is a witness,
+    /// successive fetches start with each of the other members in turn.
     fn sources(&self, leader: &Member) -> Vec<Member> {
         let cluster = self.cluster();
         let others = cluster
@@ -74,9 +78,10 @@ impl Group {
             return;
         };
         let head = head
-            .inspect_err(|error| tracing::warn!(?error, "no snapshot yet"))
+            .inspect_err(|error| tracing::warn!(?error, "could not fetch a snapshot; will retry"))
             .ok();
-        // What it has committed and not handed on yet would be applied in between, too.
+        // Entries that are committed but not yet sent to the state machine would also be applied
+        // before the switch.
         let is_untouched = handed == self.raw.raft.raft_log.committed;
         if let Some(head) = head.filter(|_| is_untouched)
             && let (Some(position), Some(membership)) = (&head.position, &head.membership)
@@ -93,10 +98,10 @@ impl Group {
         self.tell_state(Task::DiscardFetched);
     }
 
-    /// Makes the head say that the snapshot is the state.
+    /// Updates the log head so that the fetched snapshot becomes the current state.
     pub(super) fn adopt_fetched(&mut self) {
         let Some(CatchingUp::Switching(fetched)) = &self.catching_up else {
-            unreachable!("Raft is given no other snapshots than those that were fetched");
+            unreachable!("Raft is only given snapshots that were fetched");
         };
         let log = self.raw.mut_store();
         let position = fetched.position.clone().unwrap_or_default();
@@ -108,15 +113,15 @@ impl Group {
         self.out.members.send_replace(self.members().clone());
     }
 
-    /// That head is durable.
+    /// Switches the state machine to the snapshot, once the updated log head is durable.
     pub(super) fn switch(&mut self, index: u64) {
-        tracing::info!(zone = &*self.out.zone, index, "a snapshot is installed");
+        tracing::info!(zone = &*self.out.zone, index, "installed a snapshot");
         self.catching_up = None;
         self.raw.advance_apply_to(index);
         self.tell_state(Task::Switch(index));
     }
 
-    /// The state as of the entries that its task was given so far.
+    /// Requests a snapshot that covers the entries sent to the state machine task so far.
     pub(crate) fn snapshot(&mut self, reply: oneshot::Sender<Result<SnapshotParts>>) {
         if let Err(error) = self.rows() {
             return drop(reply.send(Err(error)));
@@ -130,12 +135,13 @@ impl Group {
                 reply,
             }),
             _ => drop(reply.send(Err(Error::unavailable(
-                "this node is catching up itself; ask again",
+                "this node is still catching up and cannot provide a snapshot; retry later",
             )))),
         }
     }
 
-    /// Raft sends nothing more to a node that it has offered a snapshot, until it is told what became of that.
+    /// Periodically reports pending snapshots as failed. Raft sends nothing more to a member that
+    /// it has offered a snapshot until the outcome is reported.
     pub(super) fn offer_snapshots_again(&mut self) {
         if !self.ticks.is_multiple_of(ELECTION_TICKS as u64) {
             return;
@@ -151,7 +157,8 @@ impl Group {
         }
     }
 
-    /// Whether it leads a node that answers, and lacks entries that could go.
+    /// Returns whether this leader has a reachable follower that still needs entries which could be
+    /// compacted.
     pub(super) fn has_laggard(&self) -> bool {
         let mut followers = self.raw.raft.prs().iter();
         self.serves()

@@ -1,4 +1,5 @@
-//! A group's part in comparing the nodes.
+//! The Raft group's part in a consistency check: holding the rows to be compared, and quarantining
+//! this member.
 
 use std::sync::Arc;
 
@@ -6,7 +7,8 @@ use nexus_kernel::{Error, MetastoreSnapshot, Result};
 
 use super::{ELECTION_TICKS, Group};
 
-/// How long the rows of a check wait to be asked for. Meanwhile their store reuses no room.
+/// How many ticks the snapshot for a check is held if it is not requested. Meanwhile the store
+/// cannot reuse freed space.
 const CHECKED_TICKS: u64 = 200;
 
 impl Group {
@@ -29,13 +31,15 @@ impl Group {
             .take_if(|(at, ..)| *at == index)
             .ok_or_else(|| {
                 Error::unavailable(
-                    "this node has not kept the rows that are to be compared; check again",
+                    "this node no longer has the snapshot for the consistency check; run \
+                     the check again",
                 )
             })?;
         Ok(rows)
     }
 
-    /// It stops for good, once it could answer who has said so.
+    /// Quarantines this member permanently. It stops after a delay that lets it respond to the
+    /// request.
     pub(crate) fn quarantine(&mut self) {
         self.raw.mut_store().head.is_quarantined = true;
         self.write(false, Vec::new());
@@ -52,6 +56,8 @@ impl Group {
 
 pub(super) fn quarantined() -> Error {
     Error::corrupt(
-        "this node is quarantined: its metastore differs from that of the others; keep its folder to find out why, remove the node, and have a new folder join",
+        "this node is quarantined because its metastore differs from those of the other \
+         members; keep its data folder for diagnosis, remove the node, and join again \
+         with an empty folder",
     )
 }

@@ -1,4 +1,4 @@
-//! The log in memory, which is where Raft reads it.
+//! The in-memory copy of the Raft log, from which Raft reads entries.
 
 use std::collections::VecDeque;
 
@@ -7,12 +7,12 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::wire::{Head, Position, SnapshotHead};
 
-/// What an entry takes beside its data.
+/// The memory that an entry takes in addition to its data.
 const ENTRY_BYTES: usize = 128;
 
 pub(super) struct Entries {
     pub(super) head: Head,
-    /// From the one after the compacted index on.
+    /// The entries that follow the compacted index.
     entries: VecDeque<Entry>,
     bytes: usize,
 }
@@ -45,7 +45,7 @@ impl Entries {
             .ok_or(StorageError::Compacted)? as usize)
     }
 
-    /// In place of those from the first one's index on.
+    /// Appends entries, replacing any existing ones from the first new index onwards.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         if let Some(entry) = entries.first() {
             let replaced = self.entries.drain((entry.index - self.first()) as usize..);
@@ -55,7 +55,7 @@ impl Entries {
         self.entries.extend(entries.iter().cloned());
     }
 
-    /// Lets the oldest go, until `bytes` are left and no further than `index`.
+    /// Drops the oldest entries until at most `bytes` remain, but none after `index`.
     pub(super) fn compact(&mut self, index: u64, bytes: usize) {
         while self.bytes > bytes
             && let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= index)
@@ -65,7 +65,7 @@ impl Entries {
         }
     }
 
-    /// A snapshot takes the place of all.
+    /// Drops all entries, because a snapshot replaces them.
     pub(super) fn clear(&mut self, index: u64, term: u64) {
         (self.entries, self.bytes) = Default::default();
         (self.head.compacted_index, self.head.compacted_term) = (index, term);
@@ -96,7 +96,8 @@ impl Storage for Entries {
         let (bytes_max, mut bytes) = (max_size.into().unwrap_or(u64::MAX), 0);
         let wanted = self.entries.range(self.place(low)?..self.place(high)?);
         let fitting = wanted.take_while(|entry| {
-            // Counted as Raft does, which takes fewer than fit for all there are.
+            // Count sizes exactly as Raft does. If fewer entries are returned than would fit, Raft
+            // assumes that there are no more.
             bytes += u64::from(protobuf::Message::compute_size(*entry));
             bytes <= bytes_max || entry.index == low
         });
@@ -122,7 +123,8 @@ impl Storage for Entries {
         Ok(self.head.compacted_index + self.entries.len() as u64)
     }
 
-    /// It only says how far the log is gone. Who gets it fetches the state by itself, unless that is empty.
+    /// Returns a snapshot that only states how far the log is compacted. The recipient fetches the
+    /// state separately, unless the state is empty.
     fn snapshot(&self, _: u64, _: u64) -> raft::Result<Snapshot> {
         let mut snapshot = Snapshot::default();
         let about = snapshot.mut_metadata();

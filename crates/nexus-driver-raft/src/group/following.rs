@@ -1,8 +1,10 @@
-//! The group of a zone beside the root zone. It is led by the node that leads that, and has the same members.
+//! Leadership and membership of non-root zones. Such a zone is led by the root zone's leader and
+//! has the same members.
 //!
-//! So it needs no timer to miss a leader, and no heartbeats to keep one: it holds an election when that node asks for it, and
-//! is silent whenever all members have everything. A node whose log is too short to be elected has another stand, which brings it
-//! up to date and hands over.
+//! Its group therefore needs no election timer and no idle heartbeats. It holds an election when
+//! the root zone's leader requests one, and sends nothing while all members are up to date. If that
+//! leader's log is too short to win, it asks another member to campaign, which brings it up to date
+//! and then transfers leadership to it.
 
 use nexus_kernel::{Error, Result};
 use raft::StateRole;
@@ -14,25 +16,25 @@ use crate::config::UNHEARD_TICKS;
 use crate::error::not_leading;
 use crate::wire::{Member, Membership, shown};
 
-/// What the root zone's group on the same node knows.
+/// The role and membership of the root zone's group on the same member.
 #[derive(Clone)]
 pub(crate) struct Root {
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) members: watch::Receiver<Membership>,
 }
 
-/// Why a group that has nothing to do ticks, or does not.
+/// The state that decides whether an idle group keeps ticking.
 #[derive(Default)]
 pub(super) struct Rest {
-    /// Something has happened since the last tick.
+    /// Whether the group has received a call since the last tick.
     pub(super) is_stirred: bool,
-    /// Since this node last sought to lead.
+    /// Whether a leader has been heard from since this member last tried to lead.
     pub(super) has_heard_leader: bool,
     is_final: bool,
 }
 
 impl Group {
-    /// Those of the root zone.
+    /// Returns the root zone's membership.
     pub(super) fn cluster(&self) -> Membership {
         match &self.out.root {
             Some(root) => root.members.borrow().clone(),
@@ -40,7 +42,8 @@ impl Group {
         }
     }
 
-    /// In which this node leads the root zone, if this is another.
+    /// Returns the root zone's term, if this is a non-root zone and this member leads the root
+    /// zone.
     pub(super) fn root_term(&self) -> Option<u64> {
         match &*self.out.root.as_ref()?.role.borrow() {
             Role::Leads(term) => Some(term.number),
@@ -48,7 +51,7 @@ impl Group {
         }
     }
 
-    /// The other node that leads the root zone.
+    /// Returns the root zone's leader, if that is another member.
     fn due_leader(&self) -> Option<u64> {
         match &*self.out.root.as_ref()?.role.borrow() {
             Role::Follows(leader) => Some(leader.id),
@@ -56,7 +59,7 @@ impl Group {
         }
     }
 
-    /// No term outlasts the one of the root zone that it began in.
+    /// Steps down if the root zone's term in which this term began has ended.
     pub(super) fn resign_with_root(&mut self) {
         let is_over = self.leading.as_ref().is_some_and(|leading| {
             leading.term == self.raw.raft.term && leading.root_term != self.root_term()
@@ -66,7 +69,8 @@ impl Group {
         }
     }
 
-    /// Raft would have a node stand that is no voter, or whose last entries are not stored, and panic if it won.
+    /// Starts an election if that is safe. Raft would let a non-voter or a member with unpersisted
+    /// entries campaign, and would panic if it won.
     pub(super) fn stand(&mut self) {
         let raft = &self.raw.raft;
         let is_stored = raft.raft_log.persisted == raft.raft_log.last_index();
@@ -75,7 +79,9 @@ impl Group {
         }
     }
 
-    /// One more try of this node to lead; the term, once it does. A term is lent once, so that who gets it finds nothing under way.
+    /// Makes one attempt to become the leader, and returns the term once this member leads. Each
+    /// term has at most one `Leadership` that serves clients (`lends`), so no earlier proposal is
+    /// in flight.
     pub(crate) fn seek_to_lead(&mut self, round: usize, lends: bool) -> Option<Term> {
         if lends && self.leading.as_ref().is_some_and(|leading| leading.is_lent) {
             self.resign();
@@ -89,7 +95,7 @@ impl Group {
             return Some(term.clone());
         }
         if std::mem::take(&mut self.rest.has_heard_leader) && round > 0 {
-            // It is about to hand over.
+            // The current leader is about to transfer leadership to this member.
             return None;
         }
         let mut others = self.cluster().members;
@@ -113,7 +119,7 @@ impl Group {
         self.out.network.send(other, self.letter(message));
     }
 
-    /// Whether a leader has nothing to tell that node.
+    /// Returns whether the leader has nothing to send to member `id`.
     pub(super) fn is_settled(&self, id: u64) -> bool {
         let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
         let has_all = raft.prs().get(id).is_some_and(|progress| {
@@ -131,7 +137,7 @@ impl Group {
             || self.checked.is_some()
     }
 
-    /// Whether it has to tick.
+    /// Returns whether the group needs to tick.
     pub(crate) fn is_awake(&self) -> bool {
         let is_unsettled = || {
             let mut members = self.members().members.iter();
@@ -144,7 +150,7 @@ impl Group {
                     || self.leading.is_some() && is_unsettled())
     }
 
-    /// Whether it has never taken part in a term.
+    /// Returns whether this replica has never taken part in a term.
     pub(crate) fn is_blank(&self) -> bool {
         self.raw.raft.term == 0
     }
@@ -153,7 +159,7 @@ impl Group {
         self.rest.is_stirred = true;
     }
 
-    /// If nothing is on its way to the disk, it ticks no more, and may be stopped.
+    /// Stops ticking if no disk write is pending. Returns true if the replica may now be stopped.
     pub(crate) fn come_to_rest(&mut self) -> bool {
         self.rest.is_final = !self.has_work() && !self.raw.has_ready();
         self.rest.is_final
@@ -176,7 +182,10 @@ impl Group {
         }
         let voters = self.members().voters();
         if voters.clone().filter(|id| !self.is_unheard(*id)).count() <= voters.count() / 2 {
-            tracing::warn!(zone = &*self.out.zone, "too few members of a zone answer");
+            tracing::warn!(
+                zone = &*self.out.zone,
+                "a quorum of the zone's members is unreachable; stepping down as leader"
+            );
             return self.resign();
         }
         self.raw.tick();
@@ -184,7 +193,7 @@ impl Group {
             self.follow_members();
         }
         if let Some(leader) = self.due_leader() {
-            // An error says that it does not vote or answer yet.
+            // An error means that the root zone's leader is not yet a reachable voter in this zone.
             drop(self.hand_over(Some(leader)));
         }
     }
@@ -195,7 +204,8 @@ impl Group {
         id != self.id() && self.ticks - heard > UNHEARD_TICKS
     }
 
-    /// One step towards the cluster's members. What this node knows of them may be old, and so never takes a step back.
+    /// Proposes one change towards the root zone's membership. The local copy of that membership
+    /// may be stale, so this never reverses an earlier change.
     fn follow_members(&mut self) {
         let (cluster, mut next) = (self.cluster(), self.members().clone());
         let outgoing = cluster.outgoing();
@@ -214,12 +224,12 @@ impl Group {
         }
     }
 
-    /// Whether the members are as the root zone needs them, and those that answer know it. Unless newcomers are to `vote`, it is
-    /// enough that they have caught up.
+    /// Returns whether this zone's membership matches `goal` and the reachable members have
+    /// committed it. If `vote` is false, new members only need to have caught up.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if it does not lead, or a node that is to vote does not answer.
+    /// `Unavailable` if this member is not the leader, or if a future voter is unreachable.
     pub(crate) fn has_reached(&mut self, goal: &Goal, vote: bool) -> Result<bool> {
         if !self.serves() {
             return Err(not_leading());
@@ -238,8 +248,8 @@ impl Group {
                 .get(id)
                 .is_some_and(|progress| progress.committed_index >= members.index);
             if !votes && self.is_unheard(id) {
-                let message =
-                    "a node that is to have a zone does not answer; start it, or remove it first";
+                let message = "a member that must replicate the zone is unreachable; start it, or \
+                     remove it first";
                 return Err(Error::unavailable(message).with("node", shown(id)));
             }
             is_reached &= match votes {

@@ -1,4 +1,4 @@
-//! What only a leader does: beginning a term, and proposing.
+//! The leader's side of a Raft group: starting a term and proposing entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,39 +17,43 @@ use crate::error::not_leading;
 use crate::state::Outcome;
 use crate::wire::{Member, shown};
 
-/// A time in which this node leads.
+/// A term in which this member is the leader.
 #[derive(Clone)]
 pub(crate) struct Term {
     pub(crate) number: u64,
     pub(crate) rows: Arc<dyn Metastore>,
-    /// Before `rows` change by anything that was not proposed in it.
+    /// Cancelled before `rows` is changed by any entry that was not proposed in this term.
     pub(crate) ended: CancellationToken,
 }
 
-/// Somebody who waits for an entry. Dropped, they are told that its outcome is unknown.
+/// A caller that waits for its entry to be applied. If this is dropped, the caller gets an "outcome
+/// unknown" error.
 pub(crate) struct Proposal {
     pub(crate) reply: oneshot::Sender<Result<Outcome>>,
-    /// Its share of the memory for entries that are not applied yet.
+    /// The entry's share of the memory budget for unapplied entries.
     pub(crate) _room: OwnedSemaphorePermit,
 }
 
 pub(super) struct Leading {
     pub(super) term: u64,
-    /// The tick at which it began.
+    /// The tick at which the term began.
     pub(super) since: u64,
     pub(super) began: Instant,
-    /// That one may be elected at any time from then on.
+    /// Whether a leadership transfer has begun. The successor may then be elected at any time, so
+    /// the lease is void.
     pub(super) has_chosen_successor: bool,
-    /// Of another zone: the root zone's term that it began in, if this node led that; whether somebody serves clients by it.
+    /// Non-root zones only: the root zone's term in which this term began, if this member led the
+    /// root zone. `is_lent` records whether a `Leadership` serves clients in this term.
     pub(super) root_term: Option<u64>,
     pub(super) is_lent: bool,
-    /// And who may get a vote here before it has one there.
+    /// Non-root zones only: the members that may become voters here before they vote in the root
+    /// zone.
     pub(super) may_vote: Vec<u64>,
-    /// Of the root zone.
+    /// Used only in the root zone.
     pub(super) alignment: Alignment,
-    /// The state has to reach this entry before anybody is served.
+    /// The entry that the state machine must apply before any client is served.
     first: u64,
-    /// None until it has.
+    /// `None` until `first` has been applied. Dropping the guard ends the term.
     served: Option<DropGuard>,
     gathered: Vec<(Bytes, Proposal)>,
     proposed: BTreeMap<u64, Proposal>,
@@ -58,7 +62,7 @@ pub(super) struct Leading {
 impl Drop for Leading {
     fn drop(&mut self) {
         for (_, proposal) in self.gathered.drain(..) {
-            // An error says that nobody waits any more.
+            // Sending fails only if the caller has stopped waiting.
             let _ = proposal.reply.send(Err(not_leading()));
         }
     }
@@ -115,9 +119,14 @@ impl Group {
         let term = raft.term;
         match &role {
             _ if self.out.root.is_some() => {}
-            Role::Leads(_) => tracing::info!(term, "this node leads"),
+            Role::Leads(_) => tracing::info!(term, "this node is now the leader"),
             Role::Follows(Member { id, address, .. }) => {
-                tracing::info!(leader = shown(*id), address, term, "this node follows");
+                tracing::info!(
+                    leader = shown(*id),
+                    address,
+                    term,
+                    "this node is now a follower"
+                );
             }
             Role::Nobody => tracing::info!(term, "this node knows of no leader"),
         }
@@ -132,7 +141,8 @@ impl Group {
         self.leading.as_mut().filter(|leading| leading.term == term)
     }
 
-    /// Whether it leads, and has committed in its term: only then does it know all members.
+    /// Returns whether this member is the leader and has committed an entry in its term. Only then
+    /// does it know the current membership.
     pub(super) fn serves(&self) -> bool {
         let leading = self.leading.as_ref();
         let raft = &self.raw.raft;
@@ -147,10 +157,11 @@ impl Group {
         }
     }
 
-    /// All in one message to each follower, and one flush.
+    /// Proposes all queued commands together, with one message to each follower and one flush.
     pub(super) fn propose_gathered(&mut self) {
         let raft = &mut self.raw.raft;
-        // While it hands over, they wait: for the end of the term, or for that to be given up.
+        // During a leadership transfer, proposals wait until the term ends or the transfer is
+        // abandoned.
         let leading = self
             .leading
             .as_mut()

@@ -1,4 +1,4 @@
-//! What Raft has to say, in the node's log.
+//! Forwards the log messages of the `raft` crate to `tracing`.
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record};
 
@@ -6,10 +6,11 @@ pub(super) fn logger() -> Logger {
     Logger::root(Tracing, slog::o!())
 }
 
-/// Raft refuses what comes from strangers or at the wrong time; who needs it asks again.
+/// Logs and ignores an error from Raft, which rejects messages from unknown members or at the wrong
+/// time. The sender retries if it needs to.
 pub(super) fn ignored(stepped: raft::Result<()>) {
     if let Err(error) = stepped {
-        tracing::debug!(%error, "Raft has dropped a message");
+        tracing::debug!(%error, "Raft dropped a message");
     }
 }
 

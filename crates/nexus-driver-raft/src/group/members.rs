@@ -1,6 +1,8 @@
-//! Who belongs to the cluster. It changes by one node at a time, which is safe without a joint configuration.
+//! Cluster membership changes. Membership changes by one member at a time, which is safe without
+//! joint consensus.
 //!
-//! Each change answers whether it is so already. If not, it is on its way or has to wait for another: ask again.
+//! Each change function returns whether the change is complete. If it returns false, the change is
+//! in progress or is waiting for another, and the caller calls it again.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
@@ -15,7 +17,7 @@ use crate::wire::{self, Member, MemberStatus, Membership, Status, shown};
 const MEMBERS_MAX: usize = 9;
 
 impl Group {
-    /// Whether a node has said something lately.
+    /// Returns whether member `id` has been heard from recently.
     pub(super) fn answers(&self, id: u64) -> bool {
         let heard = self.heard.get(&id);
         id == self.id() || heard.is_some_and(|heard| self.ticks - heard <= ELECTION_TICKS as u64)
@@ -50,13 +52,13 @@ impl Group {
         }
     }
 
-    /// The others that have blobs to give, of those that this node hears.
+    /// Returns the other members that store blobs and have been heard from recently.
     pub(crate) fn answering_keepers(&self) -> Vec<Member> {
         let is_there = |member: &&Member| member.id != self.id() && self.answers(member.id);
         self.members().keepers().filter(is_there).cloned().collect()
     }
 
-    /// A node that keeps blobs, votes, and lacks this entry.
+    /// Returns a voter that stores blobs and does not yet have entry `index`.
     pub(crate) fn keeper_without(&self, index: u64) -> Option<Member> {
         let mut keepers = self.members().keepers();
         keepers
@@ -72,13 +74,14 @@ impl Group {
         self.declining.contains(&id) || id == self.id() && self.declines()
     }
 
-    /// From now on it leads only where no other can. Says whether it has ceased to.
+    /// Marks this member as drained, so that it leads only when no other can. Returns true once it
+    /// is not the leader.
     pub(crate) fn drain(&mut self) -> bool {
         self.is_drained = true;
         self.leading.is_none()
     }
 
-    /// Lets a node in that does not vote yet, and uses its invitation up.
+    /// Adds a member as a learner, and marks its invitation as used.
     pub(crate) fn admit(&mut self, new: Member, invitation: Bytes) -> Result<bool> {
         let (id, address) = (new.id, &new.address);
         let mut next = self.members_to_change()?;
@@ -87,7 +90,8 @@ impl Group {
         }
         if next.invitations.contains(&invitation) || next.removed.contains(&id) {
             return Err(Error::denied(
-                "this invitation was used already; make one for each node, with `nexus-node cluster invite`",
+                "the invitation has already been used; create one for each node with \
+                 `nexus-node cluster invite`",
             ));
         }
         if let Some(other) = next
@@ -95,14 +99,15 @@ impl Group {
             .iter()
             .find(|member| member.address == *address)
         {
-            let message = "a member has this address; if the new node takes its place, remove it first: nexus-node cluster remove ID";
+            let message = "another member already has this address; to replace that member, remove it \
+                 first with `nexus-node cluster remove ID`";
             return Err(Error::conflict(message)
                 .with("address", address)
                 .with("member", shown(other.id)));
         }
         if next.members.len() >= MEMBERS_MAX {
             return Err(Error::conflict(
-                "a cluster has nine members at most; remove one first",
+                "a cluster can have at most nine members; remove one first",
             ));
         }
         next.members.push(Member {
@@ -114,15 +119,17 @@ impl Group {
         Ok(false)
     }
 
-    /// Under load a node that has caught up is always a few entries behind.
+    /// Returns whether member `id` has nearly caught up. Under load, even a healthy member is
+    /// always a few entries behind.
     pub(super) fn is_near(&self, id: u64) -> bool {
         let committed = self.raw.raft.raft_log.committed.saturating_sub(100);
         let compacted = self.raw.store().head.compacted_index;
         self.matched(id) >= committed.max(compacted).max(self.members().index)
     }
 
-    /// Gives a vote to a node that has caught up. In another zone than the root zone, once it has in all: a zone that needs its
-    /// vote would be lost with it, while the root zone does not.
+    /// Promotes a learner that has caught up to a voter. A non-root zone waits until the learner
+    /// has caught up in every zone. Otherwise losing the new member could cost that zone its quorum
+    /// while the root zone keeps its own.
     pub(super) fn promote(&mut self) {
         let is_due = |id: &u64| {
             let cluster = self.cluster();
@@ -144,7 +151,11 @@ impl Group {
             match self.are_zones_ready(&next) {
                 Ok(true) => self.propose_members(ConfChangeType::AddNode, id, &next),
                 Ok(false) => {}
-                Err(error) => tracing::warn!(node = shown(id), ?error, "a node does not vote yet"),
+                Err(error) => tracing::warn!(
+                    node = shown(id),
+                    ?error,
+                    "cannot promote the learner to a voter yet"
+                ),
             }
         }
     }
@@ -168,7 +179,8 @@ impl Group {
         let has_keeper = next
             .keepers()
             .any(|member| member.votes && self.answers(member.id));
-        // A new leader has not heard from all that answer, and removing a leader makes one.
+        // A new leader has not yet heard from every reachable member, and removing a leader always
+        // produces a new one.
         let is_new = self
             .leading
             .as_ref()
@@ -177,18 +189,20 @@ impl Group {
             return Ok(false);
         }
         if answering <= voters / 2 {
-            let message = "without this node too few would answer to go on; bring others back or add one first";
+            let message = "removing this node would leave too few reachable voters for a quorum; start \
+                 the other members or add one first";
             return Err(Error::conflict(message)
                 .with("voters left", voters)
                 .with("answering", answering));
         }
         if !has_keeper {
             return Err(Error::conflict(
-                "without this node only witnesses would answer, which have no files; add another node first",
+                "removing this node would leave only witnesses reachable, and witnesses \
+                 store no files; add another node first",
             ));
         }
         if id == self.id() {
-            // Its successor removes it.
+            // The next leader removes this member.
             return self.hand_over(None);
         }
         if !voted || self.are_zones_ready(&next)? {
@@ -197,7 +211,7 @@ impl Group {
         Ok(false)
     }
 
-    /// Removes a node that is leaving, once the other zones have.
+    /// Removes a leaving member from the root zone once the other zones have removed it.
     pub(super) fn see_off(&mut self) {
         let Some(id) = self.members().leaving().next().filter(|_| self.serves()) else {
             return;
@@ -206,11 +220,16 @@ impl Group {
         match self.are_zones_ready(&next) {
             Ok(true) => self.propose_members(ConfChangeType::RemoveNode, id, &next),
             Ok(false) => {}
-            Err(error) => tracing::warn!(node = shown(id), ?error, "a node is not removed yet"),
+            Err(error) => tracing::warn!(
+                node = shown(id),
+                ?error,
+                "cannot remove the leaving member yet"
+            ),
         }
     }
 
-    /// Has that node lead, or the one that has most of the log.
+    /// Transfers leadership to member `to`, or with `None` to the eligible member with the longest
+    /// log.
     pub(crate) fn hand_over(&mut self, to: Option<u64>) -> Result<bool> {
         let members = self.members_to_change()?;
         if to == Some(self.id()) {
@@ -225,7 +244,10 @@ impl Group {
             .filter(|id| to.is_none_or(|to| to == *id))
             .max_by_key(|id| self.matched(*id));
         let successor = successor.ok_or_else(|| {
-            Error::conflict("only a node that votes, answers and is neither a witness nor drained can take over; `nexus-node cluster status` tells which do")
+            Error::conflict(
+                "leadership can only be transferred to a reachable voter that is neither a \
+                 witness nor drained; see `nexus-node cluster status`",
+            )
         })?;
         if self.raw.raft.lead_transferee.is_none() {
             self.raw.transfer_leader(successor);
@@ -258,23 +280,24 @@ impl Group {
         }
     }
 
-    /// By a committed entry, unless the head has it from before a restart.
+    /// Applies a committed membership change, unless the log head already included it before a
+    /// restart.
     pub(super) fn change_members(&mut self, entry: &Entry) -> Result<()> {
         if entry.index <= self.members().index {
             return Ok(());
         }
-        let failed = || unreadable("a change of the members");
+        let failed = || unreadable("a membership change");
         let change =
             ConfChange::parse_from_bytes(&entry.data).map_err(|why| failed().because(why))?;
         let membership = Membership {
             index: entry.index,
-            ..wire::decode("the members", entry.context.clone())?
+            ..wire::decode("the membership", entry.context.clone())?
         };
         self.raw
             .apply_conf_change(&change)
             .map_err(|why| failed().because(why))?;
         if self.out.root.is_none() {
-            tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the members have changed");
+            tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the cluster's membership has changed");
         }
         self.out.members.send_replace(membership.clone());
         self.raw.mut_store().head.membership = Some(membership);

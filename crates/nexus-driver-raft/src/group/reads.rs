@@ -1,7 +1,9 @@
-//! Making sure that a node's state has all that was committed, before it is read.
+//! Linearizable reads, using Raft's read index: confirming that a member has applied every
+//! committed entry before its state is read.
 //!
-//! The leader asks a quorum whether it still leads, and a follower asks the leader; the answer is an index, which the state has to
-//! reach. One round is under way at a time, for all who had asked when it began.
+//! The leader checks with a quorum that it still leads, and a follower queries the leader. The
+//! result is an index that the state machine must reach. One round is in flight at a time, and it
+//! serves every caller that was waiting when it began.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,15 +19,17 @@ use tokio::time::Instant;
 use super::Group;
 use crate::config::LEASE;
 
-/// A follower asks anew after so long. The leader's question is repeated by Raft, with each heartbeat.
+/// A follower repeats its read-index request after this long. Raft itself repeats the leader's
+/// request with each heartbeat.
 const LOST_AFTER: Duration = Duration::from_millis(200);
-/// Most followers' questions that a leader keeps while it has no quorum.
+/// The maximum number of follower requests that a leader queues while it has no quorum.
 const QUESTIONS_MAX: usize = 100_000;
 
-/// Of all groups, so that none that is opened again takes a late answer for its own.
+/// Numbers the rounds of all groups, so that a reopened group cannot mistake a late response for
+/// its own.
 static ROUNDS: AtomicU64 = AtomicU64::new(0);
 
-/// The latest moment of which a node's state is known to have all that was committed by then.
+/// The latest instant for which this member is known to have applied everything committed by then.
 #[derive(Clone, Default)]
 pub(crate) struct Confirmed(Arc<Mutex<Option<Instant>>>);
 
@@ -40,17 +44,20 @@ impl Confirmed {
     }
 }
 
-/// How a leader knows that it still leads.
+/// How a leader verifies that it is still the leader.
 #[derive(Clone, Copy)]
 pub(crate) enum Proof {
     Quorum,
-    /// No other can have been elected so soon after the last quorum, if clocks run at about one speed. Else by a quorum.
+    /// Relies on the leader lease: no other member can have been elected so soon after the last
+    /// quorum, provided that clocks run at about the same speed. Falls back to a quorum when the
+    /// lease has expired.
     Lease,
-    /// The asker sees to that afterwards.
+    /// Skips verification, because the caller verifies afterwards.
     Later,
 }
 
-/// Dropped, one here is told that nothing was confirmed.
+/// A caller that waits for a read index. If a local caller's entry is dropped, its confirmation
+/// fails.
 enum Asker {
     Here(oneshot::Sender<()>),
     Follower(Box<Message>),
@@ -62,7 +69,7 @@ struct Round {
     askers: Vec<Asker>,
 }
 
-/// An index that the state has yet to reach.
+/// A read index that the state machine has not reached yet.
 struct Awaited {
     index: u64,
     confirms: Option<Instant>,
@@ -71,7 +78,7 @@ struct Awaited {
 
 #[derive(Default)]
 pub(super) struct Reads {
-    /// The term and the leader that all this is of.
+    /// The term and the leader to which the other fields belong.
     under: (u64, u64),
     gathered: Vec<Asker>,
     round: Option<Round>,
@@ -85,7 +92,8 @@ impl Reads {
 }
 
 impl Group {
-    /// Answers once this node is known to have led in that term after this call. Else `reply` is dropped.
+    /// Replies once this member is known to have been the leader in `term` after this call.
+    /// Otherwise `reply` is dropped.
     pub(crate) fn confirm(&mut self, term: u64, proof: Proof, reply: oneshot::Sender<()>) {
         if self.leading_in(term).is_none() {
             return;
@@ -95,18 +103,21 @@ impl Group {
             Proof::Lease if self.holds_lease() => {}
             Proof::Lease | Proof::Quorum => return self.reads.gathered.push(Asker::Here(reply)),
         }
-        // A follower may have shown what is committed already.
+        // Wait for the commit index, because a follower may already have served the committed
+        // entries to a client.
         self.await_state(self.raw.raft.raft_log.committed, None, vec![reply]);
     }
 
-    /// The same of a follower's state.
+    /// Replies once this follower has applied everything that was committed before this call.
+    /// Otherwise `reply` is dropped.
     pub(crate) fn confirm_as_follower(&mut self, reply: oneshot::Sender<()>) {
         if self.leading.is_none() && self.raw.raft.leader_id != raft::INVALID_ID {
             self.reads.gathered.push(Asker::Here(reply));
         }
     }
 
-    /// Only the root zone's followers refuse their votes for a while, and not to one whom the leader has chosen.
+    /// Returns whether the leader lease is valid. Only the root zone's followers withhold their
+    /// votes after a heartbeat, and they do not withhold them from a chosen successor.
     fn holds_lease(&self) -> bool {
         let leading = self
             .leading
@@ -120,7 +131,9 @@ impl Group {
         })
     }
 
-    /// Raft could answer it too, but would take a late heartbeat for a question that came twice as the answer to others.
+    /// Queues a follower's read-index request. Raft could handle the request itself, but if it
+    /// arrived twice, Raft would count a late heartbeat response for it as confirming other
+    /// requests.
     pub(super) fn take_question(&mut self, question: Message) {
         match self.serves() && self.reads.gathered.len() < QUESTIONS_MAX {
             true => self
@@ -147,7 +160,7 @@ impl Group {
         }
     }
 
-    /// The node that was asked does not lead.
+    /// Abandons the current round, because the member that was queried is not the leader.
     pub(super) fn take_refusal(&mut self, refusal: &Message) {
         let context = refusal.entries.first().map(|entry| &entry.data[..]);
         self.reads
@@ -217,7 +230,7 @@ impl Group {
         replies: Vec<oneshot::Sender<()>>,
     ) {
         let awaited = &mut self.reads.awaited;
-        // Of a state that stands still, askers give up.
+        // If the state machine has stalled, callers time out; drop their entries.
         while awaited
             .pop_front_if(|old| old.replies.iter().all(oneshot::Sender::is_closed))
             .is_some()
@@ -241,7 +254,7 @@ impl Group {
                 self.out.confirmed.note(moment);
             }
             for reply in reached.replies {
-                // An error says that nobody waits any more.
+                // Sending fails only if the caller has stopped waiting.
                 let _ = reply.send(());
             }
         }

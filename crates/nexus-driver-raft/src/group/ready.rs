@@ -1,4 +1,5 @@
-//! Carrying out what Raft has decided, in the order that it needs.
+//! Handles Raft's `Ready` batches: persisting entries, sending messages and applying committed
+//! entries, in the order that Raft requires.
 
 use nexus_kernel::Result;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -7,26 +8,26 @@ use raft::{Ready, StateRole};
 use super::{Group, Task};
 use crate::network::Letter;
 
-/// A round of Raft that waits for the disk.
+/// A `Ready` batch that is waiting for its log writes to become durable.
 pub(super) struct Unwritten {
     number: u64,
-    /// The count of writes that it needs.
+    /// The number of log writes that must be durable first.
     writes: u64,
     changes_vote: bool,
-    /// They promise what is being written.
+    /// Messages that may be sent only after the writes are durable.
     messages: Vec<Message>,
     snapshot: Option<u64>,
 }
 
 impl Group {
-    /// After anything has happened.
+    /// Processes everything that Raft has pending. Call it after every event.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for an entry that cannot be read, and of a node that is quarantined.
+    /// `Corrupt` if an entry cannot be decoded or this member is quarantined.
     pub(crate) fn advance(&mut self) -> Result<()> {
         self.check_quarantine()?;
-        // First, so that a term has ended before its state changes by the entries of another.
+        // This comes first, so that a term ends before entries from another term change its state.
         self.note_role();
         self.propose_gathered();
         self.confirm_gathered();
@@ -57,8 +58,8 @@ impl Group {
         if ready.must_sync() {
             self.write(snapshot.is_some(), entries);
         }
-        // A lone voter leads at once. Were its entries sent before its term is stored, a crash could make it send
-        // others under the same term.
+        // A sole voter becomes the leader immediately. If it sent entries before its term was
+        // persisted, it could crash and then send different entries in the same term.
         let is_term_stored =
             !changes_vote && !self.unwritten.iter().any(|round| round.changes_vote);
         let (mut now, mut messages) = (Vec::new(), Vec::new());
@@ -69,7 +70,8 @@ impl Group {
         })
         .extend(ready.take_messages());
         for message in ready.take_persisted_messages() {
-            // It promises nothing of the log, and the leader resigns without it.
+            // A heartbeat response promises nothing about the log, and the leader steps down if it
+            // is delayed.
             let is_urgent = message.get_msg_type() == MessageType::MsgHeartbeatResponse;
             (if is_urgent { &mut now } else { &mut messages }).push(message);
         }
@@ -88,7 +90,7 @@ impl Group {
         self.hand_to_state(committed)
     }
 
-    /// So many more writes are durable.
+    /// Records that `writes` more log writes are durable.
     pub(crate) fn written(&mut self, writes: u64) {
         self.written += writes;
         self.moved[0] = self.ticks;
@@ -129,7 +131,8 @@ impl Group {
         }
     }
 
-    /// How far all voters that are no witnesses have the log, as a leader knows it.
+    /// Returns the last committed entry that every voter except the witnesses has, or 0 if this
+    /// member is not the leader.
     fn least_kept(&self) -> u64 {
         let (raft, voters) = (
             &self.raw.raft,
@@ -140,7 +143,9 @@ impl Group {
         least.map_or(0, |least| least.min(raft.raft_log.committed))
     }
 
-    /// Raft probes anew at each answer to a heartbeat, and each round of confirming is one: thousands a second.
+    /// Returns whether the same append was already sent in this tick. Raft probes again after each
+    /// heartbeat response, and every read-index round is a heartbeat, so there can be thousands a
+    /// second.
     fn repeats(&mut self, append: &Message) -> bool {
         let sent = [self.ticks, append.term, append.index];
         !append.entries.is_empty() && self.appended.insert(append.to, sent) == Some(sent)

@@ -1,5 +1,6 @@
-//! Finding out whether all nodes have the same. Rows are compared as of one entry of the log, and who differs from most is
-//! quarantined. Blobs say by their names what they should be, so each node mends its own from the others.
+//! The consistency check between members. Rows are compared at one log entry, and a member that
+//! differs from the majority is quarantined. Blobs are named by their hashes, so each member
+//! verifies its own blobs and repairs them from the other members.
 
 use std::time::Duration;
 
@@ -35,18 +36,19 @@ impl Host {
                 .unwrap_or_default();
             for zone in others.into_iter().chain([ROOT.to_owned()]) {
                 if let Err(error) = self.check(&zone).await {
-                    tracing::warn!(zone, ?error, "a zone is not checked today");
+                    tracing::warn!(zone, ?error, "the daily consistency check of a zone failed");
                 }
             }
         }
     }
 
-    /// Of the leader: what each node that has files finds.
+    /// Runs a consistency check from the leader, and returns the findings of each member that
+    /// stores files.
     pub(crate) async fn check(&self, zone: &str) -> Result<Vec<Finding>> {
         let root = self.leads().ok_or_else(not_leading)?;
         let led = self.lead(&root, zone, false).await?;
         let Outcome::Check(index) = led.propose(What::Check(Check {})).await? else {
-            unreachable!("a check comes to nothing else");
+            unreachable!("a check entry always has a check outcome");
         };
         let keepers: Vec<_> = self.root.members.borrow().keepers().cloned().collect();
         let examining = keepers.into_iter().map(async |member| {
@@ -82,7 +84,7 @@ impl Host {
                 zone,
                 node = member.address,
                 index,
-                "the metastore of a node differs from that of others"
+                "a member's metastore differs from those of the other members"
             );
             found.is_quarantined =
                 common.is_some() && self.root.network.quarantine(member).await.is_ok();
@@ -120,7 +122,7 @@ impl Host {
                     zone,
                     ?error,
                     node = other.address,
-                    "blobs are not compared with those of a node"
+                    "could not compare blobs with another member"
                 );
             }
         }
@@ -140,7 +142,7 @@ impl Host {
 async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &Pace) -> Result<Bytes> {
     let (mut pages, mut hasher) = (RowPages::of(rows), blake3::Hasher::new());
     while let Some(page) = pages.next().await? {
-        // The rows one after the other, wherever pages end.
+        // Pages encode as their rows concatenated, so the hash does not depend on page boundaries.
         let bytes = page.encode_to_vec();
         hasher.update(&bytes);
         pace.after(bytes.len()).await;
@@ -149,7 +151,8 @@ async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &Pace) -> Result<Bytes
     Ok(Bytes::copy_from_slice(hasher.finalize().as_bytes()))
 }
 
-/// It writes past the log. At worst it brings back a blob that was just collected, which the next collection takes.
+/// Verifies and repairs this member's blobs. Repairs bypass the Raft log. At worst one restores a
+/// blob that was just garbage-collected, and the next collection deletes it again.
 struct Scrub {
     replica: Replica,
     sources: Sources,
@@ -172,7 +175,7 @@ impl Scrub {
                     tracing::error!(
                         zone = &*self.replica.zone,
                         key = name.key,
-                        "a blob is damaged, and no node has it whole"
+                        "a blob is damaged, and no reachable member has an intact copy"
                     );
                     self.found.lost += 1;
                 }
@@ -204,7 +207,7 @@ impl Scrub {
         }
     }
 
-    /// Says whether another node had it.
+    /// Replaces a blob with another member's copy. Returns whether an intact copy was found.
     async fn mend(&mut self, key: &str, mode: PutMode) -> Result<bool> {
         let Some(data) = self.sources.intact_blob(key).await else {
             return Ok(false);
@@ -218,7 +221,7 @@ impl Scrub {
         tracing::warn!(
             zone = &*self.replica.zone,
             key,
-            "a blob that was damaged or missing is mended from another node"
+            "repaired a damaged or missing blob from another member"
         );
         self.found.mended += 1;
         Ok(true)

@@ -1,4 +1,5 @@
-//! Opening and closing the zones beside the root zone. Each has one task that does its errands in turn, and ends when it is closed.
+//! Opens and closes the replicas of non-root zones on demand. Each zone has one task, which handles
+//! the zone's requests in order and ends when the zone is closed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,19 +21,19 @@ use crate::network::Letter;
 use crate::replica::{Replica, Tasks};
 use crate::wire::{Head, Membership};
 
-/// For so long after a zone did not open, letters for it are dropped.
+/// After a zone fails to open, Raft messages for it are dropped for this long.
 const DEAF_FOR: Duration = Duration::from_millis(100);
 
 pub(super) enum Errand {
     Deliver(Box<Letter>, String),
-    /// The root zone has another leader, or other members.
+    /// The root zone's leader or membership has changed.
     Stir,
     Hold(oneshot::Sender<Result<Replica>>),
     Found(oneshot::Sender<Result<()>>),
     Erase(oneshot::Sender<Result<()>>),
 }
 
-/// Ends when a zone fails.
+/// Dispatches requests to the task of each zone. Returns only when a zone fails.
 pub(super) async fn keep_all(
     host: Host,
     mut errands: UnboundedReceiver<(Arc<str>, Errand)>,
@@ -98,7 +99,7 @@ impl Keeper {
         Ok(self)
     }
 
-    /// None once it is closed, and nothing is asked.
+    /// Returns the next request, or `None` once the zone is closed and no request is waiting.
     async fn next(&mut self) -> Result<Option<Errand>> {
         while let Some(Open {
             replica,
@@ -118,7 +119,7 @@ impl Keeper {
                 }
             }
         }
-        // It looks into the inbox before it looks at the time.
+        // `timeout_at` polls the inbox before it checks the deadline.
         Ok(timeout_at(self.deaf_until, self.inbox.recv())
             .await
             .ok()
@@ -136,12 +137,16 @@ impl Keeper {
             return;
         }
         match self.opened().await {
-            // That its sender was removed, the root zone tells it.
+            // The error is ignored, because the root zone notifies a sender that was removed.
             Ok(open) => open
                 .replica
                 .tell(|group| drop(group.receive(letter, address))),
             Err(error) => {
-                tracing::warn!(?error, from = address, "a message for a zone is dropped");
+                tracing::warn!(
+                    ?error,
+                    from = address,
+                    "dropped a Raft message because its zone could not be opened"
+                );
                 self.deaf_until = Instant::now() + DEAF_FOR;
             }
         }
@@ -166,7 +171,8 @@ impl Keeper {
             ..
         } = self.host.root.clone();
         if !Log::exists(&*disk.log(), &self.zone).await? {
-            // It has never promised anything, so it may vote at once. Rows and members come with a snapshot.
+            // This replica has never voted or acknowledged an entry, so it may vote at once. Its
+            // rows and membership arrive in a snapshot.
             begin_empty(&*disk, &self.zone, self.head(Membership::default()).await?).await?;
         }
         let tuning = Tuning {
@@ -182,13 +188,11 @@ impl Keeper {
         })
     }
 
-    /// For a zone that is listed.
+    /// Returns the initial log head for this zone, which the root zone must list.
     async fn head(&self, membership: Membership) -> Result<Head> {
         let listing = self.host.newest_listing().await?;
         if !listing.zones.iter().any(|listed| **listed == *self.zone) {
-            return Err(Error::not_found(
-                "the cluster has no such zone, or no longer",
-            ));
+            return Err(Error::not_found("the zone does not exist in this cluster"));
         }
         Ok(Head {
             id: self.host.id,
@@ -205,10 +209,12 @@ impl Keeper {
             self.host.root.members.borrow().members.clone(),
         );
         if Log::exists(&*disk.log(), &self.zone).await? {
-            // It was asked for before it was founded, and has heard of nobody.
+            // A blank log is allowed: the zone was requested before it was founded, and has heard
+            // from no other member.
             let replica = self.opened().await?.replica.clone();
             if !replica.ask(|group| Ok(group.is_blank())).await? {
-                return Err(Error::conflict("this zone was begun already").with("zone", &self.zone));
+                return Err(Error::conflict("the zone's Raft group already exists")
+                    .with("zone", &self.zone));
             }
             self.stop().await;
         }
@@ -226,7 +232,8 @@ impl Keeper {
         self.opened().await.map(drop)
     }
 
-    /// The log goes last: by it a zone is found again after a crash.
+    /// Deletes the zone's stores and then its Raft log. The log is deleted last, because it is how
+    /// a half-erased zone is found after a crash.
     async fn erase(&mut self) -> Result<()> {
         self.stop().await;
         let disk = &self.host.root.disk;

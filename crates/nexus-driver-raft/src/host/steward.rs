@@ -1,4 +1,5 @@
-//! Keeping the zones in line with the root zone: their members, that these have all of them, and that they exist.
+//! Background tasks that reconcile the other zones with the root zone. They propagate membership
+//! changes, bring lagging members up to date, and erase destroyed zones.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +20,8 @@ const ZONES_AT_ONCE: usize = 8;
 const TIDY_EVERY: Duration = Duration::from_secs(10);
 
 impl Host {
-    /// While this node leads, brings all zones to the members that the root zone's group asks for.
+    /// While this member is the leader, brings every zone to the membership that the root zone's
+    /// group requests.
     pub(super) async fn align_zones(self) -> Result<()> {
         loop {
             let root = self.leadership().await;
@@ -53,7 +55,7 @@ impl Host {
 
     async fn align(&self, root: &Leadership, zone: &str, goal: &Goal, vote: bool) -> Result<()> {
         let led = match self.lead(root, zone, false).await {
-            // It was destroyed meanwhile.
+            // The zone has been destroyed in the meantime.
             Err(error) if error.kind() == Kind::NotFound => return Ok(()),
             led => led?,
         };
@@ -70,7 +72,8 @@ impl Host {
         }
     }
 
-    /// While this node leads, wakes the zones of which a node has missed something. Led, they bring it up to date.
+    /// While this member is the leader, opens each zone whose log differs between members. Once
+    /// such a zone has a leader, Raft brings the lagging members up to date.
     pub(super) async fn wake_uneven(self) -> Result<()> {
         loop {
             sleep(TIDY_EVERY).await;
@@ -81,7 +84,7 @@ impl Host {
                     .iter()
                     .map(|zone| self.lead(&root, zone, false))
                     .collect();
-                // Those that fail are uneven the next time too.
+                // A zone that fails is still uneven in the next round, and is retried then.
                 stream::iter(waking)
                     .buffer_unordered(ZONES_AT_ONCE)
                     .count()
@@ -120,7 +123,8 @@ impl Host {
         Ok(logs)
     }
 
-    /// Erases this node's part of the zones that were destroyed, also while it was away.
+    /// Erases this member's copies of destroyed zones, including those destroyed while it was
+    /// offline.
     pub(super) async fn erase_unlisted(self) -> Result<()> {
         loop {
             sleep(TIDY_EVERY).await;
@@ -128,20 +132,24 @@ impl Host {
             if own.is_empty() {
                 continue;
             }
-            // Else there is no leader now.
+            // The listing fails if there is currently no leader.
             let Ok(listing) = self.newest_listing().await else {
                 continue;
             };
             let listed = BTreeSet::from_iter(&listing.zones);
             for (zone, head) in own {
-                // An older listing may not have it yet.
+                // A listing that is older than the zone does not include it.
                 if listing.before < head.listed_at || listed.contains(&zone) {
                     continue;
                 }
                 match self.erase(&zone).await {
-                    Ok(()) => tracing::info!(zone, "a zone that was destroyed is erased"),
+                    Ok(()) => tracing::info!(zone, "erased a destroyed zone"),
                     Err(error) => {
-                        tracing::warn!(zone, ?error, "a zone that was destroyed is not erased yet");
+                        tracing::warn!(
+                            zone,
+                            ?error,
+                            "could not erase a destroyed zone; will retry"
+                        );
                     }
                 }
             }

@@ -1,4 +1,5 @@
-//! Transactions through the log, reads from this node's rows.
+//! The leader's metastore. Transactions go through the Raft log, and reads are served from the
+//! local rows.
 
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ impl Replicated {
         &*self.leader.term.rows
     }
 
-    /// Waits until this node's rows are so fresh.
+    /// Waits until the local rows satisfy `freshness`.
     async fn reach(&self, freshness: Freshness) -> Result<()> {
         match freshness {
             Freshness::Linearizable if self.confirms => self.leader.confirm().await,
@@ -81,7 +82,8 @@ impl Metastore for Replicated {
                     if key[..] == POSITION =>
                 {
                     return Err(Error::invalid(
-                        "the greatest key is the cluster's own; use another",
+                        "the highest possible row key is reserved for the cluster; use \
+                         another key",
                     ));
                 }
                 Op::Delete(_) | Op::DeleteRange(_) => deletes = true,
@@ -98,7 +100,7 @@ impl Metastore for Replicated {
             .await?
         {
             Outcome::Commit(commit) => Ok(commit),
-            other => unreachable!("a transaction came to {other:?}"),
+            other => unreachable!("unexpected outcome of a transaction: {other:?}"),
         }
     }
 
@@ -113,7 +115,7 @@ impl Metastore for Replicated {
             .lasting(changed.unwrap_or_else(|| Err(not_leading())))
     }
 
-    /// All that is visible is durable.
+    /// Every visible commit is already durable in the Raft log.
     async fn sync(&self) -> Result<Revision> {
         self.barrier.pass().await?;
         self.leader.lasting(revision_of(self.rows()).await)
@@ -122,7 +124,9 @@ impl Metastore for Replicated {
     async fn scrub(&self) -> Result<Vec<String>> {
         let mut remains = self.leader.lasting(self.rows().scrub().await)?;
         remains.push(
-            "the cluster's log, and the freed space, SQL tables and search caches of the other members, may keep the data".into(),
+            "the data may remain in the cluster's Raft log, and in the freed space, SQL \
+             tables and search caches of the other members"
+                .into(),
         );
         Ok(remains)
     }
@@ -138,7 +142,8 @@ impl Metastore for Replicated {
 
     async fn restore(&self, _: RestoreStep) -> Result<()> {
         Err(Error::unsupported(
-            "a running cluster is not restored into; import into a new data folder, and begin a cluster with that",
+            "cannot restore into a running cluster; import into a new data folder, and \
+             start a cluster from that folder",
         ))
     }
 

@@ -1,4 +1,5 @@
-//! Puts and deletes through the log, reads from this node's blobs.
+//! The leader's object store. Puts and deletes go through the Raft log, and reads are served from
+//! the local blobs.
 
 use std::fs::File;
 use std::ops::Range;
@@ -19,7 +20,8 @@ use crate::state::Outcome;
 use crate::wire::PutBlob;
 use crate::wire::command::What;
 
-/// A blob is one entry. The filesystem's have 4 MiB.
+/// The maximum size of a blob, which must fit in one log entry. The filesystem's blobs are at most
+/// 4 MiB.
 const BLOB_BYTES_MAX: usize = 32 << 20;
 
 pub(super) struct Replicated {
@@ -37,7 +39,7 @@ impl Replicated {
         }
     }
 
-    /// Waits until all that is committed by now is on the disk of every node that keeps blobs.
+    /// Waits until every entry committed so far is on the disk of every voter that stores blobs.
     async fn on_all(&self) -> Result<()> {
         let (replica, begun) = (&self.leader.replica, Instant::now());
         let index = replica.ask(|group| Ok(group.committed())).await?;
@@ -47,7 +49,8 @@ impl Replicated {
                 .await,
         )? {
             if begun.elapsed() > ON_ALL_WITHIN {
-                let message = "contents of this zone are to be on all nodes, and one does not take them; start it, or remove it";
+                let message = "this zone requires its file contents on all members, but one member has \
+                     not stored them; start that member, or remove it";
                 return Err(Error::unavailable(message).with("node", late.address));
             }
             sleep(TICK.min(begun.elapsed() / 2 + TICK / 50)).await;
@@ -73,9 +76,10 @@ impl ObjectStore for Replicated {
         options: PutOptions,
     ) -> Result<PutOutcome> {
         let data = read_body(body, BLOB_BYTES_MAX).await?.ok_or_else(|| {
-            Error::limit("a blob of a cluster has 32 MiB at most; split it").with("key", key)
+            Error::limit("a blob in a cluster can be at most 32 MiB; split it").with("key", key)
         })?;
-        // Also if this node has it: that may be garbage, which the others have deleted.
+        // Propose the put even if this member has the blob. The local copy may be garbage that the
+        // other members have deleted.
         let if_absent = options.mode == PutMode::IfAbsent;
         self.leader.check_room()?;
         let put = PutBlob {
@@ -86,7 +90,7 @@ impl ObjectStore for Replicated {
         match self.leader.propose(What::PutBlob(put)).await? {
             Outcome::Put(outcome) if self.waits_for_all => self.on_all().await.map(|()| outcome),
             Outcome::Put(outcome) => Ok(outcome),
-            other => unreachable!("a put came to {other:?}"),
+            other => unreachable!("unexpected outcome of a put: {other:?}"),
         }
     }
 
@@ -113,7 +117,7 @@ impl ObjectStore for Replicated {
             .await?
         {
             Outcome::Deleted(was_there) => Ok(was_there),
-            other => unreachable!("a delete came to {other:?}"),
+            other => unreachable!("unexpected outcome of a delete: {other:?}"),
         }
     }
 
@@ -141,7 +145,7 @@ impl ObjectStore for Replicated {
         self.leader.lasting(self.own.scrub().await)
     }
 
-    /// All that was answered is durable.
+    /// Every acknowledged change is already durable in the Raft log.
     async fn sync(&self) -> Result<()> {
         Ok(())
     }

@@ -1,7 +1,8 @@
-//! The way of a client's connection to the node that serves: as it is, or through a tunnel.
+//! Routes client connections to the leader: directly if this member is the leader, and otherwise
+//! through a tunnel.
 //!
-//! The node at a tunnel's end says with one byte that it serves. Until then nothing of the client is read, so that the
-//! connection can still go elsewhere.
+//! The member at the far end of a tunnel sends one byte to signal that it is serving. Nothing is
+//! read from the client before then, so the connection can still be routed elsewhere.
 
 use std::io;
 use std::pin::pin;
@@ -21,10 +22,10 @@ use crate::credentials::TUNNEL;
 use crate::group::Role;
 use crate::wire::Member;
 
-/// How long a connection waits for there to be a leader: several elections.
+/// How long a connection waits for a leader. This allows for several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(10);
-/// How long a tunnel outlasts its leader, for the last answers.
+/// How long a tunnel stays open after its leader has changed, so that the last responses arrive.
 const GRACE: Duration = Duration::from_millis(500);
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -47,7 +48,7 @@ impl Doors {
         }
     }
 
-    /// New clients are sent elsewhere from now on.
+    /// Refuses new clients from now on, so that they use another member.
     pub(super) fn drain(&self) {
         self.is_drained.store(true, Ordering::Relaxed);
     }
@@ -56,14 +57,15 @@ impl Doors {
         self.is_drained.load(Ordering::Relaxed)
     }
 
-    /// This node serves, until the receiver is dropped.
+    /// Returns the queue of connections for this member to serve. It serves until the receiver is
+    /// dropped.
     pub(crate) fn open(&self) -> mpsc::Receiver<Box<dyn Connection>> {
         let (queue, connections) = mpsc::channel(1);
         *self.own.lock() = Some(queue);
         connections
     }
 
-    /// A place among the connections that this node serves, if it does.
+    /// Reserves a slot in the connection queue, if this member is serving.
     async fn place(&self) -> Option<mpsc::OwnedPermit<Box<dyn Connection>>> {
         let queue = self.own.lock().clone()?;
         queue.reserve_owned().await.ok()
@@ -71,7 +73,7 @@ impl Doors {
 
     pub(super) async fn take_tunnel(&self, mut tunnel: impl Connection) -> io::Result<()> {
         let mut role = self.role.clone();
-        // A new leader takes a moment to open the zone.
+        // A new leader needs a moment to open the zone.
         while !matches!(*role.borrow_and_update(), Role::Follows(_)) {
             if let Some(place) = self.place().await {
                 tunnel.write_u8(1).await?;
@@ -79,7 +81,8 @@ impl Doors {
                 place.send(Box::new(tunnel));
                 break;
             }
-            // Until then the other end only ever closes.
+            // The other end sends nothing before the ready byte, so a completed read means that it
+            // has closed.
             if timeout(RETRY_AFTER, tunnel.read_u8()).await.is_ok() {
                 break;
             }
@@ -91,7 +94,10 @@ impl Doors {
         if self.is_drained() {
             return Err((
                 client,
-                Error::unavailable("this node is drained until it is started again; ask another"),
+                Error::unavailable(
+                    "this node is drained until it is restarted; use another member of the \
+                     cluster",
+                ),
             ));
         }
         let end = Instant::now() + PATIENCE;
@@ -103,7 +109,8 @@ impl Doors {
                     () = self.leads_no_longer(&leader) => None,
                 };
                 if let Some(Ok(tunnel)) = dialing {
-                    // A leader that stands still would keep its clients waiting.
+                    // Close the tunnel when the leader changes, because a hung leader would keep
+                    // its clients waiting.
                     tokio::select! {
                         () = join(client, tunnel) => {}
                         () = async { self.leads_no_longer(&leader).await; sleep(GRACE).await } => {}
@@ -116,8 +123,8 @@ impl Doors {
             }
             sleep(RETRY_AFTER).await;
         }
-        let message = "the cluster has no leader that this node reaches; more than half of its nodes have to run and reach each other: \
-                       see `nexus-node cluster status`";
+        let message = "this node cannot reach a leader; a majority of the cluster's voters must be \
+             running and connected; see `nexus-node cluster status`";
         Err((client, Error::unavailable(message)))
     }
 
@@ -132,13 +139,14 @@ impl Doors {
 
     async fn leads_no_longer(&self, leader: &Member) {
         let is_other = |role: &Role| !matches!(role, Role::Follows(known) if known.id == leader.id);
-        // An error says that the replica has stopped, which is the same.
+        // An error means that the replica has stopped, which is treated as a change of leader.
         drop(self.role.clone().wait_for(is_other).await);
     }
 }
 
-/// Until the leader has said all. It may answer and close while the client still sends, so that direction ends nothing: what it
-/// cannot deliver is let pass by.
+/// Relays data in both directions until the leader has finished sending. The leader may respond and
+/// close while the client is still sending, so a failure in that direction does not end the relay,
+/// and the undeliverable data is discarded.
 async fn join(client: impl Connection, tunnel: impl Connection) {
     let ((mut asks, hears), (answers, takes)) = (split(client), split(tunnel));
     let mut up = pin!(async {
@@ -152,7 +160,8 @@ async fn join(client: impl Connection, tunnel: impl Connection) {
     }
 }
 
-/// An error is an end like any other, and each side learns of it so.
+/// Copies `from` to `to`, then shuts `to` down. An error is treated as the end of the stream, and
+/// the other side sees it as such.
 async fn pour(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
     let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
     while let Ok(piece @ [_, ..]) = from.fill_buf().await {

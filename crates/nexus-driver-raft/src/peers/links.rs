@@ -1,4 +1,4 @@
-//! What a node sends to the others.
+//! Outgoing connections to the other members: the gRPC implementation of `Network`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,26 +24,26 @@ use crate::wire::{
     BlobName, BlobOfZone, Delivery, Examination, Finding, Listing, LogEnds, Member, Nothing, ZoneId,
 };
 
-/// Most messages that wait for one node. Raft sends again what is dropped.
+/// The maximum number of messages in each queue for one member. Raft resends dropped messages.
 const WAITING_MAX: usize = 4096;
-/// Most bytes of entries among them. A larger message waits alone.
+/// The maximum bytes of entries queued for one member. A larger message is queued alone.
 const WAITING_BYTES_MAX: u32 = 64 << 20;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// With its share of the memory for that.
+/// A queued message with its share of the memory budget.
 type Waiting = (Delivery, OwnedSemaphorePermit);
 
 pub(crate) struct Links {
     dialer: Dialer,
     own_address: String,
     links: Mutex<HashMap<u64, Link>>,
-    /// Told when the others say that this node was removed.
+    /// Receives an error when another member reports that this member was removed.
     removed: mpsc::Sender<Error>,
 }
 
 struct Link {
     peer: Peer,
-    /// Entries have a stream of their own, so that no heartbeat waits behind megabytes of them.
+    /// Entries have their own stream, so that heartbeats never wait behind megabytes of data.
     entries: mpsc::Sender<Waiting>,
     others: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
@@ -86,7 +86,8 @@ impl Links {
     }
 }
 
-/// With an address, the log says when that node cannot be reached.
+/// Streams queued messages to one member, and reconnects after a failure. If `address` is given,
+/// failures are logged.
 async fn deliver(
     mut peer: Peer,
     waiting: mpsc::Receiver<Waiting>,
@@ -98,7 +99,7 @@ async fn deliver(
         let Some((first, _)) = waiting.lock().await.recv().await else {
             return;
         };
-        // The connection may hold on to the stream for a while after the call has ended.
+        // The connection may keep the stream for a while after the call has ended.
         let (ended, rest) = (CancellationToken::new(), Arc::clone(&waiting));
         let is_open = ended.clone();
         let messages: BoxStream<'static, Delivery> = Box::pin(async_stream::stream! {
@@ -127,7 +128,7 @@ async fn deliver(
     }
 }
 
-/// Boxed here, where the compiler can tell that it is `Send` (rust-lang/rust#102211).
+/// Boxes the call here, where the compiler can prove that it is `Send` (rust-lang/rust#102211).
 fn call<'a>(
     peer: &'a mut Peer,
     messages: BoxStream<'static, Delivery>,
@@ -152,7 +153,7 @@ impl Network for Links {
             ) {
                 let message = message
                     .write_to_bytes()
-                    .expect("it has no required fields")
+                    .expect("a Raft message has no required fields")
                     .into();
                 place.send((
                     Delivery {

@@ -1,4 +1,5 @@
-//! What a node answers the others.
+//! The server on a member's cluster port. It handles requests from other members, client tunnels
+//! and requests to join.
 
 use std::collections::VecDeque;
 use std::io;
@@ -38,7 +39,8 @@ use crate::wire::{
     Listing, LogEnds, Member, NodeId, Nothing, SnapshotPart, Status, Welcome, ZoneId, shown,
 };
 
-/// Most connections at a time of those who have shown no certificate, and how long each may last.
+/// The maximum number of concurrent connections that have presented no certificate. The next
+/// constant limits how long each may last.
 const STRANGERS_MAX: usize = 256;
 const STRANGER_FOR: Duration = Duration::from_secs(10);
 const JOIN_BYTES_MAX: usize = 1024;
@@ -54,14 +56,15 @@ pub(crate) struct Port {
 }
 
 impl Port {
-    /// Its connections end with it.
+    /// Accepts connections until the future is dropped, which also closes them.
     pub(crate) async fn serve(self, listener: TcpListener) -> Result<()> {
         let acceptor = TlsAcceptor::from(Arc::new(self.credentials.server()?));
         let (mut newest, mut connections) = (VecDeque::new(), JoinSet::new());
         loop {
             match listener.accept().await {
                 Ok((stream, from)) => {
-                    // The oldest make way, so that those who hold connections open keep no member out.
+                    // Evict the oldest unauthenticated connection, so that idle connections cannot
+                    // lock members out.
                     let stranger = CancellationToken::new();
                     newest.push_front(stranger.clone().drop_guard());
                     newest.truncate(STRANGERS_MAX);
@@ -70,9 +73,10 @@ impl Port {
                     connections.spawn(async move {
                         match answering.await {
                             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                                tracing::warn!(%from, %error, "refused who is of another cluster or version");
+                                tracing::warn!(%from, %error, "refused a connection from a different cluster or an \
+                                     incompatible version");
                             }
-                            ended => tracing::debug!(%from, ?ended, "a connection between nodes has ended"),
+                            ended => tracing::debug!(%from, ?ended, "a connection between members has ended"),
                         }
                     });
                 }
@@ -178,7 +182,7 @@ impl JoiningService for Port {
             .err()
             .filter(|error| error.kind() != nexus_kernel::Kind::Unavailable)
         {
-            tracing::warn!(node, address, %error, "refused a node that asked to join");
+            tracing::warn!(node, address, %error, "refused a node's request to join");
         }
         reply(welcome)
     }
@@ -193,7 +197,7 @@ impl ZoneTransportService for Port {
         while let Some(delivery) = deliveries.message().await? {
             let message = Message::parse_from_carllerche_bytes(&delivery.message);
             let message =
-                message.map_err(|why| Error::invalid("this is no message of Raft").because(why));
+                message.map_err(|why| Error::invalid("invalid Raft message").because(why));
             let letter = Letter {
                 zone: delivery.zone.into(),
                 message: message.map_err(to_status)?,

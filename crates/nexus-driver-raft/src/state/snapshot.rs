@@ -1,8 +1,9 @@
-//! The state of one node, for another that is behind the log.
+//! Sends and receives snapshots, for members that need entries which have been compacted.
 //!
-//! The rows are those of one entry, and come into a new store. The blobs are of any moment since: the entries after the
-//! snapshot put them right. Only those travel that a node lacks, and it deletes none: what the other does not have, it
-//! may have lost. Those that were deleted meanwhile are garbage, which a later collection takes.
+//! The rows are those at one log entry, and are loaded into a new metastore. The blobs may be from
+//! any later moment, and replaying the entries after the snapshot makes them consistent. The
+//! recipient fetches only the blobs that it lacks. It deletes none, because the sender may have
+//! lost a blob. Blobs that were deleted in the meantime remain as garbage until a later collection.
 
 use std::sync::Arc;
 
@@ -26,10 +27,11 @@ const PAGE: usize = 10_000;
 const PAGE_BYTES: usize = 4 << 20;
 const BLOBS_AT_ONCE: usize = 8;
 
-/// All rows but the position, page by page.
+/// Iterates in pages over all rows except the position row.
 pub(crate) struct RowPages {
     rows: Arc<dyn MetastoreSnapshot>,
-    /// The last key so far; none at the end. No key comes right after one of the greatest length, so a page begins with it.
+    /// The last key returned, or `None` at the end. A key of maximum length has no immediate
+    /// successor, so the next scan starts at this key and skips it.
     last: Option<Bytes>,
 }
 
@@ -60,7 +62,8 @@ impl RowPages {
     }
 }
 
-/// Some of those after a key; with an empty one, the first. None at the end.
+/// Returns one page of the blob names after the key `after`, or the first page if `after` is empty.
+/// An empty page marks the end.
 pub(crate) async fn blob_names(objects: &dyn ObjectStore, after: &str) -> Result<Vec<BlobName>> {
     let after = (!after.is_empty())
         .then(|| ObjectKey::new(after))
@@ -74,7 +77,8 @@ pub(crate) async fn blob_names(objects: &dyn ObjectStore, after: &str) -> Result
 }
 
 impl State {
-    /// `term` is that of the last entry, and `membership` as of it.
+    /// Streams a snapshot of this state. `term` and `membership` are those at the last applied
+    /// entry.
     pub(crate) async fn snapshot(
         &self,
         term: u64,
@@ -108,7 +112,8 @@ impl State {
             .boxed())
     }
 
-    /// Brings another node's rows into the next generation, and its blobs into this one's, durably.
+    /// Fetches another member's rows into the next generation of the metastore and its blobs into
+    /// the local object store, and makes both durable.
     pub(crate) async fn fetch(&self, sources: &Sources) -> Result<SnapshotHead> {
         let (mut parts, pace) = (sources.snapshot().await?, Pace::new());
         let mut next = async || {
@@ -153,12 +158,12 @@ impl State {
     }
 
     async fn fetch_blob(&self, sources: &Sources, pace: &Pace, name: BlobName) -> Result<()> {
-        // All that ever changes under a name is a part of an upload, which grows.
+        // The only blob that changes under the same key is a part of an upload, and it only grows.
         let own = self.blobs.store.head(&ObjectKey::new(&*name.key)?).await;
         if own.is_ok_and(|own| own.size >= name.size) {
             return Ok(());
         }
-        // Else an entry after the snapshot has deleted it.
+        // If the blob is missing, an entry after the snapshot has deleted it.
         if let Some(data) = sources.blob(&name.key).await? {
             pace.after(data.len()).await;
             self.blobs.put(&name.key, data, PutMode::Overwrite).await?;
@@ -166,7 +171,8 @@ impl State {
         Ok(())
     }
 
-    /// Copies the rows into the next generation, which goes on so many revisions later. Answers with which.
+    /// Copies the rows into the next generation, whose revision is higher by `revisions`. Returns
+    /// the new revision.
     pub(crate) async fn leap(&self, revisions: u64) -> Result<u64> {
         let revision = self.sync().await? + revisions;
         let staged = self
@@ -197,7 +203,7 @@ impl State {
         self.disk.discard_state(self.generation + 1).await
     }
 
-    /// Goes on with what was fetched, which the log says by now is the state as of `index`.
+    /// Switches to the fetched generation, which the Raft log now records as the state at `index`.
     pub(crate) async fn switch(&mut self, index: u64) -> Result<()> {
         self.end_view().await;
         (self.rows, self.position) =
@@ -208,7 +214,7 @@ impl State {
     }
 }
 
-/// The next generation, while it is filled.
+/// The next generation of the metastore, while it is being filled.
 struct Staged {
     rows: Arc<dyn Metastore>,
     position: Position,
@@ -217,7 +223,7 @@ struct Staged {
 impl Staged {
     async fn step(&self, step: RestoreStep) -> Result<()> {
         match self.position.revision {
-            // A store in which nothing was committed has no rows, and takes no restore.
+            // A store at revision 0 has no rows, and cannot be restored.
             0 => Ok(()),
             _ => self.rows.restore(step).await,
         }

@@ -1,4 +1,4 @@
-//! A node's rows for somebody who reads them while entries are applied.
+//! `View`, through which a follower reads its rows while the state machine applies entries to them.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,16 +10,17 @@ use super::State;
 
 pub(crate) struct View {
     pub(crate) rows: Arc<dyn Metastore>,
-    /// Before `rows` change by anything that the observer has not followed.
+    /// Cancelled before `rows` is changed by anything that the observer has not followed.
     pub(crate) ended: CancellationToken,
-    /// The rows as they were then, on which reads that are under way go on. Missing if the store had no snapshot to give.
+    /// A snapshot of the rows when the view ended, which reads in progress continue on. It is unset
+    /// if the store could not take a snapshot.
     pub(crate) last: OnceLock<Arc<dyn MetastoreSnapshot>>,
-    /// Held during each commit, so that none slips past a new observer.
+    /// The lock is held during each commit, so that a new observer misses none.
     pub(crate) observer: Mutex<Option<Arc<dyn CommitObserver>>>,
 }
 
 impl State {
-    /// The one before it ends.
+    /// Creates a view and ends the previous one.
     pub(crate) async fn view(&mut self) -> Arc<View> {
         self.end_view().await;
         let view = Arc::new(View {

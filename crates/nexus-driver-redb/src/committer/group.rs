@@ -1,4 +1,4 @@
-//! Groups: what must become durable, and what was queued with it, with one flush.
+//! Group commit: transactions that must be durable, and those queued with them, share one flush.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use crate::memtable::Memtable;
 use crate::queue::{Request, Waiting};
 use crate::recent::TxnIds;
 
-/// What a group comes to before anybody sees it.
+/// The result of evaluating a group, before it becomes visible.
 struct Group {
-    /// One for each transaction, in order.
+    /// The outcome of each transaction, in order.
     verdicts: Vec<Verdict>,
     changes: Memtable,
     ids: HashMap<TxnId, Revision>,
     newest: Revision,
     must_sync: bool,
-    /// Whether a relaxed transaction applied.
+    /// Whether a relaxed transaction was applied.
     has_relaxed: bool,
     started: Instant,
 }
 
 impl Committer {
-    /// Commits and answers a group. A failure of the file closes the queue.
+    /// Commits a group and responds to its requests. An I/O error closes the queue.
     pub(super) fn serve(&mut self, group: Vec<Waiting>, place: RunsIn) {
         let _panics = ClosesTheQueueInAPanic(self.queue.clone());
         match self.commit(&group, place) {
@@ -45,7 +45,7 @@ impl Committer {
         }
     }
 
-    /// Makes everything in memory durable, and `changes` on top of it.
+    /// Writes all memtables, and then `changes`, durably to the file.
     pub(super) fn write(
         &mut self,
         changes: &Memtable,
@@ -91,7 +91,7 @@ impl Committer {
             ids: &ids,
             newest,
             reserved,
-            // Somebody waits for it.
+            // Skip the second flush, because a caller is waiting.
             notes_free_pages: false,
         };
         batch.write(&view.opened)
@@ -121,7 +121,8 @@ impl Committer {
         }
         let has_changes = group.newest > self.visible;
         if has_changes || (group.must_sync && self.durable < self.visible) {
-            // A caller found it clean after this group was complete: what it refers to is there.
+            // A caller's thread has already found the barrier clean after taking the group, so
+            // everything that the group refers to is durable.
             if place == RunsIn::Thread {
                 self.barrier.flush().map_err(Failure::Barrier)?;
             }

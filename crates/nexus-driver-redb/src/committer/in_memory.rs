@@ -1,4 +1,4 @@
-//! Relaxed commits: into the active memtable, without the file.
+//! Relaxed commits, which go into the active memtable without writing to the file.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +14,8 @@ use crate::memtable::Memtable;
 use crate::space::DiskSpace;
 
 impl Committer {
-    /// Commits a relaxed transaction of about so many bytes; `None` when that takes a flush.
+    /// Commits a relaxed transaction of about `bytes` bytes. Returns `None` if that would require a
+    /// flush.
     pub(crate) fn commit_in_memory(&mut self, txn: &Txn, bytes: usize) -> Option<Verdict> {
         let _panics = ClosesTheQueueInAPanic(self.queue.clone());
         match self.try_in_memory(txn, bytes) {
@@ -27,8 +28,8 @@ impl Committer {
         }
     }
 
-    /// Commits and answers the relaxed transactions at the head of the queue, and lets those
-    /// between them who want everything durable wait for a flush.
+    /// Commits the relaxed transactions at the head of the queue and responds to them. Any `sync`
+    /// requests among them wait for the next flush.
     pub(crate) fn serve_in_memory(&mut self) {
         while let Some(waiting) = self.queue.take_unhurried() {
             let Some(txn) = waiting.request.txn() else {
@@ -42,7 +43,7 @@ impl Committer {
         }
     }
 
-    /// Refuses what the disk may have no room for, and anything in the middle of a restore.
+    /// Rejects a transaction if the disk may have no space for it, or if a restore is in progress.
     pub(super) fn admit(&mut self, txn: &Txn, now: Instant) -> nexus_kernel::Result<()> {
         let view = self.view.read();
         let view = view.as_ref().expect("only the committer closes the store");
@@ -56,7 +57,7 @@ impl Committer {
         space.admit(txn, &view.below.base)
     }
 
-    /// Leaves what was committed so far to a flush.
+    /// Seals the active memtable and schedules an immediate flush.
     pub(super) fn seal(&mut self, now: Instant) {
         let ids = self.recent.take_fresh(self.visible);
         let mut view = self.view_mut();
@@ -113,8 +114,8 @@ impl Committer {
         )
     }
 
-    /// Whether so many bytes may stay in memory for a while: the disk has room for them, too.
-    /// Seals the active memtable when it is full and the last one is in the file.
+    /// Returns whether `bytes` more may be buffered in memory, which also requires disk space for
+    /// them. Seals the active memtable if it is full and the previous one has been flushed.
     fn makes_room(&mut self, bytes: usize, now: Instant) -> bool {
         if self.visible >= self.reserved || bytes > self.memtable_bytes_max {
             return false;

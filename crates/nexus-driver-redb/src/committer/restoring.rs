@@ -1,4 +1,5 @@
-//! Restores: beside the layers, for there is nothing in them while one is under way.
+//! The committer's part in a restore. Restore steps bypass the memtables, which are empty while a
+//! restore is in progress.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,7 +12,7 @@ use crate::layers::{FileRows, FrozenLayers};
 use crate::restore;
 
 impl Committer {
-    /// Takes a step of a restore. A failure of the file closes the queue.
+    /// Performs one step of a restore. An I/O error closes the queue.
     pub(crate) fn restore(&mut self, step: &RestoreStep) -> nexus_kernel::Result<()> {
         let _panics = ClosesTheQueueInAPanic(self.queue.clone());
         self.queue.check_closed_gracefully()?;

@@ -1,4 +1,5 @@
-//! Replacing the file by a [copy](crate::rewrite) without deleted data. Commits wait meanwhile; reads go on.
+//! Replaces the file with a [copy](crate::rewrite) that contains no deleted data. Commits wait
+//! meanwhile, and reads continue.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +14,8 @@ use crate::memtable::Memtable;
 use crate::{error, rewrite};
 
 impl Committer {
-    /// No flush may be under way. If the copy fails, the store goes on with the old file.
+    /// Rewrites the file. No flush may be in progress. If the copy fails, the store continues with
+    /// the old file.
     pub(crate) fn rewrite(&mut self, config: &RedbConfig) -> Result<()> {
         let _panics = ClosesTheQueueInAPanic(self.queue.clone());
         self.queue.check_closed_gracefully()?;
@@ -26,7 +28,8 @@ impl Committer {
         self.check_room_for_a_copy()?;
         let replaced = self.replace_file(config);
         if let Err(cause) = rewrite::remove_unfinished(&config.path) {
-            tracing::warn!(%cause, "an unfinished copy of the metastore stays until the next start");
+            tracing::warn!(%cause, "could not delete an unfinished copy of the metastore; it will be deleted at \
+                 the next start");
         }
         replaced
     }
@@ -66,7 +69,8 @@ impl Committer {
         view.opened = Arc::new(new);
         view.below = Arc::new(FrozenLayers::from(base));
         drop(view);
-        // A power loss could bring the old file back, so nothing more may be acknowledged.
+        // If this sync fails, a power loss could bring the old file back, so no further commit may
+        // be acknowledged.
         folder
             .sync_all()
             .map_err(|cause| error::io(&cause))

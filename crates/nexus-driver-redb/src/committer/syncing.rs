@@ -1,5 +1,6 @@
-//! Those who wait until what they have seen is durable: they join the next flush, which has no lock on the
-//! committer, so that relaxed commits go on while they wait.
+//! Handles callers of `sync`, which wait until everything visible to them is durable. They share
+//! the next flush. That flush does not hold the committer's lock, so relaxed commits continue while
+//! they wait.
 
 use std::time::Instant;
 
@@ -8,14 +9,14 @@ use nexus_kernel::{Error, Revision};
 use super::Committer;
 use crate::queue::{Request, Waiting};
 
-/// A caller of `sync`, and what was visible when it came.
+/// A waiting caller of `sync`, and the revision that was visible when it called.
 pub(super) struct Syncing {
     visible: Revision,
     waiting: Waiting,
 }
 
 impl Committer {
-    /// Answers when all that is visible now is durable.
+    /// Queues a `sync` request, which completes when everything visible now is durable.
     pub(super) fn wait_for_flush(&mut self, waiting: Waiting) {
         let visible = self.visible;
         self.syncing.push_back(Syncing { visible, waiting });
@@ -23,7 +24,7 @@ impl Committer {
         self.flush_for_syncing();
     }
 
-    /// Answers those whose revisions are durable.
+    /// Responds to the `sync` requests whose revisions are now durable.
     pub(super) fn answer_synced(&mut self) {
         let durable = self.durable;
         while let Some(synced) = self.syncing.pop_front_if(|next| next.visible <= durable) {
@@ -31,7 +32,7 @@ impl Committer {
         }
     }
 
-    /// Lets a flush begin at once if anybody waits for one.
+    /// Schedules an immediate flush if any `sync` request is waiting.
     pub(super) fn flush_for_syncing(&mut self) {
         if !self.syncing.is_empty() {
             self.flush_at = Some(Instant::now());
@@ -39,7 +40,7 @@ impl Committer {
         }
     }
 
-    /// Tells all who wait for a flush that there will be none.
+    /// Fails every waiting `sync` request with `error`.
     pub(super) fn refuse_syncing(&mut self, error: impl Fn() -> Error) {
         for failed in self.syncing.drain(..) {
             failed.waiting.request.refuse(error());
@@ -48,7 +49,7 @@ impl Committer {
 }
 
 impl Request {
-    /// Answers a sync. Who no longer waits does not mind.
+    /// Responds to a `sync` request. It does not matter if the caller has stopped waiting.
     fn synced(self, durable: Revision) {
         if let Self::Sync(answer) = self {
             drop(answer.send(Ok(durable)));

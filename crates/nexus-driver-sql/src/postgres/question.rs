@@ -1,7 +1,8 @@
-//! A question by a role that can only read.
+//! Runs a user's SQL query on PostgreSQL as a read-only role.
 //!
-//! It becomes a cursor by the extended protocol, which takes one statement, and a cursor is a SELECT.
-//! Rows are fetched by the simple protocol, where the server writes every type as text.
+//! The query is declared as a cursor through the extended protocol. That protocol accepts only one
+//! statement, and a cursor must be a SELECT. Rows are fetched through the simple protocol, in which
+//! the server sends every type as text.
 
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ use super::session::{self, Settings};
 use crate::answer::Answer;
 use crate::error::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
 
-/// How much longer than a question may take the server is waited for.
+/// How long to wait for the server beyond the query's own timeout.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Behind a pooler, `DISCARD ALL` also resets what sqlx asks for at the login: the last three.
+/// The settings of a reader's connection. Behind a pooler, `DISCARD ALL` also resets the last
+/// three, which sqlx sets at login.
 const SETTINGS: Settings = &[
     ("cursor_tuple_fraction", "1"),
     ("client_encoding", "UTF8"),
@@ -28,7 +30,8 @@ const SETTINGS: Settings = &[
     ("TimeZone", "UTC"),
 ];
 
-/// Whether the role could change the tables, or reach the server's files; and the process that serves it.
+/// Returns whether the role could change the tables or access the server's files, and the id of its
+/// backend process.
 const WHO_ASKS: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_files'), 'INSERT, UPDATE, DELETE'), false) \
     OR EXISTS (SELECT FROM pg_roles WHERE pg_has_role(oid, 'MEMBER') AND (rolsuper OR rolname LIKE 'pg\\_%\\_server\\_%')), \
     pg_backend_pid()";
@@ -37,7 +40,8 @@ pub(super) struct Reader(PgPool);
 
 impl Reader {
     pub(super) fn new(options: PgConnectOptions) -> Self {
-        // Nothing of a question is left for the next: no setting, no lock, no statement.
+        // Reset the connection, so that no setting, lock or prepared statement carries over to the
+        // next query.
         let pool = session::pool(SETTINGS).after_release(|connection, _| {
             let reset = async {
                 connection.execute("ROLLBACK").await?;
@@ -64,20 +68,23 @@ impl Reader {
         self.connection().await.map(drop)
     }
 
-    /// A connection, and the id of its process on the server.
+    /// Returns a connection and the id of its backend process.
     async fn connection(&self) -> Result<(PoolConnection<Postgres>, i32)> {
         let failed = |error| of_sqlx(&error).with("role", self.role());
         let mut connection = self.0.acquire().await.map_err(failed)?;
         let who = connection.fetch_one(WHO_ASKS).await.map_err(failed)?;
         let is_mighty: bool = who.try_get(0).map_err(failed)?;
         if is_mighty {
-            return Err(Error::denied("the role of `record_reader` may do more than read; name one without any rights: CREATE ROLE nexus_reader LOGIN")
-                .with("role", self.role()));
+            return Err(Error::denied(
+                "the role in `record_reader` has more than read access; use a role without \
+                 privileges: CREATE ROLE nexus_reader LOGIN",
+            )
+            .with("role", self.role()));
         }
         Ok((connection, who.try_get(1).map_err(failed)?))
     }
 
-    /// Dropped, the question is stopped.
+    /// Runs a query. Dropping the future stops the query.
     pub(super) async fn answer(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         let asked = async {
             let (connection, process) = self.connection().await?;
@@ -97,9 +104,10 @@ impl Reader {
     }
 }
 
-/// Ends the process of a question that is dropped: the server does not look at a connection while it works.
+/// A guard that terminates the backend process of a cancelled query, because the server does not
+/// check the connection while it is working.
 struct Running {
-    /// There for as long as the question is not answered.
+    /// Set until the query has completed.
     connection: Option<PoolConnection<Postgres>>,
     process: i32,
     pool: PgPool,
@@ -113,10 +121,12 @@ impl Drop for Running {
         };
         let (pool, process) = (self.pool.clone(), self.process);
         self.runtime.spawn(async move {
-            // Makes room in the pool, and stays open so that no other process gets the id.
+            // Detaching frees the pool slot. The connection stays open so that no other process can
+            // get the same id.
             let _open = connection.detach();
-            // A role may end its own processes ("Server Signaling Functions" in the manual). To cancel
-            // would miss a statement that is still on its way.
+            // A role may terminate its own backends ("Server Signaling Functions" in the PostgreSQL
+            // manual). Cancelling instead would miss a statement that has not reached the server
+            // yet.
             let end = sqlx::query("SELECT pg_terminate_backend($1)").bind(process);
             let cause = match tokio::time::timeout(GRACE, end.execute(&pool)).await {
                 Ok(Ok(_)) => return,
@@ -126,7 +136,7 @@ impl Drop for Running {
             tracing::warn!(
                 process,
                 cause,
-                "a question that was given up could not be stopped; it ends with its timeout"
+                "could not stop a cancelled query; it will end when it times out"
             );
         });
     }
@@ -146,7 +156,7 @@ async fn rows(
         .prepare(AssertSqlSafe(sql).into_sql_str())
         .await?;
     if described.columns().is_empty() {
-        return Ok(Err(does_more_than_read("it answers no rows")));
+        return Ok(Err(does_more_than_read("the statement returns no rows")));
     }
     let columns = described
         .columns()
@@ -158,10 +168,12 @@ async fn rows(
         .execute(sqlx::query(AssertSqlSafe(declare)))
         .await
     {
-        // It was prepared, so its syntax is wrong only for a cursor.
+        // The statement was prepared successfully, so a syntax error means that it cannot be a
+        // cursor.
         Err(sqlx::Error::Database(said)) if said.code().as_deref() == Some("42601") => {
             return Ok(Err(Error::invalid(
-                "a question is one SELECT, and this is another statement; for EXPLAIN or SHOW use psql with the role of `record_reader`",
+                "a query must be a single SELECT; for EXPLAIN or SHOW, use psql with the \
+                 role in `record_reader`",
             )));
         }
         declared => declared?,
@@ -188,7 +200,7 @@ fn cells(row: &PgRow) -> sqlx::Result<Vec<Cell>> {
     cells.collect()
 }
 
-/// Numbers and times as SQLite has them.
+/// Converts numbers, booleans and timestamps to the form that they have in SQLite.
 fn typed(kind: &str, text: &str) -> Option<Cell> {
     let real = || text.parse().ok().map(Cell::Real);
     match kind {
@@ -211,7 +223,7 @@ fn told(error: &sqlx::Error, limits: QueryLimits) -> Error {
     match &*said.code().unwrap_or_default() {
         "57014" => too_slow(limits.time),
         "25006" | "42501" => does_more_than_read(said.message()),
-        // Resources, the operator, the system.
+        // The error classes for insufficient resources, operator intervention and system errors.
         code if ["53", "57", "58"]
             .iter()
             .any(|class| code.starts_with(class)) =>

@@ -1,4 +1,4 @@
-//! Opens and configures sessions with PostgreSQL, directly or through a pooler such as PgBouncer.
+//! Opens and configures PostgreSQL connections, directly or through a pooler such as PgBouncer.
 
 use std::time::Duration;
 
@@ -15,8 +15,9 @@ const PING_WITHIN: Duration = Duration::from_secs(2);
 /// Names and values of run-time parameters.
 pub(crate) type Settings = &'static [(&'static str, &'static str)];
 
-/// sqlx cannot turn on TCP keepalive, so the server sends the probes. They keep load balancers from dropping an idle
-/// connection (Azure's does after four minutes), and end the session of a machine that is gone.
+/// Settings for every connection. sqlx cannot turn on TCP keepalive, so the server sends the
+/// probes. They keep load balancers from dropping an idle connection (Azure's does after four
+/// minutes), and close the connection of a machine that has gone away.
 const COMMON: Settings = &[
     ("client_min_messages", "error"),
     ("tcp_keepalives_idle", "30"),
@@ -29,7 +30,8 @@ const COMMON: Settings = &[
 /// PgBouncer refuses the startup parameters `options` and `extra_float_digits`, or drops them when told to ignore them.
 /// So neither is sent, and [`configure`] applies the settings after the login.
 pub(crate) fn parsed(address: &str) -> Result<PgConnectOptions> {
-    // sqlx would ignore it, and the tables would go to another schema than the URL names.
+    // sqlx would ignore `search_path`, and the tables would be created in a different schema from
+    // the one that the URL names.
     let (_, query) = address.split_once('?').unwrap_or_default();
     if query
         .split('&')
@@ -56,7 +58,7 @@ pub(crate) async fn connect(address: &PgConnectOptions) -> sqlx::Result<PgConnec
         .map_err(|_| timed_out())?
 }
 
-/// Applies `settings`, and those that every session has, in one round trip.
+/// Applies `settings` and the common settings in one round trip.
 pub(crate) async fn configure(session: &mut PgConnection, settings: Settings) -> sqlx::Result<()> {
     let sql: String = (COMMON.iter().chain(settings))
         .map(|(name, value)| format!("SET {name} = '{value}';"))
@@ -67,12 +69,13 @@ pub(crate) async fn configure(session: &mut PgConnection, settings: Settings) ->
         .map(drop)
 }
 
-/// Whether the server still answers. A load balancer may drop a connection without telling either side.
+/// Returns whether the server still responds. A load balancer may drop a connection without
+/// notifying either side.
 pub(crate) async fn is_alive(session: &mut PgConnection) -> bool {
     matches!(timeout(PING_WITHIN, session.ping()).await, Ok(Ok(())))
 }
 
-/// A pool whose connections have `settings`, and are pinged before each use.
+/// Returns the options of a pool whose connections have `settings` and are pinged before each use.
 pub(crate) fn pool(settings: Settings) -> PgPoolOptions {
     PgPoolOptions::new()
         .acquire_timeout(CONNECT_WITHIN + PING_WITHIN)
@@ -83,8 +86,8 @@ pub(crate) fn pool(settings: Settings) -> PgPoolOptions {
         .after_connect(move |session, _| Box::pin(configure(session, settings)))
 }
 
-/// Refuses an address that leads to a pooler in transaction or statement mode, where locks and settings would pass from
-/// one client to another. `failed` translates what the server says.
+/// Rejects a URL that leads to a pooler in transaction or statement mode, where locks and settings
+/// would pass from one client to another. `failed` converts the server's errors.
 ///
 /// Such a pooler gives two clients the same server process, or one client different processes. Which of the two happens
 /// depends on the order in which it reuses idle connections, so both are checked.
@@ -120,7 +123,7 @@ pub(crate) async fn refuse_shared_sessions(
     ))
 }
 
-/// The error for a server that stays silent.
+/// Returns the error for a server that does not respond.
 pub(crate) fn timed_out() -> sqlx::Error {
     sqlx::Error::Io(std::io::ErrorKind::TimedOut.into())
 }

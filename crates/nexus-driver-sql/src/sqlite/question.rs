@@ -1,5 +1,5 @@
-//! A question on a connection of its own that can only read, set up as SQLite's "Defense Against The
-//! Dark Arts" advises for SQL from outside.
+//! Runs a user's SQL query on its own read-only SQLite connection, configured as SQLite's "Defense
+//! Against The Dark Arts" advises for untrusted SQL.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,13 +16,14 @@ use rusqlite::{Connection, OpenFlags, ffi};
 use crate::answer::Answer;
 use crate::error::{away, does_more_than_read, of_sqlite, too_slow, wrong_sql};
 
-/// Steps of SQLite's machine between two looks at the clock.
+/// The number of virtual machine instructions between two checks of the deadline.
 const STEPS: i32 = 1_000;
 const VALUE_BYTES_MAX: i32 = 1 << 20;
 const COLUMNS_MAX: i32 = 100;
 const PATTERN_BYTES_MAX: i32 = 4_096;
 
-/// Pragmas that only describe, whatever their argument is. `pragma_table_info(…)` runs `table_info`.
+/// Pragmas that only return information, whatever their argument is. `pragma_table_info(…)` runs
+/// `table_info`.
 const DESCRIBING: [&str; 9] = [
     "collation_list",
     "foreign_key_list",
@@ -50,7 +51,7 @@ const FORMULAS: [(&str, Formula); 5] = [
     ("sqrt", f64::sqrt),
 ];
 
-/// Dropped, the question is stopped.
+/// Runs a query. Dropping the future stops the query.
 pub(super) async fn answer(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
     let wanted = Arc::new(());
     let (asker, until) = (Arc::downgrade(&wanted), Instant::now() + limits.time);
@@ -66,7 +67,8 @@ fn confined(
 ) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut connection = Connection::open_with_flags(file, flags)?;
-    // As paths are, and as in PostgreSQL; so `LIKE '/folder/%'` goes by the index, too.
+    // Make `LIKE` case-sensitive, as paths are and as in PostgreSQL. This also lets
+    // `LIKE '/folder/%'` use the index.
     connection.execute_batch("PRAGMA case_sensitive_like = ON")?;
     connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
     connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, VALUE_BYTES_MAX)?;
@@ -78,7 +80,8 @@ fn confined(
     Ok(connection)
 }
 
-/// The `build.rs` of libsqlite3-sys leaves SQLite's own out. What has no finite result is NULL.
+/// Registers the mathematical functions, which the `build.rs` of libsqlite3-sys omits from SQLite.
+/// A result that is not finite becomes NULL.
 fn add_mathematics(connection: &Connection) -> rusqlite::Result<()> {
     let pure = || FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
     for (name, round) in ROUNDINGS {
@@ -138,7 +141,7 @@ fn only_reading(asked: AuthContext<'_>) -> Authorization {
 fn rows(connection: &Connection, sql: &str, limits: QueryLimits) -> rusqlite::Result<Rows> {
     let mut statement = connection.prepare(sql)?;
     let width = statement.column_count();
-    // The authorizer is not asked about VACUUM.
+    // SQLite does not call the authorizer for VACUUM.
     if width == 0 || !statement.readonly() {
         return Err(rusqlite::Error::InvalidQuery);
     }
@@ -175,8 +178,10 @@ fn told(error: rusqlite::Error, limits: QueryLimits) -> Error {
                 does_more_than_read(error)
             }
             ffi::SQLITE_ERROR | ffi::SQLITE_MISMATCH => wrong_sql(error),
-            ffi::SQLITE_TOOBIG => Error::limit("a value is too large; ask for less in one")
-                .with("bytes_max", VALUE_BYTES_MAX),
+            ffi::SQLITE_TOOBIG => {
+                Error::limit("a value in the query is too large; select less data in each value")
+                    .with("bytes_max", VALUE_BYTES_MAX)
+            }
             code => of_sqlite(code).with("cause", error),
         },
         _ => wrong_sql(error),

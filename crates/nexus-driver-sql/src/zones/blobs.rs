@@ -1,4 +1,5 @@
-//! The blobs of one zone, a row each. Every put is durable when it is acknowledged.
+//! The object store of one zone in PostgreSQL, with one row per blob. Every put is durable when it
+//! is acknowledged.
 
 use std::fs::File;
 use std::ops::Range;
@@ -16,7 +17,7 @@ use sqlx::query_as;
 use super::ZoneDatabase;
 use super::statement::{PIECE_BYTES, query};
 
-/// The filesystem's have 4 MiB.
+/// The maximum size of a blob. The filesystem's blobs are at most 4 MiB.
 const BLOB_BYTES_MAX: usize = 32 << 20;
 
 macro_rules! facts {
@@ -60,7 +61,7 @@ impl ObjectStore for Blobs {
         const PUT: &str = "INSERT INTO nexus_store_blobs VALUES ($1, $2, $3) ON CONFLICT (zone, key) \
             DO UPDATE SET content = excluded.content, modified = excluded.modified WHERE $4 RETURNING 1";
         let content = read_body(body, BLOB_BYTES_MAX).await?.ok_or_else(|| {
-            Error::limit("a blob in PostgreSQL has 32 MiB at most; split it").with("key", key)
+            Error::limit("a blob in PostgreSQL can be at most 32 MiB; split it").with("key", key)
         })?;
         let size = content.len() as u64;
         let put = query(PUT)
@@ -75,7 +76,8 @@ impl ObjectStore for Blobs {
     }
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        // A row for each piece, so that a slow line shows progress. An empty range has one row without a piece.
+        // Return one row per piece, so that a slow connection shows progress. An empty range
+        // returns one row without a piece.
         const GET: &str = facts!(
             ", at, substring(content FROM at + 1 FOR least($5, $3 + $4 - at)) FROM nexus_store_blobs \
             LEFT JOIN generate_series($3, least($3 + $4, octet_length(content)) - 1, $5) at ON true WHERE zone = $1 AND key = $2"
@@ -130,7 +132,7 @@ impl ObjectStore for Blobs {
         after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<ObjectPage> {
-        // No key has a tilde, or a later character.
+        // No object key contains a tilde or any higher character.
         const LIST: &str = facts!(
             " FROM nexus_store_blobs WHERE zone = $1 AND key >= $2 AND key < $2 || '~' AND key > $3 ORDER BY key LIMIT $4"
         );

@@ -1,4 +1,5 @@
-//! What the server says, by the codes in appendix A of its manual.
+//! Converts PostgreSQL errors for the zone stores. The codes are listed in appendix A of the
+//! PostgreSQL manual.
 
 use nexus_kernel::Error;
 
@@ -10,11 +11,13 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
         return away().with("cause", &error);
     };
     match &*said.code().unwrap_or_default() {
-        "53100" => Error::limit("the disk of the database is full; make room on its server"),
-        "25006" => {
-            Error::unavailable("the database is read-only, as a standby is; name its primary")
+        "53100" => Error::limit("the database's disk is full; free some space on its server"),
+        "25006" => Error::unavailable(
+            "the database is read-only and may be a standby; connect to the primary",
+        ),
+        "42704" => {
+            Error::unsupported("storing zones requires PostgreSQL 14 or later; upgrade the server")
         }
-        "42704" => Error::unsupported("zones take PostgreSQL 14 or later; upgrade the server"),
         "42501" | "3F000" => no_rights(),
         "42P07" | "42P01" | "42703" | "42883" => other_tables(),
         code @ ("28000" | "28P01" | "3D000") => of_postgres(code),
@@ -25,18 +28,21 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
 
 pub(super) fn away() -> Error {
     Error::unavailable(
-        "the database of the zones does not answer; check that it runs, and its address",
+        "the database that stores the zones is not responding; check that it is running \
+         and that its URL is correct",
     )
 }
 
 pub(super) fn other_tables() -> Error {
     Error::corrupt(
-        "the tables of the zones are not as Nexus made them; restore the database from a backup",
+        "the tables that store the zones were modified outside Nexus; restore the \
+         database from a backup",
     )
 }
 
 pub(super) fn lost() -> Error {
     Error::unavailable(
-        "this node has lost its session with the database, and another may serve by now; ask again",
+        "this node has lost its database connection and lock, and another node may have \
+         taken over; retry the request",
     )
 }

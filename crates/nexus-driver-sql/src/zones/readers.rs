@@ -1,7 +1,9 @@
-//! The connections that serve reads. A read fails when no row has arrived for a while, however long all of it takes.
+//! The connection pool for reads. A read has no overall timeout, but fails if no row arrives for a
+//! while.
 //!
-//! sqlx's pool does not fit: it limits the wait for a free connection, which slow but healthy reads exceed, and it pings
-//! a returned connection without a timeout, so a dead one keeps its place.
+//! sqlx's pool is unsuitable for two reasons. It limits the wait for a free connection, and slow
+//! but healthy reads exceed that limit. It also pings a returned connection without a timeout, so a
+//! dead connection keeps its slot.
 
 use std::time::Duration;
 
@@ -20,11 +22,12 @@ use crate::postgres::session::{self, Settings};
 const CONNECTIONS_MAX: usize = 8;
 /// A connection that was idle for longer is pinged before it is used.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
-/// The longest wait for the next row. A row has 1 MiB at most.
+/// The timeout for the next row. A row is at most 1 MiB.
 const ROW_WITHIN: Duration = Duration::from_secs(30);
 
 const SETTINGS: Settings = &[
-    // A plan that was made for an empty table is kept while that grows to millions of rows.
+    // Otherwise a plan that was prepared for an empty table is still used when the table has
+    // millions of rows.
     ("enable_seqscan", "off"),
     ("jit", "off"),
 ];
@@ -34,7 +37,7 @@ pub(super) type Read<'q, T> = QueryAs<'q, Postgres, T, PgArguments>;
 pub(super) struct Readers {
     address: PgConnectOptions,
     places: Semaphore,
-    /// With the time of their last use, the newest last.
+    /// The idle connections with the time of their last use, most recent last.
     idle: Mutex<Vec<(PgConnection, Instant)>>,
 }
 
@@ -47,7 +50,7 @@ impl Readers {
         }
     }
 
-    /// All rows of `read`. If it fails or is cancelled, its connection is closed.
+    /// Returns all rows of `read`. If the read fails or is cancelled, its connection is closed.
     pub(super) async fn fetch<T>(&self, read: Read<'_, T>) -> Result<Vec<T>>
     where
         T: for<'r> FromRow<'r, PgRow> + Send + Unpin + 'static,
@@ -62,7 +65,7 @@ impl Readers {
         Ok(rows)
     }
 
-    /// A connection for the caller alone.
+    /// Opens a dedicated connection outside the pool.
     pub(super) async fn connect(&self) -> Result<PgConnection> {
         let mut session = session::connect(&self.address).await.map_err(failed)?;
         session::configure(&mut session, SETTINGS)
@@ -76,13 +79,13 @@ impl Readers {
         if used.elapsed() < TRUSTED_FOR || session::is_alive(&mut session).await {
             return Some(session);
         }
-        // Whatever dropped this connection has dropped those that were idle for longer.
+        // This connection was dropped, so assume that those idle for longer were dropped too.
         self.idle.lock().retain(|(_, other)| *other > used);
         None
     }
 }
 
-/// All rows of `read`, for as long as they keep arriving.
+/// Returns all rows of `read`, and fails if they stop arriving.
 pub(super) async fn fetch<T>(session: &mut PgConnection, read: Read<'_, T>) -> Result<Vec<T>>
 where
     T: for<'r> FromRow<'r, PgRow> + Send + Unpin + 'static,

@@ -1,4 +1,5 @@
-//! Pages of rows, each by one statement and so of one state; and a state that stays.
+//! Scans and snapshots of a zone's rows. Each page is read by one statement, so it reflects one
+//! consistent state.
 
 use async_trait::async_trait;
 use nexus_kernel::{
@@ -10,7 +11,8 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit};
 use super::error::{away, other_tables};
 use super::readers::{Read, Readers, fetch};
 
-/// One row more than the page takes says that the range goes on. Rows beyond its bytes come without their values.
+/// Builds the scan query. It fetches one extra row to show whether the range continues. Rows beyond
+/// the byte limit are returned without their values.
 macro_rules! page {
     ($order:literal) => {
         concat!(
@@ -35,7 +37,7 @@ pub(super) fn revision(stored: i64) -> Revision {
 /// The revision of the zone, then the key, value and revision of a row.
 type Found = (i64, Option<Vec<u8>>, Option<Vec<u8>>, Option<i64>);
 
-/// The statement whose rows make a [`page`].
+/// Returns the query whose rows [`page`] turns into a page.
 pub(super) fn scan(zone: i32, scan: &Scan) -> Result<Read<'_, Found>> {
     Limits::STANDARD.check_scan(scan)?;
     let sql = match scan.direction {
@@ -79,9 +81,9 @@ pub(super) fn page(found: Vec<Found>, scan: &Scan) -> Page {
     }
 }
 
-/// A transaction on a connection of its own, which ends with it.
+/// A read-only transaction on a dedicated connection, which is closed when the snapshot is dropped.
 pub(super) struct Snapshot {
-    /// None once a read has failed.
+    /// `None` once a read has failed.
     session: Mutex<Option<PgConnection>>,
     zone: i32,
     revision: Revision,

@@ -1,10 +1,11 @@
-//! The steps of a restore as statements. Each answers a row if it was taken.
+//! The SQL statements for the steps of a restore. Each statement returns a row if the step
+//! succeeded.
 
 use nexus_kernel::{RestoreStep, Restoring};
 
 use super::statement::{Statement, query};
 
-/// The rows of one that is abandoned have to be gone before.
+/// Returns the statement for `step`. Before `Abandon`, the caller must delete the restored rows.
 pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
     const BEGIN: &str = "UPDATE nexus_store_zones SET restoring = $2, note = $3 WHERE zone = $1 AND revision = 0 RETURNING 1";
     const ROWS: &str = "WITH new AS (INSERT INTO nexus_store_rows SELECT $1, * FROM unnest($3::bytea[], $4::bytea[], $5::bigint[])) \
@@ -38,7 +39,7 @@ pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
     }
 }
 
-/// How far a restore is after a step that fits.
+/// Returns the progress of a restore after a valid step.
 pub(super) fn after(step: RestoreStep, begun: Option<Restoring>) -> Option<Restoring> {
     match step {
         RestoreStep::Begin { revision, note } => Some(Restoring {

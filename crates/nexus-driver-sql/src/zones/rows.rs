@@ -1,4 +1,5 @@
-//! The metastore of one zone. Every commit is durable when it is acknowledged, however relaxed it was asked for.
+//! The metastore of one zone in PostgreSQL. Every commit is durable when it is acknowledged, even
+//! if relaxed durability was requested.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,18 +27,19 @@ pub(super) struct Rows {
     known: Arc<Known>,
     barrier: BarrierSlot,
     snapshots: Arc<Semaphore>,
-    /// Held for a step of a restore, until it is answered.
+    /// Held during a restore step, until the database has responded.
     stepping: Arc<Mutex<()>>,
 }
 
-/// What needs no question, since nobody else changes the zone.
+/// State that can be cached, because no other node changes the zone.
 struct Known {
     newest: watch::Sender<Revision>,
     restoring: RwLock<Option<Restoring>>,
 }
 
 impl Known {
-    /// A read may show a commit before its writer has been answered.
+    /// Records a revision. Reads call this too, because a read may see a commit before its writer
+    /// gets the response.
     fn saw(&self, revision: Revision) {
         self.newest
             .send_if_modified(|newest| std::mem::replace(newest, revision.max(*newest)) < revision);
@@ -45,7 +47,8 @@ impl Known {
 }
 
 impl Rows {
-    /// `found` has its number, its revision, and of a restore the revision, the note and the last key.
+    /// Creates the metastore. The columns of `found` are the zone's number and revision, and the
+    /// target revision, note and last key of any unfinished restore.
     pub(super) fn new(database: ZoneDatabase, found: &PgRow) -> sqlx::Result<Self> {
         let bytes = |column| {
             Ok::<_, sqlx::Error>(
@@ -105,7 +108,7 @@ impl Metastore for Rows {
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
-        // By `= ANY`, a plan for an empty table would read all rows of the zone.
+        // With `= ANY`, a plan prepared for an empty table would read every row of the zone.
         const ROWS: &str = "SELECT r.* FROM unnest($2::bytea[]) AS asked (key), \
             LATERAL (SELECT key, value, revision FROM nexus_store_rows WHERE zone = $1 AND key = asked.key LIMIT 1) r";
         self.limits().check_keys(keys)?;
@@ -176,8 +179,11 @@ impl Metastore for Rows {
         let place = Arc::clone(&self.snapshots)
             .try_acquire_owned()
             .map_err(|_| {
-                Error::limit("too many snapshots are held; end another export or backup first")
-                    .with("most", self.limits().snapshots_max)
+                Error::limit(
+                    "too many metastore snapshots are open; wait for another export or backup \
+                     to finish",
+                )
+                .with("most", self.limits().snapshots_max)
             })?;
         Ok(Arc::new(
             Snapshot::take(&self.database.readers, self.zone, place).await?,
@@ -192,7 +198,8 @@ impl Metastore for Rows {
         let (newest, begun) = (*known.newest.borrow(), known.restoring.read().clone());
         self.limits().check_restore(&step, newest, begun.as_ref())?;
         if step == RestoreStep::Abandon {
-            // Cut short from here on, it is nothing that an import would go on with.
+            // Clear the note first, so that an import cannot resume the restore if this step is
+            // interrupted.
             let forget =
                 query("UPDATE nexus_store_zones SET note = '' WHERE zone = $1").bind(self.zone);
             self.database.writer.run(forget).await?;

@@ -1,9 +1,10 @@
-//! A statement for the session that has the lock. Large parameters are sent ahead in pieces.
+//! A statement for the connection that holds the lock. Large parameters are sent ahead in pieces.
 //!
-//! The server ends that session after ten idle seconds, and it counts a session as idle until a message has arrived whole.
-//! One large message on a slow line would therefore cost the node its lock. Each piece is a statement of its own, so the
-//! timeouts of both sides measure progress. Pieces are kept in settings that last for the transaction: unlike a temporary
-//! table, those need no privilege and no cleanup.
+//! The server closes that connection after ten idle seconds, and counts it as idle until a message
+//! has arrived in full. One large message on a slow network would therefore cost the node its lock.
+//! Each piece is a separate statement, so the timeouts on both sides measure progress. Pieces are
+//! stored in transaction-local settings, which, unlike a temporary table, need no privilege and no
+//! cleanup.
 
 use std::borrow::Cow;
 
@@ -11,10 +12,11 @@ use sqlx::error::BoxDynError;
 use sqlx::postgres::{PgArguments, PgHasArrayType};
 use sqlx::{Arguments, AssertSqlSafe, Encode, Postgres, Type, TypeInfo};
 
-/// Takes two seconds at 1 Mbit/s.
+/// The size of a piece, which takes two seconds to send at 1 Mbit/s.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
 
-/// `set_config` returns the value, which would travel back.
+/// Stores one piece. `IS NULL` stops the server from sending back the value that `set_config`
+/// returns.
 const SEND_PIECE: &str = "SELECT set_config('nexus.piece_' || $1, $2::text, true) IS NULL";
 
 type Query = sqlx::query::Query<'static, Postgres, PgArguments>;
@@ -25,7 +27,7 @@ pub(super) struct Statement {
     pieces: Vec<Query>,
 }
 
-/// `sql` may have up to nine parameters.
+/// Starts a statement. `sql` may have up to nine parameters.
 pub(super) fn query(sql: &'static str) -> Statement {
     Statement {
         sql: sql.into(),
@@ -104,7 +106,8 @@ impl Statement {
         self.bind(numbers)
     }
 
-    /// The queries that send the pieces, and the statement itself. With pieces, all must run in one transaction.
+    /// Returns the queries that send the pieces, and the statement itself. If there are pieces, all
+    /// of the queries must run in one transaction.
     pub(super) fn into_queries(self) -> sqlx::Result<(Vec<Query>, Query)> {
         let arguments = self.arguments.map_err(sqlx::Error::Encode)?;
         let last = sqlx::query_with(AssertSqlSafe(self.sql.into_owned()), arguments);

@@ -1,4 +1,5 @@
-//! A transaction as a call of `nexus_store_commit`, and what that answers.
+//! Encodes a transaction as a call of the SQL function `nexus_store_commit`, and decodes the
+//! result.
 
 use nexus_kernel::{Commit, Error, Guard, Op, Restoring, Result, Revision, Txn};
 use sqlx::Row;
@@ -7,7 +8,7 @@ use sqlx::postgres::PgRow;
 use super::error::{failed, other_tables};
 use super::statement::{Statement, query};
 
-/// A kind, a key, a value or the end of a range, and a number.
+/// One guard or operation: its kind, its key, its value or range end, and its numeric argument.
 type Item<'a> = (&'static str, &'a [u8], &'a [u8], i64);
 
 fn items(txn: &Txn) -> impl Iterator<Item = Item<'_>> {
@@ -58,7 +59,8 @@ pub(super) fn outcome(answer: Option<PgRow>, txn: &Txn) -> Result<Commit> {
         }),
         "restoring" => Err(Restoring::refusal()),
         "no counter" => Err(about_it(Error::invalid(
-            "only an 8-byte counter can be added to; put one there first",
+            "cannot add to a value that is not an 8-byte counter; store a counter at this \
+             key first",
         ))),
         "overflow" => Err(about_it(Error::limit(
             "the counter would overflow; nothing was added",

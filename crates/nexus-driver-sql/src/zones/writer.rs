@@ -1,5 +1,5 @@
-//! The session that has the lock. It runs statements in the order in which they come; those that wait share one transaction, and so
-//! one flush.
+//! The writer, which owns the connection that holds the lock. It runs statements in order of
+//! arrival. Statements that are queued together share one transaction, and so one flush.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +14,19 @@ use tokio_util::sync::CancellationToken;
 use super::error::{failed, lost};
 use super::statement::{Statement, query};
 
-/// Each commit is a subtransaction, and the server is quick with up to 64 of them.
+/// The maximum number of statements in one transaction. Each commit is a subtransaction, and
+/// PostgreSQL slows down beyond 64 of them.
 const AT_ONCE: usize = 64;
-/// A tenth of the time after which the server ends a silent session.
+/// The keep-alive interval, a tenth of the server's idle timeout.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// For each round trip, not for a whole transaction.
+/// The timeout for each round trip, not for a whole transaction.
 const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 
-/// The first row of a statement that is durable.
+/// The first row that a statement returned, once the statement is durable.
 type Answer = Result<Option<PgRow>>;
 type Tell = Box<dyn FnOnce(Answer) + Send>;
 
-/// When the last round trip began that has come through. The session had the lock then.
+/// The start time of the last successful round trip. The connection held the lock at that time.
 type Confirmed = watch::Sender<Option<Instant>>;
 
 struct Job {
@@ -38,10 +39,11 @@ struct Job {
 pub(super) struct Writer {
     jobs: mpsc::Sender<Job>,
     confirmed: Arc<Confirmed>,
-    /// One asks at a time, and its answer serves all who have waited before.
+    /// Allows one confirmation query at a time. Its result serves every caller that was already
+    /// waiting.
     asking: Arc<Semaphore>,
     pub(super) lost: CancellationToken,
-    /// From then on no statement of this clone begins.
+    /// Once this is cancelled, no further statement from this clone is started.
     pub(super) superseded: CancellationToken,
 }
 
@@ -61,7 +63,10 @@ impl Writer {
         );
         tokio::spawn(async move {
             if let Err(error) = write(session, waiting, &confirmed).await {
-                tracing::error!(?error, "the session with the database has ended");
+                tracing::error!(
+                    ?error,
+                    "the database connection that holds the lock has ended"
+                );
             }
             drop(ended);
         });
@@ -72,7 +77,8 @@ impl Writer {
         self.run_then(statement, Ok).await
     }
 
-    /// Once it is in the queue, the statement runs and `then` is called whatever becomes of this future.
+    /// Runs a statement and passes its first row to `then`. Once the statement is queued, both
+    /// happen even if this future is dropped.
     pub(super) async fn run_then<T: Send + 'static>(
         &self,
         statement: Statement,
@@ -93,7 +99,8 @@ impl Writer {
             .unwrap_or_else(|_| Err(lost().outcome_unknown()))
     }
 
-    /// The pieces of a large write confirm it too, so that reads do not wait for all of that write.
+    /// Waits for proof that the lock was held after `then`. Each piece of a large write counts as
+    /// proof, so reads do not wait for the whole write.
     pub(super) async fn confirm_since(&self, then: Instant) -> Result<()> {
         let mut confirmed = self.confirmed.subscribe();
         tokio::select! {
@@ -106,7 +113,8 @@ impl Writer {
     async fn ask_since(&self, then: Instant) -> Result<()> {
         let is_confirmed = || *self.confirmed.borrow() > Some(then);
         let _turn = self.asking.acquire().await;
-        // What it shares a transaction with may fail, and the session goes on.
+        // Retry, because another statement in the same transaction may fail while the connection
+        // survives.
         while !is_confirmed() {
             if self.run(query("SELECT")).await.is_err() && self.jobs.is_closed() {
                 return Err(lost());
@@ -116,7 +124,7 @@ impl Writer {
     }
 }
 
-/// Until nobody can send any more, or the session has ended.
+/// Runs queued statements until every sender is dropped or the connection ends.
 async fn write(
     mut session: PgConnection,
     mut waiting: mpsc::Receiver<Job>,
@@ -132,14 +140,14 @@ async fn write(
         for job in jobs {
             if job.superseded.is_cancelled() {
                 (job.tell)(Err(Error::unavailable(
-                    "this zone was closed meanwhile; ask again",
+                    "the zone was closed or reopened during the request; retry the request",
                 )));
             } else {
                 statements.push(job.statement);
                 tells.push(job.tell);
             }
         }
-        // No message would show nothing.
+        // With nothing to send, there is no round trip that could confirm the lock.
         if statements.is_empty() {
             continue;
         }
@@ -153,7 +161,7 @@ async fn write(
                     .for_each(|(tell, row)| tell(Ok(row)));
             }
             Err(Failure::Refused(error)) => {
-                // A session that still answers has taken all of it back.
+                // If the connection still responds, the whole transaction has been rolled back.
                 in_time(session.execute("ROLLBACK"))
                     .await
                     .map_err(|_| lost().with("cause", &error))?;
@@ -201,7 +209,7 @@ async fn together(
             in_time(piece.execute(&mut *session)).await?;
             confirmed.send_replace(Some(began));
         }
-        // Not `fetch_optional`, which may answer with the first row, before the commit.
+        // `fetch_optional` is not used, because it may return the first row before the commit.
         let found = in_time(last.fetch_all(&mut *session)).await?;
         rows.push(found.into_iter().next());
     }

@@ -1,4 +1,4 @@
-//! Where backups are.
+//! Resolves and opens a backup destination, which is a folder or a bucket.
 
 use std::sync::Arc;
 
@@ -11,25 +11,30 @@ use nexus_text::{expand_path, is_unexpanded};
 use crate::environment::Environment;
 use crate::storage::{Drivers, Storage};
 
-/// What the objects begin with that say which node keeps its contents in a bucket prefix.
+/// The prefixes of the object keys that record which node stores its file contents under a bucket
+/// prefix.
 const OWNER_RECORDS: [&str; 2] = ["nexus-store", "owners/"];
 
 #[derive(Clone)]
 pub(crate) struct Destination {
     pub repository: Repository,
-    /// None for a folder.
+    /// The bucket's URL and object store, or `None` for a folder.
     pub bucket: Option<(StoreUri, Arc<dyn ObjectStore>)>,
 }
 
 impl Destination {
-    /// A folder or a bucket to restore from, by default the node's own bucket. The credentials may be read-only.
+    /// Opens a folder or bucket to restore from, by default the node's own bucket. The credentials
+    /// may be read-only.
     pub(crate) async fn to_read(name: Option<&str>, storage: &Storage) -> Result<Self> {
         let uri = match name {
             Some(folder) if !is_url(folder) => return Self::in_folder(folder),
             Some(url) => url.parse().map_err(Error::invalid)?,
-            None => storage.bucket.clone().ok_or_else(|| Error::invalid(
-                "name the folder or bucket with the backups, or set `object_store` to the bucket that the lost node had",
-            ))?,
+            None => storage.bucket.clone().ok_or_else(|| {
+                Error::invalid(
+                    "specify the folder or bucket that holds the backups, or set \
+                 `object_store` to the lost node's bucket",
+                )
+            })?,
         };
         Self::open(&*storage.drivers, &uri, None, false).await
     }
@@ -47,11 +52,13 @@ impl Destination {
         })
     }
 
-    /// A request reaches only the buckets that it could mount too.
+    /// Opens a bucket that a request names. Only buckets that the `mountable` setting allows can be
+    /// used.
     pub(super) async fn requested(url: &str, environment: &Environment) -> Result<Self> {
         if !is_url(url) {
             return Err(Error::invalid(
-                "the node backs up to buckets only, like s3://BUCKET/PREFIX; for a folder run `nexus backup FOLDER`",
+                "the node backs up only to buckets, such as s3://BUCKET/PREFIX; to back \
+                 up to a folder, run `nexus backup FOLDER`",
             ));
         }
         let uri: StoreUri = url.parse().map_err(Error::invalid)?;
@@ -61,7 +68,8 @@ impl Destination {
             .any(|begin| url.starts_with(begin))
         {
             return Err(Error::denied(
-                "the setting `mountable` of this node does not allow that bucket; add the beginning of its URL there",
+                "this node's `mountable` setting does not allow that bucket; add a prefix \
+                 of its URL to the setting",
             )
             .with("destination", uri));
         }
@@ -87,14 +95,16 @@ impl Destination {
         })
     }
 
-    /// The backups beside a node's contents are changed by that node alone.
+    /// Returns an error if a node stores its file contents under this prefix. Only that node may
+    /// change the backups there.
     pub(super) async fn check_is_no_nodes(&self) -> Result<()> {
         let Some((uri, store)) = &self.bucket else {
             return Ok(());
         };
         for record in OWNER_RECORDS {
             if !store.list(record, None, 1).await?.objects.is_empty() {
-                let message = "a node keeps its contents under this prefix; name another prefix";
+                let message =
+                    "a node stores its file contents under this prefix; choose another prefix";
                 return Err(Error::conflict(message).with("destination", uri));
             }
         }

@@ -1,7 +1,7 @@
-//! The backups in the bucket that holds the node's contents.
+//! The backups in the bucket that also holds the node's file contents.
 //!
-//! They have only metadata. So a content stays in the bucket for as long as one of them names it, also after garbage
-//! collection or the end of its zone.
+//! These backups contain only metadata. A blob therefore stays in the bucket for as long as any
+//! backup refers to it, even after garbage collection or the destruction of its zone.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -24,28 +24,29 @@ use crate::storage::Drivers;
 
 const PAGE: usize = 1_000;
 
-/// The backups in the bucket that holds the node's contents.
+/// The backups in the bucket that also holds the node's file contents.
 pub struct OwnBucket {
     pub(super) uri: StoreUri,
     drivers: Arc<dyn Drivers>,
     destination: OnceCell<Destination>,
-    /// Counts the beginnings and ends of changes to the backups, so it is odd during one.
+    /// Incremented at the start and end of each change to the backups, so it is odd during a
+    /// change.
     version: AtomicU64,
     known: tokio::sync::Mutex<Known>,
-    /// The zones that have unused contents which a backup needed.
+    /// The zones with unused blobs that garbage collection kept because a backup needed them.
     withheld: Mutex<BTreeSet<String>>,
 }
 
-/// What was read of the backups.
+/// A cache of the backups' manifests and of the blobs that they refer to.
 #[derive(Default)]
 struct Known {
     version: Option<u64>,
     manifests: Vec<Manifest>,
-    /// By the name of the zone.
+    /// The referenced blobs, by zone name.
     blobs: HashMap<String, HashSet<BlobName>>,
 }
 
-/// Until it is dropped, no content is deleted.
+/// A guard for a change to the backups. No blob is garbage-collected until it is dropped.
 pub(super) struct Change<'a>(&'a AtomicU64);
 
 impl Drop for Change<'_> {
@@ -60,7 +61,7 @@ struct RetainedOf {
 }
 
 impl OwnBucket {
-    /// The bucket is opened at its first use.
+    /// Creates the handle. The bucket is opened on first use.
     pub fn new(uri: StoreUri, drivers: Arc<dyn Drivers>) -> Self {
         Self {
             uri,
@@ -72,7 +73,8 @@ impl OwnBucket {
         }
     }
 
-    /// What the garbage collection of a zone has to ask.
+    /// Returns the handle through which a zone's garbage collection checks whether a backup needs a
+    /// blob.
     pub(crate) fn retained_of(self: &Arc<Self>, zone: &str) -> Arc<dyn RetainedContents> {
         Arc::new(RetainedOf {
             own: Arc::clone(self),
@@ -80,7 +82,7 @@ impl OwnBucket {
         })
     }
 
-    /// Whether a backup refers to the contents of the zone with this id.
+    /// Returns whether any backup refers to the contents of the zone with this id.
     pub(crate) async fn refers_to(&self, id: &str) -> Result<bool> {
         Ok(ids(&self.known().await?.manifests).contains(id))
     }
@@ -96,13 +98,14 @@ impl OwnBucket {
         Ok(newest.map(|newest| repository.info(&newest)))
     }
 
-    /// The caller makes one change at a time.
+    /// Marks the start of a change. The caller must make only one change at a time.
     pub(super) fn begin_change(&self) -> Change<'_> {
         self.version.fetch_add(1, Ordering::SeqCst);
         Change(&self.version)
     }
 
-    /// Also removes the contents of destroyed or replaced zones that only the removed backups refer to.
+    /// Removes old backups. It also deletes the contents of destroyed or replaced zones that only
+    /// those backups refer to.
     pub(super) async fn prune(
         &self,
         keep: usize,
@@ -112,7 +115,8 @@ impl OwnBucket {
         let _changing = self.begin_change();
         let destination = self.destination().await?;
         let repository = &destination.repository;
-        // The zones in another node's backups are not listed here, and their contents are not this node's to delete.
+        // If the backups belong to another node, its zones are not listed here, and this node must
+        // not delete their contents.
         let manifests = match repository.newest_of(origin).await {
             Ok(_) => repository.manifests().await?,
             Err(error) if error.kind() == Kind::Conflict => Vec::new(),
@@ -123,7 +127,7 @@ impl OwnBucket {
         unused.retain(|id| {
             !id.is_empty() && !kept.contains(id) && listed.iter().all(|zone| zone.id != *id)
         });
-        // First, because only the manifests say that these prefixes exist.
+        // Delete the contents first, because only the manifests record that these prefixes exist.
         for id in unused {
             remove_zone(destination, id).await?;
         }
@@ -148,7 +152,8 @@ impl OwnBucket {
         Ok(known)
     }
 
-    /// A backup that begins after this call waits for the blob's deletion, and does not name it.
+    /// Returns whether a backup refers to `blob`. A backup that starts after this call waits for
+    /// the blob's deletion, and does not refer to it.
     async fn names(&self, zone: &str, blob: BlobName) -> Result<bool> {
         if !self.version.load(Ordering::SeqCst).is_multiple_of(2) {
             return Ok(true);

@@ -1,4 +1,4 @@
-//! The scheduled backups of the metadata, into the bucket that holds the contents.
+//! Runs scheduled metadata backups to the bucket that holds the file contents.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(super) async fn run(
         wait = every;
         match backups.create(zones, CreateBackup::default()).await {
             Ok(made) if made.problems.is_empty() => {
-                tracing::debug!(made.id, made.added_bytes, "the metadata is backed up");
+                tracing::debug!(made.id, made.added_bytes, "backed up the metadata");
             }
             Ok(made) => tracing::error!(made.id, ?made.problems, "the backup is incomplete"),
             Err(error) => {
@@ -33,18 +33,19 @@ pub(super) async fn run(
             }
         }
         if let Err(error) = Box::pin(expire(backups, own, zones)).await {
-            tracing::warn!(%error, "old backups stay for now");
+            tracing::warn!(%error, "could not remove old backups; will retry after the next backup");
         }
     }
 }
 
-/// Removes old backups, and then the contents that gc or an erasure had to leave for them.
+/// Removes old backups, and then the blobs that garbage collection or an erasure had to keep for
+/// them.
 async fn expire(backups: &NodeBackups, own: &OwnBucket, zones: &ServedZones) -> Result<()> {
     let keep = backups.settings.keep;
     backups.prune_unless_read(zones, None, keep).await?;
     for zone in own.take_withheld() {
         if let Err(error) = Box::pin(zones.gc(&zone)).await {
-            tracing::warn!(%error, zone, "unused contents stay until the next gc");
+            tracing::warn!(%error, zone, "could not delete unused file contents; they remain until the next gc");
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Reading backups: in a temporary folder, without a change to any node's stores.
+//! Reads and verifies backups in a temporary folder, without changing any node's stores.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use crate::storage::{Drivers, OpenStores, Storage, open_bare};
 
 const PROBLEMS_MAX: usize = 100;
 
-/// Removed when it is dropped.
+/// A temporary folder, which is removed when this is dropped.
 pub(crate) struct Scratch {
     folder: TempDir,
     drivers: Arc<dyn Drivers>,
 }
 
-/// Temporary stores, or none where none are needed.
+/// Temporary stores with their folder, or nothing if no stores are needed.
 #[derive(Default)]
 pub(crate) struct Temporary(Option<(OpenStores, PathBuf)>);
 
 impl Scratch {
-    /// Below `parent`, or in the system's temporary folder.
+    /// Creates a scratch folder in `parent`, or in the system's temporary folder.
     pub(crate) async fn new(storage: &Storage, parent: Option<&Path>) -> Result<Self> {
         let folder = match parent {
             Some(parent) => {
@@ -40,14 +40,15 @@ impl Scratch {
             None => TempDir::with_prefix("nexus-restore-"),
         };
         let folder = folder.map_err(|error| {
-            Error::unavailable("no scratch folder could be made; check the disk, or set TMPDIR")
+            Error::unavailable("cannot create a scratch folder; check the disk, or set TMPDIR")
                 .with("cause", error)
         })?;
         let drivers = Arc::clone(&storage.drivers);
         Ok(Self { folder, drivers })
     }
 
-    /// The archive of a zone with all its contents. The stores that it reads from are to be closed after it.
+    /// Returns the archive of a zone with all its contents, and the stores that it reads from.
+    /// Close the stores after the archive has been read.
     pub(crate) async fn archive(
         &self,
         from: &Destination,
@@ -59,7 +60,7 @@ impl Scratch {
         Ok((from.repository.archive(backup, contents)?.0, source))
     }
 
-    /// Restores and verifies one zone after the other.
+    /// Restores and verifies each zone of a backup in turn.
     pub(crate) async fn check(
         &self,
         from: &Destination,
@@ -78,7 +79,8 @@ impl Scratch {
         Ok(reports)
     }
 
-    /// `contents` has the blobs that the archive leaves out. A damaged archive is reported as a problem.
+    /// Restores and verifies one archive. `contents` holds the blobs that the archive omits. A
+    /// damaged archive is reported as a problem, not as an error.
     pub(super) async fn check_archive(
         &self,
         zone: &str,
@@ -102,7 +104,8 @@ impl Scratch {
         }
     }
 
-    /// Opens the bucket prefix of a zone whose backup has only metadata, without taking it from its owner.
+    /// Opens the bucket prefix of a zone whose backup has only metadata, without taking ownership
+    /// of the prefix.
     async fn contents(&self, from: &Destination, backup: &ZoneBackup) -> Result<Temporary> {
         let (Some(id), Some((bucket, _))) = (&backup.zone.id_in_bucket, &from.bucket) else {
             return Ok(Temporary::default());
@@ -135,7 +138,7 @@ impl Temporary {
                 .await
                 .and(remove_folder(&folder).await)
         {
-            tracing::warn!(%error, "the scratch stores of a restore did not close well");
+            tracing::warn!(%error, "the scratch stores of a restore did not close cleanly");
         }
     }
 }
@@ -146,7 +149,7 @@ async fn restore_and_verify(
     archive: ByteStream,
 ) -> Result<RestoreReport> {
     let mut report = import_stream(&stores, name, archive).await?;
-    // Verifying finds the missing contents too, and names their files.
+    // Verification also finds the missing contents, and it names their files.
     report.problems.clear();
     let zone = open_bare(&stores, name).await?;
     let mut findings = zone.session(Context::system()).verify();

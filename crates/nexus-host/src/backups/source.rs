@@ -1,4 +1,4 @@
-//! The zones of this node, as the source of a backup.
+//! Presents this node's zones as the source of a backup.
 
 use async_trait::async_trait;
 use nexus_archive::{BlobName, Progress};
@@ -12,7 +12,7 @@ use super::{NodeBackups, OwnBucket};
 pub(super) struct NodeSource<'a> {
     backups: &'a NodeBackups,
     zones: &'a ServedZones,
-    /// Set if that is the destination.
+    /// The node's own bucket, if it is the destination.
     own: Option<&'a OwnBucket>,
 }
 
@@ -29,7 +29,8 @@ impl<'a> NodeSource<'a> {
         }
     }
 
-    /// A zone that was made before the node had this bucket has its contents elsewhere, so they are copied.
+    /// Returns whether a zone's bucket is the destination. A zone that was created before the node
+    /// had this bucket stores its contents elsewhere, so they must be copied.
     fn is_destination(&self, bucket: Option<&str>) -> bool {
         let bucket = bucket.and_then(|url| url.parse().ok());
         matches!((&bucket, self.own), (Some(bucket), Some(own)) if is_same_place(bucket, &own.uri))
@@ -63,7 +64,8 @@ impl Source for NodeSource<'_> {
 
     async fn export(&self, zone: &SourceZone) -> Result<ByteStream> {
         let archive = self.zones.export(&zone.name).await?;
-        // A restore may have given the zone other stores since it was listed. Its rows would not fit this id.
+        // A restore may have replaced the zone's stores since it was listed. The exported rows
+        // would then not match this id.
         if zone.id_in_bucket.is_some() {
             let mut listed = self.zones().await?.into_iter();
             if !listed.any(|now| now.id_in_bucket == zone.id_in_bucket) {

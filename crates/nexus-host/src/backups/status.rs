@@ -1,4 +1,4 @@
-//! When the last backup was made.
+//! Tracks the last backup and any failures, for `nexus backup status` and the metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ struct Noted {
 }
 
 impl Status {
-    /// The metrics of the stores, and those of the backups.
+    /// Returns the metrics of `stores` together with the backup metrics.
     pub(crate) fn beside(self: &Arc<Self>, stores: Arc<dyn Gauges>) -> Arc<dyn Gauges> {
         Arc::new(Metrics {
             status: Arc::clone(self),
@@ -48,7 +48,7 @@ impl Status {
         }
     }
 
-    /// The outcome of a backup to the node's own bucket.
+    /// Records the outcome of a backup to the node's own bucket.
     pub(super) fn note_own(&self, made: &Result<BackupInfo>) {
         match made {
             Ok(backup) => {
@@ -90,21 +90,23 @@ impl Gauges for Metrics {
         });
         samples.push(Sample {
             name: "backup_failures",
-            help: "Backups to the node's own bucket that failed, and backups that are incomplete",
+            help: "Failed backups to the node's own bucket, and incomplete backups",
             figure: Figure::Counter(noted.failures),
         });
         samples
     }
 }
 
-/// The last backup to another destination, as a row of the root zone. Backups in the node's own bucket are read
-/// from there, so that an idle node commits nothing.
+/// A row in the root zone that records the last backup to another destination. The status of
+/// backups in the node's own bucket is read from that bucket, so that an idle node commits nothing.
 pub(crate) struct Record(Arc<dyn ServiceRows>);
 
 impl Record {
     pub(crate) fn open(settings: &dyn Settings) -> Result<Self> {
         let rows = settings.rows(SERVICE).map(Self);
-        rows.ok_or_else(|| Error::unsupported("backups need the settings of a zone"))
+        rows.ok_or_else(|| {
+            Error::unsupported("backups require a zone that supports stored settings")
+        })
     }
 
     pub(super) async fn read(&self) -> Result<Option<BackupInfo>> {
@@ -120,7 +122,7 @@ impl Record {
         let value = serde_json::to_vec(backup).expect("it is plain data");
         if value.len() > RECORD_BYTES_MAX {
             return Err(
-                Error::limit("the texts of the backup are too long; shorten them")
+                Error::limit("the backup's record is too large; shorten its text fields")
                     .with("bytes_max", RECORD_BYTES_MAX),
             );
         }

@@ -1,6 +1,7 @@
-//! The zones of a member that does not lead, open for its clients' reads.
+//! Opens zones on a follower, so that it can serve reads for its own clients.
 //!
-//! A zone is opened when a read asks for it, and anew after keys, roles or other rows of services have changed. Meanwhile the leader answers.
+//! A zone is opened when a read first needs it, and reopened after API keys, roles or other service
+//! rows change. The leader serves the reads in the meantime.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -21,8 +22,8 @@ use crate::environment::Environment;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 
-/// Between two openings of a zone, so that one whose roles change all the time does not keep a follower busy. The root zone also
-/// rests so many times as long as it took to open.
+/// The minimum interval between two openings of a zone, so that constantly changing roles do not
+/// keep a follower busy. The root zone also waits `REST_OPENINGS` times as long as it took to open.
 const REST: Duration = Duration::from_millis(500);
 const REST_OPENINGS: u32 = 4;
 const ELECTION_WITHIN: Duration = Duration::from_secs(1);
@@ -41,7 +42,8 @@ impl Relay for Follower {
     }
 
     async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
-        // Waiting spares a client a second connection if this node comes to lead, and would hold up those who need no leader.
+        // Waiting for an election saves the client a second connection if this member wins. Do not
+        // wait if the zones are open, because that would delay reads that need no leader.
         let patience = match *self.open.lock() {
             Some(_) => Duration::ZERO,
             None => ELECTION_WITHIN,
@@ -72,21 +74,25 @@ impl Follower {
 
     pub(super) async fn keep_open(&self, environment: &Environment) -> Result<Infallible> {
         self.wanted.notified().await;
-        // What keys have asked for is counted on, however often the zones are opened.
+        // Keep the rate limit counters of API keys when the zones are reopened.
         let (cache, _open) = environment.storage.drivers.open_cache().await?;
         let rates = Arc::new(Rates::new(environment.rate, cache));
         loop {
             let mut took = Duration::ZERO;
             let served = self.serve(environment.clone(), Arc::clone(&rates), &mut took);
             if let Err(error) = Box::pin(served).await {
-                tracing::debug!(?error, "the leader answers this node's reads for now");
+                tracing::debug!(
+                    ?error,
+                    "cannot serve reads as a follower; forwarding them to the leader"
+                );
             }
             sleep(REST + took * REST_OPENINGS).await;
             self.wanted.notified().await;
         }
     }
 
-    /// Until the root zone has to be opened anew, or this node leads. `took` is how long the opening did.
+    /// Serves reads until the root zone must be reopened or this member becomes the leader. Sets
+    /// `took` to the time that opening took.
     async fn serve(
         &self,
         mut environment: Environment,
@@ -114,11 +120,11 @@ impl Follower {
     }
 }
 
-/// This node's replicas of all zones.
+/// This member's replicas of all zones.
 struct Replicas {
     cluster: Arc<dyn Cluster>,
     root: SharedZone,
-    /// When the zones were opened that must not be opened again yet, by id.
+    /// When each recently opened zone was opened, by id. These zones must not be reopened yet.
     resting: Mutex<HashMap<String, Instant>>,
 }
 
@@ -152,7 +158,8 @@ impl SharedZones for Replicas {
     }
 }
 
-/// The error that makes a follower forward a request. No client sees it, and it is no failure to be logged.
+/// Returns the error that makes a follower forward a request to the leader. Clients never see it,
+/// and it should not be logged as a failure.
 pub fn for_the_leader() -> Error {
-    Error::unsupported("this is for the leader to answer")
+    Error::unsupported("this request must be handled by the leader")
 }
