@@ -5,7 +5,7 @@ use fuser::{Errno, FileHandle, INodeNo};
 use nexus_types::Ino;
 use rustix::fs::FallocateFlags;
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::mounted::Core;
 use crate::volume::VolumeFile;
 
@@ -23,7 +23,7 @@ impl Core {
         offset: u64,
         length: u64,
         mode: i32,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         let mode = FallocateFlags::from_bits_retain(mode.cast_unsigned());
         let keeps_size = mode.contains(FallocateFlags::KEEP_SIZE);
         let zeroes = match mode - FallocateFlags::KEEP_SIZE {
@@ -47,7 +47,7 @@ impl Core {
     }
 }
 
-async fn zero(file: &dyn VolumeFile, mut offset: u64, end: u64) -> Answer<()> {
+async fn zero(file: &dyn VolumeFile, mut offset: u64, end: u64) -> FuseResult<()> {
     while offset < end {
         let piece = (end - offset).min(PIECE as u64);
         let zeros = Bytes::from_static(&ZEROS[..piece as usize]);

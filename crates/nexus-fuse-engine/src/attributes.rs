@@ -6,7 +6,7 @@ use fuser::{FileAttr, FileHandle, FileType, INodeNo, TimeOrNow};
 use nexus_kernel::Timestamp;
 use nexus_types::{FileKind, Ino, SetAttributes, Stat};
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::mounted::Core;
 
 const BLOCK_BYTES: u32 = 4096;
@@ -43,13 +43,13 @@ pub(crate) struct Space {
 }
 
 impl Core {
-    pub(crate) async fn getattr(&self, ino: INodeNo) -> Answer<Stat> {
+    pub(crate) async fn getattr(&self, ino: INodeNo) -> FuseResult<Stat> {
         let ino = Ino(ino.0);
         let found = self.volume.getattr(ino).await;
-        Ok(found.or_else(|error| self.second_looks.kept(ino).ok_or(error))?)
+        Ok(found.or_else(|error| self.stale_retries.kept(ino).ok_or(error))?)
     }
 
-    pub(crate) async fn setattr(&self, ino: INodeNo, changes: Changes) -> Answer<Stat> {
+    pub(crate) async fn setattr(&self, ino: INodeNo, changes: Changes) -> FuseResult<Stat> {
         self.check_writable()?;
         let mut size = changes.size;
         if let (Some(file), Some(to)) = (changes.file, size) {
@@ -77,7 +77,7 @@ impl Core {
     /// Clears the set-id bits of a file, as Linux does when the owner changes or a user other than
     /// root changes the content. Because the mount does this, the kernel need not query
     /// `security.capability` before each write.
-    pub(crate) async fn drop_set_ids(&self, ino: INodeNo) -> Answer<()> {
+    pub(crate) async fn drop_set_ids(&self, ino: INodeNo) -> FuseResult<()> {
         let ino = Ino(ino.0);
         let stat = self.volume.getattr(ino).await?;
         let mode = without_set_ids(stat.mode);
@@ -91,7 +91,7 @@ impl Core {
         Ok(())
     }
 
-    pub(crate) fn space(&self) -> Answer<Space> {
+    pub(crate) fn space(&self) -> FuseResult<Space> {
         let name_bytes_max = nexus_types::NAME_BYTES_MAX as u32;
         let Some(folder) = &self.options.space_of else {
             return Ok(Space {

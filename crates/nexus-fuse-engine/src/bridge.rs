@@ -17,23 +17,23 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::errno::errno;
-use crate::lookout::Lookout;
+use crate::request_poller::RequestPoller;
 
 /// The reason why a request failed: a full error that can be logged, or only an error number.
-pub(crate) enum Refusal {
+pub(crate) enum RequestError {
     Error(Error),
     Errno(Errno),
 }
 
-pub(crate) type Answer<T> = Result<T, Refusal>;
+pub(crate) type FuseResult<T> = Result<T, RequestError>;
 
-impl From<Error> for Refusal {
+impl From<Error> for RequestError {
     fn from(error: Error) -> Self {
         Self::Error(error)
     }
 }
 
-impl From<Errno> for Refusal {
+impl From<Errno> for RequestError {
     fn from(errno: Errno) -> Self {
         Self::Errno(errno)
     }
@@ -45,7 +45,7 @@ pub(crate) struct Bridge {
     slots: Arc<Semaphore>,
     slots_max: u32,
     deadline: Duration,
-    lookout: Lookout,
+    poller: RequestPoller,
 }
 
 impl Bridge {
@@ -55,13 +55,13 @@ impl Bridge {
             slots: Arc::new(Semaphore::new(slots_max as usize)),
             slots_max,
             deadline,
-            lookout: Lookout::default(),
+            poller: RequestPoller::default(),
         }
     }
 
     /// Enables polling of this FUSE device for requests that arrive in quick succession.
-    pub(crate) fn look_out(&self, device: OwnedFd) {
-        self.lookout.on(device);
+    pub(crate) fn enable_polling(&self, device: OwnedFd) {
+        self.poller.on(device);
     }
 
     /// Runs `work` and replies with its result: immediately if it does not have to wait, otherwise
@@ -70,7 +70,7 @@ impl Bridge {
         &self,
         operation: &'static str,
         reply: R,
-        work: impl Future<Output = Answer<T>> + Send + 'static,
+        work: impl Future<Output = FuseResult<T>> + Send + 'static,
         answer: impl FnOnce(R, T) + Send + 'static,
     ) where
         R: Refuse,
@@ -89,11 +89,11 @@ impl Bridge {
 
     /// Like [`serve`](Self::serve), for a request that waits for other programs. The request has no
     /// deadline and occupies no slot.
-    pub(crate) fn serve_patiently<R, T>(
+    pub(crate) fn serve_without_deadline<R, T>(
         &self,
         operation: &'static str,
         reply: R,
-        work: impl Future<Output = Answer<T>> + Send + 'static,
+        work: impl Future<Output = FuseResult<T>> + Send + 'static,
         answer: impl FnOnce(R, T) + Send + 'static,
     ) where
         R: Refuse,
@@ -111,7 +111,7 @@ impl Bridge {
     pub(crate) fn fill<R: Fill>(
         &self,
         operation: &'static str,
-        work: impl Future<Output = (R, Answer<()>)> + Send + 'static,
+        work: impl Future<Output = (R, FuseResult<()>)> + Send + 'static,
     ) {
         let deadline = self.deadline;
         self.start(async move {
@@ -134,7 +134,7 @@ impl Bridge {
         if done.is_none() {
             self.spawn(task.map(drop));
         }
-        self.lookout.wait(arrived);
+        self.poller.wait(arrived);
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
@@ -187,7 +187,7 @@ async fn within<T>(
     done.ok()
 }
 
-impl Refusal {
+impl RequestError {
     /// Returns whether the error is `ESTALE`, which makes the kernel resolve the path again.
     pub(crate) fn is_stale(&self) -> bool {
         let number = match self {

@@ -25,7 +25,7 @@ const KNOWN_FOR: Duration = Duration::from_millis(100);
 const KNOWN_MAX: usize = 1024;
 /// The timeout for identifying a process. `/proc` responds immediately unless the process is
 /// blocked in a request to this mount.
-const PATIENCE: Duration = Duration::from_millis(50);
+const PROC_TIMEOUT: Duration = Duration::from_millis(50);
 const STATUS_BYTES_MAX: u64 = 4 << 10;
 const ENVIRONMENT_BYTES_MAX: u64 = 256 << 10;
 
@@ -74,7 +74,7 @@ impl Callers {
 /// is being changed, and that change may be waiting for this mount.
 async fn identify(pid: u32) -> Caller {
     let read = spawn_blocking(move || caller(pid));
-    match timeout(PATIENCE, read).await {
+    match timeout(PROC_TIMEOUT, read).await {
         Ok(Ok(caller)) => caller,
         failed => {
             tracing::debug!(pid, ?failed, "cannot identify the calling program");
@@ -115,7 +115,9 @@ fn session(environment: &[u8]) -> Option<Arc<str>> {
         return None;
     }
     if value.len() > SESSION_BYTES_MAX || !value.iter().all(printable) {
-        tracing::debug!("ignoring NEXUS_SESSION: it must be at most 128 printable ASCII characters");
+        tracing::debug!(
+            "ignoring NEXUS_SESSION: it must be at most 128 printable ASCII characters"
+        );
         return None;
     }
     std::str::from_utf8(value).ok().map(Arc::from)

@@ -17,12 +17,12 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::volume::Volume;
 
 /// The maximum number of queued invalidations.
-const UNTOLD_MAX: usize = 1024;
+const QUEUED_MAX: usize = 1024;
 /// How long the watcher sleeps after a change made through this mount. Such changes usually come in
 /// bursts, and waking for each costs more than the change itself.
 const PAUSE: Duration = Duration::from_millis(2);
 /// The delay before a failed watch is retried.
-const REST: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A placeholder name to invalidate. Invalidating the changed file's real name would make the
 /// kernel show its open files as deleted.
 const ANY_NAME: &str = ".nexus-no-such-name";
@@ -38,13 +38,13 @@ impl Drop for Coherence {
 
 /// Sends invalidations to the kernel and tracks which revision they have reached.
 #[derive(Default)]
-pub(crate) struct News {
+pub(crate) struct Invalidator {
     /// Empty until the zone is mounted.
     notifier: OnceLock<Notifier>,
     /// The kernel has been notified of all changes up to this revision.
     told: AtomicU64,
     /// The number of queued messages.
-    untold: AtomicUsize,
+    queued: AtomicUsize,
 }
 
 /// Data that the kernel may have cached and that is now out of date. The variants are in the order
@@ -55,7 +55,7 @@ enum Stale {
     /// of an inode, and the kernel ignores invalidations of inodes that it does not have yet.
     /// Invalidating a name waits for them to finish, because `fuse_reverse_inval_entry` in
     /// `fs/fuse/dir.c` locks the directory.
-    Answers(INodeNo),
+    PendingLookups(INodeNo),
     /// A directory entry, or the cached absence of one.
     Name(INodeNo, String),
     Attributes(INodeNo),
@@ -64,29 +64,29 @@ enum Stale {
 
 /// A message to the thread that notifies the kernel.
 enum Message {
-    Tell(Stale),
+    Invalidate(Stale),
     /// All invalidations up to this revision have been sent.
-    ToldUntil(Revision),
+    NotifiedUntil(Revision),
 }
 
 impl Coherence {
     /// Starts sending invalidations for every change after the revision `after`.
     pub(crate) fn start(
         volume: Arc<dyn Volume>,
-        news: Arc<News>,
+        news: Arc<Invalidator>,
         notifier: Notifier,
         after: Revision,
     ) -> Self {
-        news.heard_until(after);
+        news.mark_notified(after);
         // A mount is started only once, so the cell is empty.
         let _ = news.notifier.set(notifier);
-        let (sender, receiver) = mpsc::channel(UNTOLD_MAX);
+        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
         // A notification can block on a directory that a request has locked, so it must not run on
         // a thread that requests need.
         let teller = std::thread::Builder::new().name("fuse-notify".into());
         let told = teller.spawn({
             let news = Arc::clone(&news);
-            move || news.tell_all(receiver)
+            move || news.run_notifier(receiver)
         });
         if let Err(error) = told {
             tracing::error!(%error, "cannot start the cache invalidation thread; changes made elsewhere appear \
@@ -98,14 +98,17 @@ impl Coherence {
 
 async fn watch(
     volume: Arc<dyn Volume>,
-    news: Arc<News>,
+    news: Arc<Invalidator>,
     told: Sender<Message>,
     mut after: Revision,
 ) {
     while let Err(error) = follow(&*volume, &news, &told, &mut after).await {
-        tracing::error!(?error, "cannot follow the zone's changes; changes made elsewhere are not visible until a \
-             retry succeeds");
-        tokio::time::sleep(REST).await;
+        tracing::error!(
+            ?error,
+            "cannot follow the zone's changes; changes made elsewhere are not visible until a \
+             retry succeeds"
+        );
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -113,7 +116,7 @@ async fn watch(
 /// thread has stopped.
 async fn follow(
     volume: &dyn Volume,
-    news: &News,
+    news: &Invalidator,
     told: &Sender<Message>,
     after: &mut Revision,
 ) -> Result<()> {
@@ -135,13 +138,13 @@ async fn follow(
         };
         *after = record.revision;
         own = volume.is_own(&record);
-        if own || news.is_told(record.revision) {
+        if own || news.is_notified(record.revision) {
             news.passed(record.revision);
             continue;
         }
-        let stale = stale_by(&record).map(Message::Tell);
-        for message in stale.chain([Message::ToldUntil(record.revision)]) {
-            news.untold.fetch_add(1, Ordering::AcqRel);
+        let stale = stale_by(&record).map(Message::Invalidate);
+        for message in stale.chain([Message::NotifiedUntil(record.revision)]) {
+            news.queued.fetch_add(1, Ordering::AcqRel);
             if told.send(message).await.is_err() {
                 return Ok(());
             }
@@ -149,20 +152,20 @@ async fn follow(
     }
 }
 
-impl News {
-    fn is_told(&self, revision: Revision) -> bool {
+impl Invalidator {
+    fn is_notified(&self, revision: Revision) -> bool {
         revision.0 <= self.told.load(Ordering::Acquire)
     }
 
-    fn heard_until(&self, revision: Revision) {
+    fn mark_notified(&self, revision: Revision) {
         self.told.fetch_max(revision.0, Ordering::AcqRel);
     }
 
     /// Marks a commit that needs no invalidation as notified, unless earlier invalidations are
     /// still queued.
     fn passed(&self, revision: Revision) {
-        if self.untold.load(Ordering::Acquire) == 0 {
-            self.heard_until(revision);
+        if self.queued.load(Ordering::Acquire) == 0 {
+            self.mark_notified(revision);
         }
     }
 
@@ -173,7 +176,7 @@ impl News {
         volume: &dyn Volume,
         until: Revision,
     ) -> Result<()> {
-        if self.is_told(until) {
+        if self.is_notified(until) {
             return Ok(());
         }
         let told = Revision(self.told.load(Ordering::Acquire));
@@ -186,45 +189,45 @@ impl News {
             all => all?,
         };
         if !all.is_empty() {
-            self.tell_now(all).await?;
+            self.invalidate_now(all).await?;
         }
-        self.heard_until(until);
+        self.mark_notified(until);
         Ok(())
     }
 
     /// Makes the kernel write back the dirty mapped pages of a file and drop its cached content
     /// (`fuse_reverse_inval_inode` in `fs/fuse/inode.c`).
-    pub(crate) async fn forget_content(self: &Arc<Self>, ino: Ino) {
+    pub(crate) async fn invalidate_content(self: &Arc<Self>, ino: Ino) {
         let content = Stale::Content(INodeNo(ino.0));
-        if let Err(error) = self.tell_now(BTreeSet::from([content])).await {
+        if let Err(error) = self.invalidate_now(BTreeSet::from([content])).await {
             tracing::error!(%ino, ?error, "cannot invalidate the kernel's cache of a file; reads may return stale content");
         }
     }
 
-    async fn tell_now(self: &Arc<Self>, all: BTreeSet<Stale>) -> Result<()> {
+    async fn invalidate_now(self: &Arc<Self>, all: BTreeSet<Stale>) -> Result<()> {
         let news = Arc::clone(self);
-        let told = spawn_blocking(move || all.iter().for_each(|stale| news.tell(stale)));
+        let told = spawn_blocking(move || all.iter().for_each(|stale| news.invalidate(stale)));
         told.await.map_err(|error| {
             Error::unavailable("cannot notify the kernel of changes").because(error)
         })
     }
 
-    fn tell_all(&self, mut receiver: Receiver<Message>) {
+    fn run_notifier(&self, mut receiver: Receiver<Message>) {
         while let Some(message) = receiver.blocking_recv() {
             match message {
-                Message::Tell(stale) => self.tell(&stale),
-                Message::ToldUntil(revision) => self.heard_until(revision),
+                Message::Invalidate(stale) => self.invalidate(&stale),
+                Message::NotifiedUntil(revision) => self.mark_notified(revision),
             }
-            self.untold.fetch_sub(1, Ordering::AcqRel);
+            self.queued.fetch_sub(1, Ordering::AcqRel);
         }
     }
 
-    fn tell(&self, stale: &Stale) {
+    fn invalidate(&self, stale: &Stale) {
         let Some(notifier) = self.notifier.get() else {
             return;
         };
         let told = match stale {
-            Stale::Answers(parent) => notifier.inval_entry(*parent, OsStr::new(ANY_NAME)),
+            Stale::PendingLookups(parent) => notifier.inval_entry(*parent, OsStr::new(ANY_NAME)),
             Stale::Name(parent, name) => notifier.inval_entry(*parent, OsStr::new(name)),
             // A negative offset keeps the cached content.
             Stale::Attributes(ino) => notifier.inval_inode(*ino, -1, 0),
@@ -278,7 +281,7 @@ fn stale(change: &Change) -> Vec<Stale> {
         _ => false,
     };
     if keeps_names {
-        stale.insert(0, Stale::Answers(INodeNo(change.parent.0)));
+        stale.insert(0, Stale::PendingLookups(INodeNo(change.parent.0)));
         return stale;
     }
     let new = (Some(change.parent), Some(&change.path));

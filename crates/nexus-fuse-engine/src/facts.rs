@@ -10,7 +10,7 @@ use fuser::Errno;
 use nexus_types::time::format_rfc3339;
 use nexus_types::{FileKind, Ino, Version};
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::mounted::Core;
 
 /// The reserved prefix. No protocol can set a metadata key that starts with it.
@@ -23,7 +23,7 @@ const LEFT_OUT: &str = "# older versions are left out here; `nexus versions` lis
 
 impl Core {
     /// Returns the value of a read-only attribute. `name` excludes the prefix.
-    pub(crate) async fn fact(&self, ino: Ino, name: &str) -> Answer<Bytes> {
+    pub(crate) async fn fact(&self, ino: Ino, name: &str) -> FuseResult<Bytes> {
         let stat = self.volume.getattr(ino).await?;
         let is_file = stat.kind == FileKind::File;
         let text = match name {

@@ -15,9 +15,9 @@ use nexus_types::{Ino, NewKind, OpenMode, Stat};
 use parking_lot::Mutex;
 use rustix::fs::OFlags;
 
-use crate::bridge::{Answer, Refusal};
+use crate::bridge::{FuseResult, RequestError};
 use crate::mounted::Core;
-use crate::names::{Maker, text};
+use crate::names::{Creator, text};
 use crate::volume::VolumeFile;
 
 mod passthrough;
@@ -119,7 +119,7 @@ impl Core {
         ino: INodeNo,
         flags: OpenFlags,
         kills_set_ids: bool,
-    ) -> Answer<Opened> {
+    ) -> FuseResult<Opened> {
         let (truncate, writable) = (has(flags, OFlags::TRUNC), writes(flags));
         if writable {
             self.check_writable()?;
@@ -138,8 +138,8 @@ impl Core {
         hints.set(FopenFlags::FOPEN_KEEP_CACHE, self.files.pages.read(&*file));
         // With `FOPEN_NOFLUSH`, the kernel would not report a close, which must release all of the
         // process's `fcntl` locks on the file.
-        let is_told = writable || self.shares_locks() && !self.never_changes(Ino(ino.0));
-        hints.set(FopenFlags::FOPEN_NOFLUSH, !is_told);
+        let is_notified = writable || self.shares_locks() && !self.never_changes(Ino(ino.0));
+        hints.set(FopenFlags::FOPEN_NOFLUSH, !is_notified);
         let past = self.past(&*file).await;
         Ok(Opened {
             file: self.files.insert(file, flags),
@@ -156,11 +156,11 @@ impl Core {
         name: &OsStr,
         flags: OpenFlags,
         kills_set_ids: bool,
-        by: Maker,
-    ) -> Answer<(Stat, Opened)> {
+        by: Creator,
+    ) -> FuseResult<(Stat, Opened)> {
         let made = self.make(parent, name, NewKind::File, by).await;
         let (stat, flags, kills_set_ids) = match made {
-            Err(Refusal::Error(error))
+            Err(RequestError::Error(error))
                 if error.kind() == Kind::AlreadyExists && !has(flags, OFlags::EXCL) =>
             {
                 let found = self.volume.lookup((Ino(parent.0), text(name)?));
@@ -174,7 +174,7 @@ impl Core {
         Ok((stat, handle))
     }
 
-    pub(crate) async fn read(&self, file: FileHandle, offset: u64, size: u32) -> Answer<Bytes> {
+    pub(crate) async fn read(&self, file: FileHandle, offset: u64, size: u32) -> FuseResult<Bytes> {
         let file = self.files.get(file)?;
         Ok(file.read(offset, size as usize).await?)
     }
@@ -186,7 +186,7 @@ impl Core {
         data: Bytes,
         flags: OpenFlags,
         from: WriteFlags,
-    ) -> Answer<u32> {
+    ) -> FuseResult<u32> {
         let file = self.files.get(file)?;
         if from.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             self.drop_set_ids(INodeNo(file.ino().0)).await?;
@@ -200,38 +200,38 @@ impl Core {
     }
 
     /// Handles the close of a descriptor. This is the last request whose errors reach the program.
-    pub(crate) async fn flush(&self, file: FileHandle) -> Answer<()> {
+    pub(crate) async fn flush(&self, file: FileHandle) -> FuseResult<()> {
         self.flush_file(&*self.files.get(file)?).await
     }
 
-    pub(crate) async fn flush_file(&self, file: &dyn VolumeFile) -> Answer<()> {
+    pub(crate) async fn flush_file(&self, file: &dyn VolumeFile) -> FuseResult<()> {
         let flushed = file.flush().await;
         self.show_stored(file.ino(), flushed).await
     }
 
     /// If storing a file failed, drops the kernel's cached content, so that readers see what the
     /// volume contains.
-    async fn show_stored(&self, ino: Ino, stored: Result<(), Error>) -> Answer<()> {
+    async fn show_stored(&self, ino: Ino, stored: Result<(), Error>) -> FuseResult<()> {
         if let Err(error) = &stored {
             // Log the failure, because shells ignore the result of `close`.
             tracing::warn!(%error, inode = ino.0, "cannot store the data written to a file");
-            self.news.forget_content(ino).await;
+            self.news.invalidate_content(ino).await;
         }
         Ok(stored?)
     }
 
     /// Truncates or extends an open file. The size change and the other writes form one version.
-    pub(crate) async fn resize(&self, file: FileHandle, size: u64) -> Answer<()> {
+    pub(crate) async fn resize(&self, file: FileHandle, size: u64) -> FuseResult<()> {
         Ok(self.files.get(file)?.truncate(size).await?)
     }
 
-    pub(crate) async fn fsync(&self, file: FileHandle) -> Answer<()> {
+    pub(crate) async fn fsync(&self, file: FileHandle) -> FuseResult<()> {
         let file = self.files.get(file)?;
         self.show_stored(file.ino(), file.fsync().await).await
     }
 
     /// Releases a file after its last descriptor was closed.
-    pub(crate) async fn release(&self, file: FileHandle) -> Answer<()> {
+    pub(crate) async fn release(&self, file: FileHandle) -> FuseResult<()> {
         self.files.programs.lock().remove(&file.0);
         self.unlock_through(file).await;
         let file = self.files.open.lock().remove(&file.0);
@@ -247,7 +247,7 @@ impl Core {
 
     /// Closes the files that are still open at unmount, which the kernel will not release.
     pub(crate) async fn close_all(&self) {
-        self.second_looks.give_up(Duration::ZERO).await;
+        self.stale_retries.unpin_older_than(Duration::ZERO).await;
         let open = std::mem::take(&mut *self.files.open.lock());
         for file in open.into_values() {
             let ino = file.ino();

@@ -24,7 +24,7 @@ use crate::files::writes;
 use crate::history::{attributes_kept_for, name_kept_for};
 use crate::locks::{answer_lock, fcntl, flock};
 use crate::mounted::Core;
-use crate::names::Maker;
+use crate::names::Creator;
 use crate::replies::{GENERATION, NO_ENTRY, Plus, done, opened, sized};
 
 mod locking;
@@ -50,13 +50,13 @@ impl ZoneFilesystem {
     }
 }
 
-fn maker(Owner { uid, gid }: Owner, mode: u32) -> Maker {
-    Maker { uid, gid, mode }
+fn creator(Owner { uid, gid }: Owner, mode: u32) -> Creator {
+    Creator { uid, gid, mode }
 }
 
 impl Filesystem for ZoneFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        self.core.agree(config);
+        self.core.negotiate(config);
         Ok(())
     }
 
@@ -162,7 +162,7 @@ impl Filesystem for ZoneFilesystem {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (core, name, by) = (self.acting(request), name.to_owned(), maker(owner, mode));
+        let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
         let work = async move { core.await.mknod(parent, &name, by).await };
         self.bridge.serve("mknod", reply, work, self.entry());
     }
@@ -177,7 +177,7 @@ impl Filesystem for ZoneFilesystem {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (core, name, by) = (self.acting(request), name.to_owned(), maker(owner, mode));
+        let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
         let work = async move { core.await.mkdir(parent, &name, by).await };
         self.bridge.serve("mkdir", reply, work, self.entry());
     }
@@ -192,7 +192,7 @@ impl Filesystem for ZoneFilesystem {
         reply: ReplyEntry,
     ) {
         let (core, name, target) = (self.acting(request), name.to_owned(), target.to_owned());
-        let by = maker(owner, 0o777);
+        let by = creator(owner, 0o777);
         let work = async move { core.await.symlink(parent, &name, &target, by).await };
         self.bridge.serve("symlink", reply, work, self.entry());
     }
@@ -269,7 +269,7 @@ impl Filesystem for ZoneFilesystem {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let (core, name, by) = (self.acting(request), name.to_owned(), maker(owner, mode));
+        let (core, name, by) = (self.acting(request), name.to_owned(), creator(owner, mode));
         let (cache_for, flags) = (self.cache_for(), OpenFlags(flags));
         let work = async move {
             let core = core.await;

@@ -20,7 +20,7 @@ use nexus_types::{
 
 use crate::volume::{Caller, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
 
-use numbers::{Door, Node};
+use numbers::{Node, VirtualDir};
 pub(crate) use states::States;
 pub(crate) use system::System;
 
@@ -88,7 +88,7 @@ impl WithPast {
 
     async fn check_name(&self, name: Name<'_>) -> Result<()> {
         self.check_entry(name).await?;
-        if is_door(name) {
+        if is_history_root(name) {
             return Err(read_only());
         }
         Ok(())
@@ -96,7 +96,7 @@ impl WithPast {
 
     async fn check_new_name(&self, name: Name<'_>) -> Result<()> {
         self.check_entry(name).await?;
-        if is_door(name) {
+        if is_history_root(name) {
             return Err(Error::already_exists(
                 "this name is reserved for past states; choose another",
             )
@@ -105,10 +105,10 @@ impl WithPast {
         Ok(())
     }
 
-    fn door(&self, door: Door) -> Stat {
+    fn virtual_dir(&self, virtual_dir: VirtualDir) -> Stat {
         let time = self.states.since();
         Stat {
-            ino: door.ino(),
+            ino: virtual_dir.ino(),
             kind: FileKind::Directory,
             size: 0,
             etag: None,
@@ -159,7 +159,7 @@ pub(crate) fn is_past(ino: Ino) -> bool {
 pub(crate) fn attributes_kept_for(ino: Ino) -> Option<Duration> {
     match Node::of(ino) {
         Node::Present => None,
-        Node::Door(_) | Node::Past(..) => Some(KEPT_FOR),
+        Node::VirtualDir(_) | Node::Past(..) => Some(KEPT_FOR),
         // No invalidation is sent when the node restarts or the caller loses its permissions.
         Node::System(_) => Some(Duration::ZERO),
     }
@@ -169,14 +169,16 @@ pub(crate) fn attributes_kept_for(ino: Ino) -> Option<Duration> {
 /// mount's default.
 pub(crate) fn name_kept_for(parent: Ino, found: Option<Ino>) -> Option<Duration> {
     match Node::of(parent) {
-        Node::Door(Door::Points) => Some(found.map_or(Duration::ZERO, |_| POINT_KEPT_FOR)),
-        Node::Door(Door::Top) | Node::Past(..) => Some(KEPT_FOR),
+        Node::VirtualDir(VirtualDir::Points) => {
+            Some(found.map_or(Duration::ZERO, |_| POINT_KEPT_FOR))
+        }
+        Node::VirtualDir(VirtualDir::Top) | Node::Past(..) => Some(KEPT_FOR),
         Node::System(_) => Some(Duration::ZERO),
         Node::Present => found.and_then(attributes_kept_for),
     }
 }
 
-fn is_door((parent, name): Name<'_>) -> bool {
+fn is_history_root((parent, name): Name<'_>) -> bool {
     parent == Ino::ROOT && name == NAME
 }
 
@@ -218,9 +220,9 @@ impl Volume for WithPast {
 
     async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
         match (Node::of(name.0), name.1) {
-            (Node::Door(Door::Top), POINTS) => Ok(self.door(Door::Points)),
-            (Node::Door(Door::Top), other) => Err(no_entry(other)),
-            (Node::Door(Door::Points), point) => self.point(point).await,
+            (Node::VirtualDir(VirtualDir::Top), POINTS) => Ok(self.virtual_dir(VirtualDir::Points)),
+            (Node::VirtualDir(VirtualDir::Top), other) => Err(no_entry(other)),
+            (Node::VirtualDir(VirtualDir::Points), point) => self.point(point).await,
             (Node::Past(state, parent), name) => {
                 let (past, parent) = self.states.get(state, parent)?;
                 let found = past.lookup((parent, name)).await?;
@@ -233,7 +235,7 @@ impl Volume for WithPast {
                     .await
             }
             (Node::Present, _) if name == SYSTEM_TOP => self.system_top().await,
-            (Node::Present, _) if is_door(name) => Ok(self.door(Door::Top)),
+            (Node::Present, _) if is_history_root(name) => Ok(self.virtual_dir(VirtualDir::Top)),
             (Node::Present, _) => self.present.lookup(name).await,
         }
     }
@@ -241,7 +243,7 @@ impl Volume for WithPast {
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
         match Node::of(ino) {
             Node::Present => self.present.getattr(ino).await,
-            Node::Door(door) => Ok(self.door(door)),
+            Node::VirtualDir(virtual_dir) => Ok(self.virtual_dir(virtual_dir)),
             Node::System(index) => {
                 let system = self.system()?;
                 system.stat(&system.path(index)?).await
@@ -298,16 +300,16 @@ impl Volume for WithPast {
                 let page = self.present.readdir(directory, after, limit, details);
                 page.await
             }
-            Node::Door(Door::Top) if after.is_none_or(|after| after < POINTS) => {
+            Node::VirtualDir(VirtualDir::Top) if after.is_none_or(|after| after < POINTS) => {
                 Ok(vec![DirEntry {
                     path: format!("/{NAME}/{POINTS}"),
-                    ino: Door::Points.ino(),
+                    ino: VirtualDir::Points.ino(),
                     kind: FileKind::Directory,
-                    stat: Some(self.door(Door::Points)),
+                    stat: Some(self.virtual_dir(VirtualDir::Points)),
                 }])
             }
             // Any point can be looked up, but none is listed.
-            Node::Door(_) => Ok(Vec::new()),
+            Node::VirtualDir(_) => Ok(Vec::new()),
             Node::System(index) => self.system()?.readdir(index, after, limit).await,
             Node::Past(state, directory) => {
                 let (past, directory) = self.states.get(state, directory)?;
@@ -321,13 +323,13 @@ impl Volume for WithPast {
     async fn parent_of(&self, ino: Ino) -> Result<Ino> {
         match Node::of(ino) {
             Node::Present => self.present.parent_of(ino).await,
-            Node::Door(Door::Top) => Ok(Ino::ROOT),
-            Node::Door(Door::Points) => Ok(Door::Top.ino()),
+            Node::VirtualDir(VirtualDir::Top) => Ok(Ino::ROOT),
+            Node::VirtualDir(VirtualDir::Points) => Ok(VirtualDir::Top.ino()),
             Node::System(index) => self.system()?.parent_of(index),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 if ino == Ino::ROOT {
-                    return Ok(Door::Points.ino());
+                    return Ok(VirtualDir::Points.ino());
                 }
                 self.states.shown(state, past.parent_of(ino).await?)
             }
@@ -337,7 +339,7 @@ impl Volume for WithPast {
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_value(ino, key).await,
-            Node::Door(_) | Node::System(_) => {
+            Node::VirtualDir(_) | Node::System(_) => {
                 Err(Error::not_found("no such metadata key").with("key", key))
             }
             Node::Past(state, ino) => {
@@ -350,7 +352,7 @@ impl Volume for WithPast {
     async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
         match Node::of(ino) {
             Node::Present => self.present.metadata_keys(ino).await,
-            Node::Door(_) | Node::System(_) => Ok(Vec::new()),
+            Node::VirtualDir(_) | Node::System(_) => Ok(Vec::new()),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 past.metadata_keys(ino).await
@@ -374,7 +376,7 @@ impl Volume for WithPast {
         match Node::of(ino) {
             Node::Present => self.present.versions(ino, limit).await,
             Node::System(_) => Ok(Vec::new()),
-            Node::Door(_) => Err(directory(NAME)),
+            Node::VirtualDir(_) => Err(directory(NAME)),
             Node::Past(state, ino) => {
                 let (past, ino) = self.states.get(state, ino)?;
                 past.versions(ino, limit).await
@@ -385,7 +387,7 @@ impl Volume for WithPast {
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
         match Node::of(ino) {
             Node::Present => self.present.open(ino, mode, truncate).await,
-            Node::Door(_) => Err(directory(NAME)),
+            Node::VirtualDir(_) => Err(directory(NAME)),
             _ if mode != OpenMode::Read || truncate => Err(read_only()),
             Node::System(index) => self.system()?.open(index).await,
             Node::Past(state, in_part) => {

@@ -20,14 +20,13 @@
 //! | `bridge`, `request_poller` | tasks, limits and deadlines; polling for the next request |
 //! | `names`, `files`, `attributes`, `listing`, `xattrs`, `facts`, `allocate` | the request handlers |
 //! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
-//! | `second_look` | files that are replaced while a program is opening them |
+//! | `stale_retry` | files that are replaced while a program is opening them |
 //! | `history` | the unlisted directories `.nexus/at` and `/__sys__` |
 //! | `callers` | identifying the calling program |
 //! | `coherence` | invalidating the kernel's caches after changes made elsewhere |
 //! | `errno` | mapping errors to error numbers |
 #![deny(missing_docs)]
 
-mod agreement;
 mod allocate;
 mod attributes;
 mod bridge;
@@ -40,14 +39,15 @@ mod filesystem;
 mod history;
 mod listing;
 mod locks;
-mod lookout;
 mod mappings;
 mod mount;
 mod mounted;
 mod names;
+mod negotiation;
 mod options;
 mod replies;
-mod second_look;
+mod request_poller;
+mod stale_retry;
 mod volume;
 mod xattrs;
 

@@ -9,7 +9,7 @@ use nexus_kernel::Kind;
 use nexus_types::{DirEntry, FileKind, Ino, Stat};
 use parking_lot::Mutex;
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::mounted::Core;
 
 pub(crate) use positions::Positions;
@@ -43,7 +43,7 @@ pub(crate) trait Sink: Send {
 }
 
 impl Core {
-    pub(crate) async fn opendir(&self, ino: INodeNo) -> Answer<(FileHandle, FopenFlags)> {
+    pub(crate) async fn opendir(&self, ino: INodeNo) -> FuseResult<(FileHandle, FopenFlags)> {
         if !self.volume.getattr(Ino(ino.0)).await?.is_dir() {
             return Err(Errno::ENOTDIR.into());
         }
@@ -70,7 +70,7 @@ impl Core {
         offset: u64,
         details: bool,
         sink: &mut impl Sink,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         let found = self.directories.open.lock().get(&directory.0).cloned();
         let positions = found.ok_or(Errno::EBADF)?;
         let mut positions = positions.lock().await;
@@ -108,7 +108,7 @@ impl Core {
         after: Option<&str>,
         limit: usize,
         details: bool,
-    ) -> Answer<Vec<DirEntry>> {
+    ) -> FuseResult<Vec<DirEntry>> {
         Ok(self.volume.readdir(ino, after, limit, details).await?)
     }
 
@@ -119,7 +119,7 @@ impl Core {
         ino: Ino,
         positions: &mut Positions,
         offset: u64,
-    ) -> Answer<Option<String>> {
+    ) -> FuseResult<Option<String>> {
         let (mut after, mut missing) = positions.go_to(offset);
         while missing > 0 {
             let limit = missing.min(PAGE as u64) as usize;
@@ -133,7 +133,7 @@ impl Core {
         Ok(after)
     }
 
-    async fn dot(&self, ino: Ino, at: u64) -> Answer<Listed> {
+    async fn dot(&self, ino: Ino, at: u64) -> FuseResult<Listed> {
         let (name, ino) = match at {
             0 => (".", ino),
             _ => ("..", self.parent(ino).await?),
@@ -148,7 +148,7 @@ impl Core {
     }
 
     /// Returns the parent directory, or the directory itself if it has been removed.
-    async fn parent(&self, ino: Ino) -> Answer<Ino> {
+    async fn parent(&self, ino: Ino) -> FuseResult<Ino> {
         match self.volume.parent_of(ino).await {
             Err(error) if error.kind() == Kind::NotFound => Ok(ino),
             found => Ok(found?),

@@ -11,13 +11,13 @@ use fuser::{Errno, FileHandle, LockOwner, ReplyLock};
 use nexus_kernel::Revision;
 use nexus_types::{FileLock, FileLockKind, Ino};
 
-use crate::bridge::{Answer, Refusal};
+use crate::bridge::{FuseResult, RequestError};
 use crate::mappings;
 use crate::mounted::Core;
 
 pub(crate) mod held;
 
-use held::{GivingBack, Interrupted};
+use held::{Interrupted, ReleaseGuard};
 
 /// As in `asm-generic/fcntl.h`.
 const SHARED: i32 = 0;
@@ -37,18 +37,19 @@ impl Core {
         thread: u32,
         file: FileHandle,
         lock: &FileLock,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         let ino = self.files.get(file)?.ino();
-        let lets_others_in = !lock.exclusive && self.locks.has_alone(&(ino, lock.kind, lock.owner));
+        let lets_others_in =
+            !lock.exclusive && self.locks.holds_exclusive(&(ino, lock.kind, lock.owner));
         if lets_others_in && mappings::may_be_written_through(thread, ino).await {
-            self.news.forget_content(ino).await;
+            self.news.invalidate_content(ino).await;
         }
         Ok(())
     }
 
     /// Takes a lock without waiting, and invalidates the kernel's caches for the changes of
     /// previous holders.
-    pub(crate) async fn lock(&self, file: FileHandle, lock: &FileLock) -> Answer<()> {
+    pub(crate) async fn lock(&self, file: FileHandle, lock: &FileLock) -> FuseResult<()> {
         let ino = self.files.get(file)?.ino();
         if !lock.exclusive && self.locks.holds(&(ino, lock.kind, lock.owner)) {
             // Downgrading lets others read what was written under the exclusive lock, so flush
@@ -58,9 +59,9 @@ impl Core {
         // Closing a file releases its locks, but the kernel sends that release asynchronously,
         // possibly to another thread. Wait for it before reporting a conflict.
         let left = self.locks.left(ino);
-        self.locks.until_given_back(ino).await;
+        self.locks.wait_for_releases(ino).await;
         let mut news = self.take(file, lock).await;
-        if is_refused(&news) && !left.is_empty() && self.locks.until_told(ino, &left).await {
+        if is_refused(&news) && !left.is_empty() && self.locks.wait_for_close(ino, &left).await {
             news = self.take(file, lock).await;
         }
         if let Err(error) = self.news.catch_up(&*self.volume, news?).await {
@@ -70,13 +71,13 @@ impl Core {
         Ok(())
     }
 
-    async fn take(&self, file: FileHandle, lock: &FileLock) -> Answer<Revision> {
+    async fn take(&self, file: FileHandle, lock: &FileLock) -> FuseResult<Revision> {
         let open = self.files.get(file)?;
         let owner = (open.ino(), lock.kind, lock.owner);
         let _turn = self.locks.turn(&owner).await;
         // Record the lock before requesting it, because the response may be lost.
         let had = self.locks.note(owner, file, lock.exclusive);
-        let news = open.lock(lock).await.map_err(Refusal::from);
+        let news = open.lock(lock).await.map_err(RequestError::from);
         if !had && is_refused(&news) {
             self.locks.forget(&owner);
         }
@@ -89,7 +90,7 @@ impl Core {
         file: FileHandle,
         lock: &FileLock,
         interrupted: Interrupted,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         loop {
             match self.lock(file, lock).await {
                 refused if is_refused(&refused) => {}
@@ -105,7 +106,7 @@ impl Core {
     }
 
     /// Commits pending writes as a version, then releases the owner's locks in a range.
-    pub(crate) async fn unlock(&self, file: FileHandle, lock: &FileLock) -> Answer<()> {
+    pub(crate) async fn unlock(&self, file: FileHandle, lock: &FileLock) -> FuseResult<()> {
         let open = self.files.get(file)?;
         let owner = (open.ino(), lock.kind, lock.owner);
         if !self.locks.holds(&owner) {
@@ -124,14 +125,14 @@ impl Core {
         &self,
         file: FileHandle,
         lock: FileLock,
-    ) -> Answer<Option<FileLock>> {
+    ) -> FuseResult<Option<FileLock>> {
         let open = self.files.get(file)?;
         Ok(open.lock_in_the_way(&lock, Duration::ZERO).await?)
     }
 
     /// Handles a process closing a descriptor. This releases all of its `fcntl` locks on the file,
     /// whichever descriptor they were taken through.
-    pub(crate) async fn closing(&self, file: FileHandle, owner: LockOwner) -> Answer<()> {
+    pub(crate) async fn closing(&self, file: FileHandle, owner: LockOwner) -> FuseResult<()> {
         let flock = (self.files.get(file)?.ino(), FileLockKind::Flock, file.0);
         self.locks.leave(flock);
         let flushed = self.flush(file).await;
@@ -145,7 +146,7 @@ impl Core {
         let Some(&(ino, ..)) = owners.first() else {
             return;
         };
-        let _giving_back = GivingBack::begin(&self.locks, ino);
+        let _releasing = ReleaseGuard::begin(&self.locks, ino);
         for owner in owners {
             let (_, kind, number) = owner;
             if let Err(refusal) = self.unlock(file, &all(kind, number)).await {
@@ -157,7 +158,7 @@ impl Core {
     }
 
     /// Commits the pending writes of every open file of an inode.
-    async fn flush_all(&self, ino: Ino) -> Answer<()> {
+    async fn flush_all(&self, ino: Ino) -> FuseResult<()> {
         for open in self.files.of(ino) {
             self.flush_file(&*open).await?;
         }
@@ -166,8 +167,8 @@ impl Core {
 }
 
 /// Returns whether a request failed because another owner holds the lock.
-fn is_refused<T>(answer: &Answer<T>) -> bool {
-    matches!(answer, Err(Refusal::Error(error)) if error.fact("locked").is_some())
+fn is_refused<T>(answer: &FuseResult<T>) -> bool {
+    matches!(answer, Err(RequestError::Error(error)) if error.fact("locked").is_some())
 }
 
 pub(crate) fn flock(file: FileHandle, kind: i32, process: u32) -> FileLock {

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 /// The timeout for reading a process's memory map. The map may be locked by a change that is
 /// waiting for this mount.
-const PATIENCE: Duration = Duration::from_millis(50);
+const PROC_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Returns whether the thread's process may write to the file through a mapping. Returns true if
 /// the map cannot be read, as for other users' processes.
@@ -24,7 +24,7 @@ pub(crate) async fn may_be_written_through(thread: u32, ino: Ino) -> bool {
         }
         std::io::Result::Ok(false)
     });
-    !matches!(timeout(PATIENCE, look).await, Ok(Ok(Ok(false))))
+    !matches!(timeout(PROC_TIMEOUT, look).await, Ok(Ok(Ok(false))))
 }
 
 /// Returns whether a line of `maps` (see `proc_pid_maps(5)`) is a writable shared mapping of the

@@ -97,7 +97,7 @@ impl Mount {
             options: Arc::new(options),
             files: Default::default(),
             directories: Default::default(),
-            second_looks: Default::default(),
+            stale_retries: Default::default(),
             locks: Default::default(),
             news: Default::default(),
         });
@@ -155,7 +155,10 @@ impl Mount {
             .take()
             .map(|kernel| spawn_blocking(|| drop(kernel)));
         if tokio::time::timeout(deadline, self.ended()).await.is_err() {
-            tracing::warn!(?deadline, "programs are still using the mount; aborting the FUSE connection");
+            tracing::warn!(
+                ?deadline,
+                "programs are still using the mount; aborting the FUSE connection"
+            );
             self.abort().await;
         }
         if let Some(detached) = detached {
@@ -221,16 +224,16 @@ fn attach(
     let kernel = fuser::Session::new(filesystem, directory, config);
     let kernel = kernel.map_err(|error| refused(directory, error))?;
     let device = kernel.as_fd().try_clone_to_owned().map_err(failed)?;
-    bridge.look_out(device);
+    bridge.enable_polling(device);
     let kernel = kernel.spawn().map_err(failed)?;
     let root = fs::metadata(directory).map_err(failed)?;
     let connection = u64::from(rustix::fs::minor(root.dev()));
-    read_far_ahead(connection);
+    raise_read_ahead(connection);
     Ok((kernel, connection))
 }
 
 /// Raises the kernel's read-ahead above its default of 128 KiB, if this user is permitted to.
-fn read_far_ahead(connection: u64) {
+fn raise_read_ahead(connection: u64) {
     let control = format!("/sys/class/bdi/0:{connection}/read_ahead_kb");
     if let Err(error) = fs::write(&control, READ_AHEAD_KIB) {
         tracing::debug!(%error, control, "cannot raise the read-ahead; sequential reads use smaller requests");
@@ -260,7 +263,7 @@ fn check_directory(directory: &Path) -> Result<PathBuf> {
             .with("cause", &error)
             .because(error)
     };
-    clear_dead(directory);
+    remove_stale_mount(directory);
     let full = directory.canonicalize().map_err(unfit)?;
     let mut entries = fs::read_dir(&full).map_err(unfit)?;
     if entries.next().is_some() {
@@ -282,7 +285,7 @@ fn check_directory(directory: &Path) -> Result<PathBuf> {
 
 /// Removes a stale mount left by a process that exited without unmounting. It is unusable and would
 /// prevent a new mount.
-fn clear_dead(directory: &Path) {
+fn remove_stale_mount(directory: &Path) {
     let is_dead = |error: io::Error| error.raw_os_error() == Some(fuser::Errno::ENOTCONN.code());
     let Ok(full) = std::path::absolute(directory) else {
         return;
@@ -331,7 +334,8 @@ fn check_device() -> Result<()> {
 }
 
 const FAILED: &str = "cannot mount the zone";
-const HELPER_MISSING: &str = "mounting without root needs fusermount3, which is missing; install fuse3, or become root";
+const HELPER_MISSING: &str =
+    "mounting without root needs fusermount3, which is missing; install fuse3, or become root";
 const HELPER_REFUSED: &str = "the kernel and fusermount3 both refused to mount for this user; see the cause, or become \
      root (a container also needs --cap-add SYS_ADMIN)";
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use fuser::Errno;
 
-use crate::bridge::Answer;
-use crate::coherence::News;
+use crate::bridge::FuseResult;
+use crate::coherence::Invalidator;
 use crate::files::Files;
 use crate::history::States;
 use crate::listing::Directories;
 use crate::locks::held::Locks;
 use crate::options::{self, Options};
-use crate::second_look::kept::SecondLooks;
+use crate::stale_retry::pinned::StaleRetries;
 use crate::volume::{Caller, Volume};
 
 /// The state that requests operate on. Cheap to clone.
@@ -23,9 +23,9 @@ pub(crate) struct Core {
     pub(crate) options: Arc<Options>,
     pub(crate) files: Arc<Files>,
     pub(crate) directories: Arc<Directories>,
-    pub(crate) second_looks: Arc<SecondLooks>,
+    pub(crate) stale_retries: Arc<StaleRetries>,
     pub(crate) locks: Arc<Locks>,
-    pub(crate) news: Arc<News>,
+    pub(crate) news: Arc<Invalidator>,
 }
 
 impl Core {
@@ -42,7 +42,7 @@ impl Core {
         self.options.locks == options::Locks::Zone && self.volume.shares_locks()
     }
 
-    pub(crate) fn check_writable(&self) -> Answer<()> {
+    pub(crate) fn check_writable(&self) -> FuseResult<()> {
         if self.options.read_only {
             return Err(Errno::EROFS.into());
         }

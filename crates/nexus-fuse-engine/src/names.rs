@@ -8,14 +8,14 @@ use nexus_kernel::Kind;
 use nexus_types::{FileKind, Ino, NewInode, NewKind, Replace, Stat};
 use rustix::fs::FileType;
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::mounted::Core;
 
 const SET_GROUP_ID: u32 = 0o2000;
 
 /// The owner and mode of a new inode, with the umask already applied.
 #[derive(Clone, Copy)]
-pub(crate) struct Maker {
+pub(crate) struct Creator {
     pub uid: u32,
     pub gid: u32,
     pub mode: u32,
@@ -23,7 +23,7 @@ pub(crate) struct Maker {
 
 impl Core {
     /// Looks up a name. Returns `None` if it does not exist, which the kernel caches.
-    pub(crate) async fn lookup(&self, parent: INodeNo, name: &OsStr) -> Answer<Option<Stat>> {
+    pub(crate) async fn lookup(&self, parent: INodeNo, name: &OsStr) -> FuseResult<Option<Stat>> {
         match self.volume.lookup((Ino(parent.0), text(name)?)).await {
             Ok(stat) => Ok(Some(stat)),
             // A missing parent (the fact `ino`) stays an error, because another directory may have
@@ -33,13 +33,23 @@ impl Core {
         }
     }
 
-    pub(crate) async fn mkdir(&self, parent: INodeNo, name: &OsStr, by: Maker) -> Answer<Stat> {
+    pub(crate) async fn mkdir(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        by: Creator,
+    ) -> FuseResult<Stat> {
         self.make(parent, name, NewKind::Directory, by).await
     }
 
     /// Creates a regular file. Pipes and devices are refused, because they have no meaning on
     /// another machine.
-    pub(crate) async fn mknod(&self, parent: INodeNo, name: &OsStr, by: Maker) -> Answer<Stat> {
+    pub(crate) async fn mknod(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        by: Creator,
+    ) -> FuseResult<Stat> {
         match FileType::from_raw_mode(by.mode) {
             FileType::RegularFile => self.make(parent, name, NewKind::File, by).await,
             _ => Err(Errno::EPERM.into()),
@@ -51,8 +61,8 @@ impl Core {
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
-        by: Maker,
-    ) -> Answer<Stat> {
+        by: Creator,
+    ) -> FuseResult<Stat> {
         let target = text(target.as_os_str())?.to_owned();
         self.make(parent, name, NewKind::Symlink(target), by).await
     }
@@ -62,8 +72,8 @@ impl Core {
         parent: INodeNo,
         name: &OsStr,
         kind: NewKind,
-        by: Maker,
-    ) -> Answer<Stat> {
+        by: Creator,
+    ) -> FuseResult<Stat> {
         self.check_writable()?;
         let (name, parent) = (text(name)?, Ino(parent.0));
         let directory = self.volume.getattr(parent).await?;
@@ -78,12 +88,12 @@ impl Core {
         Ok(self.volume.make((parent, name), new).await?)
     }
 
-    pub(crate) async fn unlink(&self, parent: INodeNo, name: &OsStr) -> Answer<()> {
+    pub(crate) async fn unlink(&self, parent: INodeNo, name: &OsStr) -> FuseResult<()> {
         self.check_writable()?;
         Ok(self.volume.unlink((Ino(parent.0), text(name)?)).await?)
     }
 
-    pub(crate) async fn rmdir(&self, parent: INodeNo, name: &OsStr) -> Answer<()> {
+    pub(crate) async fn rmdir(&self, parent: INodeNo, name: &OsStr) -> FuseResult<()> {
         self.check_writable()?;
         Ok(self.volume.rmdir((Ino(parent.0), text(name)?)).await?)
     }
@@ -93,7 +103,7 @@ impl Core {
         from: (INodeNo, &OsStr),
         to: (INodeNo, &OsStr),
         flags: RenameFlags,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         self.check_writable()?;
         let replace = match flags {
             RenameFlags::RENAME_NOREPLACE => Replace::Refuse,
@@ -106,7 +116,7 @@ impl Core {
         Ok(self.volume.rename(from, to, replace).await?)
     }
 
-    pub(crate) async fn link(&self, ino: INodeNo, to: INodeNo, name: &OsStr) -> Answer<Stat> {
+    pub(crate) async fn link(&self, ino: INodeNo, to: INodeNo, name: &OsStr) -> FuseResult<Stat> {
         self.check_writable()?;
         Ok(self
             .volume
@@ -114,7 +124,7 @@ impl Core {
             .await?)
     }
 
-    pub(crate) async fn readlink(&self, ino: INodeNo) -> Answer<String> {
+    pub(crate) async fn readlink(&self, ino: INodeNo) -> FuseResult<String> {
         let stat = self.getattr(ino).await?;
         debug_assert_eq!(stat.kind, FileKind::Symlink);
         Ok(stat.target.ok_or(Errno::EINVAL)?)
@@ -122,7 +132,7 @@ impl Core {
 }
 
 /// Converts a name to UTF-8, which a zone requires.
-pub(crate) fn text(name: &OsStr) -> Answer<&str> {
+pub(crate) fn text(name: &OsStr) -> FuseResult<&str> {
     Ok(name.to_str().ok_or_else(|| {
         tracing::warn!(
             ?name,

@@ -7,7 +7,7 @@ use fuser::{Errno, INodeNo};
 use nexus_types::{Ino, KeyPresence};
 use rustix::fs::XattrFlags;
 
-use crate::bridge::Answer;
+use crate::bridge::FuseResult;
 use crate::facts;
 use crate::mounted::Core;
 
@@ -17,7 +17,7 @@ const NAME_BYTES_MAX: usize = 255;
 const TAG: &str = "tag:";
 
 impl Core {
-    pub(crate) async fn getxattr(&self, ino: INodeNo, name: &OsStr) -> Answer<Bytes> {
+    pub(crate) async fn getxattr(&self, ino: INodeNo, name: &OsStr) -> FuseResult<Bytes> {
         let (ino, key) = (Ino(ino.0), key(name)?);
         if let Some(fact) = key.strip_prefix(facts::PREFIX) {
             return self.fact(ino, fact).await;
@@ -26,7 +26,7 @@ impl Core {
     }
 
     /// Returns the attribute names, each terminated by a NUL.
-    pub(crate) async fn listxattr(&self, ino: INodeNo) -> Answer<Bytes> {
+    pub(crate) async fn listxattr(&self, ino: INodeNo) -> FuseResult<Bytes> {
         let keys = self.volume.metadata_keys(Ino(ino.0)).await?;
         let names = keys
             .iter()
@@ -42,7 +42,7 @@ impl Core {
         name: &OsStr,
         value: Bytes,
         flags: i32,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         let flags = XattrFlags::from_bits_retain(flags.cast_unsigned());
         let must = if flags.contains(XattrFlags::CREATE) {
             KeyPresence::Absent
@@ -54,7 +54,7 @@ impl Core {
         self.change_xattr(ino, name, Some(value), must).await
     }
 
-    pub(crate) async fn removexattr(&self, ino: INodeNo, name: &OsStr) -> Answer<()> {
+    pub(crate) async fn removexattr(&self, ino: INodeNo, name: &OsStr) -> FuseResult<()> {
         self.change_xattr(ino, name, None, KeyPresence::Present)
             .await
     }
@@ -65,7 +65,7 @@ impl Core {
         name: &OsStr,
         value: Option<Bytes>,
         must: KeyPresence,
-    ) -> Answer<()> {
+    ) -> FuseResult<()> {
         self.check_writable()?;
         let (ino, key) = (Ino(ino.0), key(name)?);
         if key.starts_with(facts::PREFIX) {
@@ -77,7 +77,7 @@ impl Core {
 }
 
 /// Returns the metadata key for an attribute name.
-fn key(name: &OsStr) -> Answer<&str> {
+fn key(name: &OsStr) -> FuseResult<&str> {
     let key = name.to_str().and_then(|name| name.strip_prefix(NAMESPACE));
     match key {
         Some(key) if !key.is_empty() && !key.starts_with(TAG) => Ok(key),

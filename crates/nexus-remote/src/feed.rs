@@ -9,7 +9,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use nexus_types::Record;
 
 /// The delay before reconnecting.
-const REST: Duration = Duration::from_millis(200);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 
 /// Streams every commit after a revision, resuming after the node has been unavailable.
 pub(crate) fn changes(client: Client, after: Revision) -> BoxStream<'static, Result<Record>> {
@@ -63,7 +63,7 @@ impl Feed {
                     return Err(error);
                 }
             }
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
 
@@ -93,8 +93,10 @@ impl Feed {
     fn lost(&mut self) {
         self.records = None;
         if !std::mem::replace(&mut self.is_lost, true) {
-            tracing::warn!("lost the connection to the node; changes made elsewhere are not visible \
-                 until it is restored");
+            tracing::warn!(
+                "lost the connection to the node; changes made elsewhere are not visible \
+                 until it is restored"
+            );
         }
     }
 }

@@ -12,17 +12,17 @@ use nexus_types::CONTENT_BYTES_MAX;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::journal::{CALL_BYTES_MAX, Journal, Next, Reopened};
 use crate::locks::{self, Locks};
-use crate::patience::{Patience, patiently};
+use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
+use crate::write_ahead_log::{CALL_BYTES_MAX, Next, Reopened, WriteAheadLog};
 
 mod quota;
 
 use quota::Extent;
 
 /// The size at which a file's write-ahead log is flushed. The node would flush at this size too.
-const JOURNAL_BYTES_MAX: usize = 64 << 20;
+const WAL_BYTES_MAX: usize = 64 << 20;
 
 /// The number of leading bytes that are prefetched when a file is opened for reading.
 pub(crate) const HEAD_BYTES: u32 = 64 << 10;
@@ -40,7 +40,7 @@ pub(crate) struct OpenFile {
     head: parking_lot::Mutex<Option<Head>>,
     state: Mutex<State>,
     /// Whether there are unsent writes. It can be read without locking `state`.
-    gathered: AtomicBool,
+    buffered: AtomicBool,
     /// Whether there are unflushed writes. It can be read without locking `state`.
     written: AtomicBool,
     /// The size of the write-ahead log in bytes, as last counted.
@@ -48,7 +48,7 @@ pub(crate) struct OpenFile {
     /// When the oldest unflushed write was made.
     since: parking_lot::Mutex<Option<Instant>>,
     /// Whether the locks under which the file was written have expired.
-    is_forsaken: AtomicBool,
+    is_discarded: AtomicBool,
     /// The number of opens that share this instance, maintained by the table of open files.
     pub(crate) users: AtomicUsize,
 }
@@ -56,7 +56,7 @@ pub(crate) struct OpenFile {
 struct State {
     /// The node's handle, or `None` if the node has lost it.
     handle: Option<u64>,
-    journal: Journal,
+    wal: WriteAheadLog,
     extent: Extent,
     /// Whether the node lost the unflushed writes and another client has since changed the file.
     is_changed: bool,
@@ -86,15 +86,15 @@ impl OpenFile {
             state: Mutex::new(State {
                 handle: opened.handle,
                 is_changed: false,
-                journal: Journal::new(opened.stat.size),
+                wal: WriteAheadLog::new(opened.stat.size),
                 extent: Extent::of(opened),
             }),
             head: parking_lot::Mutex::default(),
-            gathered: AtomicBool::new(false),
+            buffered: AtomicBool::new(false),
             written: AtomicBool::new(false),
             counted: AtomicUsize::new(0),
             since: parking_lot::Mutex::default(),
-            is_forsaken: AtomicBool::new(false),
+            is_discarded: AtomicBool::new(false),
             users: AtomicUsize::new(1),
             shared,
         });
@@ -145,13 +145,15 @@ impl OpenFile {
 
     pub(crate) fn locks(&self) -> Result<&Arc<Locks>> {
         let locks = self.shared.locks.as_ref();
-        locks.ok_or_else(|| Error::unsupported("this node does not support locks across mounts; upgrade it"))
+        locks.ok_or_else(|| {
+            Error::unsupported("this node does not support locks across mounts; upgrade it")
+        })
     }
 
     /// Discards the unflushed writes after the file's locks have expired, because other clients may
     /// have changed the file. Later opens start from the node's content.
-    pub(crate) fn forsake(&self) {
-        self.is_forsaken.store(true, Ordering::Release);
+    pub(crate) fn discard_writes(&self) {
+        self.is_discarded.store(true, Ordering::Release);
         self.shared.open.forget_writer(self);
     }
 
@@ -173,8 +175,8 @@ impl OpenFile {
     }
 
     /// Sends the buffered writes.
-    pub(crate) async fn send_gathered(&self) -> Result<()> {
-        if !self.gathered.load(Ordering::Acquire) {
+    pub(crate) async fn send_buffered(&self) -> Result<()> {
+        if !self.buffered.load(Ordering::Acquire) {
             return Ok(());
         }
         let mut state = self.state.lock().await;
@@ -187,10 +189,10 @@ impl OpenFile {
             return Ok(());
         }
         let mut state = self.state.lock().await;
-        let known = state.handle.filter(|_| !state.journal.is_unsent());
+        let known = state.handle.filter(|_| !state.wal.is_unsent());
         if let Some(handle) = known {
             let ask = |_| self.inodes.keep_alive(vec![handle]);
-            if !patiently(self.shared.patience, ask).await?.is_empty() {
+            if !with_retries(self.shared.patience, ask).await?.is_empty() {
                 self.lost(&mut state);
             }
         }
@@ -201,7 +203,7 @@ impl OpenFile {
     /// continues with the node's content and only the writers get the error.
     async fn send_for_others(&self, state: &mut State) -> Result<()> {
         let sent = self.send(state, Finish::Nothing).await;
-        let is_given_up = state.is_changed || self.is_forsaken.load(Ordering::Acquire);
+        let is_given_up = state.is_changed || self.is_discarded.load(Ordering::Acquire);
         if is_given_up { Ok(()) } else { sent }
     }
 
@@ -227,14 +229,14 @@ impl OpenFile {
         self.make_room(&mut state).await?;
         self.admit(&mut state, &write).await?;
         match write {
-            Piece::Put(offset, bytes) => put(&mut state.journal, offset, bytes),
+            Piece::Put(offset, bytes) => put(&mut state.wal, offset, bytes),
             Piece::Append(mut bytes) => {
                 while !bytes.is_empty() {
                     let call = bytes.split_to(bytes.len().min(CALL_BYTES_MAX));
-                    state.journal.append(call);
+                    state.wal.append(call);
                 }
             }
-            Piece::Truncate(size) => state.journal.truncate(size),
+            Piece::Truncate(size) => state.wal.truncate(size),
         }
         self.note(&state);
         self.shared.open.count_write();
@@ -242,30 +244,29 @@ impl OpenFile {
     }
 
     async fn make_room(&self, state: &mut State) -> Result<()> {
-        if state.journal.bytes() >= JOURNAL_BYTES_MAX {
+        if state.wal.bytes() >= WAL_BYTES_MAX {
             return self.send(state, self.flushes()).await;
         }
-        if state.journal.is_full() {
+        if state.wal.is_full() {
             return self.send(state, Finish::Nothing).await;
         }
         Ok(())
     }
 
     fn note(&self, state: &State) {
-        self.gathered
-            .store(state.journal.is_unsent(), Ordering::Release);
-        self.written
-            .store(!state.journal.is_empty(), Ordering::Release);
-        let now = state.journal.bytes();
+        self.buffered
+            .store(state.wal.is_unsent(), Ordering::Release);
+        self.written.store(!state.wal.is_empty(), Ordering::Release);
+        let now = state.wal.bytes();
         let before = self.counted.swap(now, Ordering::AcqRel);
         self.shared.open.count_held(before, now);
         let mut since = self.since.lock();
-        *since = (!state.journal.is_empty()).then(|| since.unwrap_or_else(Instant::now));
+        *since = (!state.wal.is_empty()).then(|| since.unwrap_or_else(Instant::now));
     }
 
     fn check(&self, state: &mut State) -> Result<()> {
-        if self.is_forsaken.load(Ordering::Acquire) {
-            state.journal = Journal::default();
+        if self.is_discarded.load(Ordering::Acquire) {
+            state.wal = WriteAheadLog::default();
             self.note(state);
             return Err(locks::lost(self.ino));
         }
@@ -288,7 +289,7 @@ impl OpenFile {
         }
         let mut state = self.state.lock().await;
         self.check(&mut state)?;
-        if state.journal.is_empty() {
+        if state.wal.is_empty() {
             return Ok(());
         }
         self.send(&mut state, self.flushes()).await
@@ -305,7 +306,7 @@ impl OpenFile {
     /// Sends all unsent writes and then applies `finish`. After a failure, the writes stay in the
     /// log for a later attempt.
     async fn send(&self, state: &mut State, finish: Finish) -> Result<()> {
-        let mut patience = Patience::new(self.shared.patience);
+        let mut patience = Retry::new(self.shared.patience);
         let sent = loop {
             let step = self.step(state, finish);
             match patience.once(step).await {
@@ -331,41 +332,41 @@ impl OpenFile {
         self.check(state)?;
         let handle = self.handle(state).await?;
         self.check(state)?;
-        let State { journal, .. } = state;
-        let stands_on = self.shared.locks.as_ref();
-        let stands_on = stands_on.and_then(|locks| locks.behind(self.ino));
-        match journal.next() {
+        let State { wal, .. } = state;
+        let fence = self.shared.locks.as_ref();
+        let fence = fence.and_then(|locks| locks.fence_for(self.ino));
+        match wal.next() {
             Next::Check(offset, bytes) => {
                 let there = self.inodes.read(handle, offset, bytes.len()).await?;
-                journal.checked(there == bytes);
+                wal.checked(there == bytes);
                 Ok(false)
             }
             Next::Call(sequence, pieces) => {
-                let finish = if journal.is_last_call() {
+                let finish = if wal.is_last_call() {
                     finish
                 } else {
                     Finish::Nothing
                 };
                 let written = self
                     .inodes
-                    .write_under(stands_on, handle, sequence, pieces, finish);
-                journal.answered(&written.await?);
+                    .write_under(fence, handle, sequence, pieces, finish);
+                wal.answered(&written.await?);
                 if finish != Finish::Nothing {
-                    journal.flushed();
+                    wal.flushed();
                 }
-                Ok(!journal.is_unsent())
+                Ok(!wal.is_unsent())
             }
             Next::Done
-                if finish == Finish::Nothing || journal.is_empty() && finish == Finish::Flush =>
+                if finish == Finish::Nothing || wal.is_empty() && finish == Finish::Flush =>
             {
                 Ok(true)
             }
             Next::Done => {
-                let sequence = journal.next_sequence();
+                let sequence = wal.next_sequence();
                 self.inodes
-                    .write_under(stands_on, handle, sequence, vec![], finish)
+                    .write_under(fence, handle, sequence, vec![], finish)
                     .await?;
-                journal.flushed();
+                wal.flushed();
                 Ok(true)
             }
         }
@@ -377,7 +378,7 @@ impl OpenFile {
             return Ok(handle);
         }
         let opened = self.inodes.open(self.ino, self.writes, 0).await?;
-        let handle = opened.handle.ok_or_else(unnumbered)?;
+        let handle = opened.handle.ok_or_else(missing_handle)?;
         self.reconcile(state, handle, &opened.stat).await?;
         self.shared.open.add_handle(handle);
         state.handle = Some(handle);
@@ -387,13 +388,13 @@ impl OpenFile {
     /// Checks that resending the writes will not overwrite changes that other clients have made
     /// since.
     async fn reconcile(&self, state: &mut State, handle: u64, stat: &Stat) -> Result<()> {
-        let is_kept = match state.journal.reopened(stat.version, stat.size) {
+        let is_kept = match state.wal.reopened(stat.version, stat.size) {
             Reopened::AsBefore => return Ok(()),
             Reopened::Compare(image) => self.has(handle, image).await?,
             Reopened::Changed => false,
         };
         if is_kept {
-            state.journal.kept();
+            state.wal.kept();
             return Ok(());
         }
         tracing::error!(
@@ -401,7 +402,7 @@ impl OpenFile {
             "discarding unflushed writes to a file: the node lost them, and another \
              client has since changed the file"
         );
-        state.journal = Journal::default();
+        state.wal = WriteAheadLog::default();
         state.is_changed = true;
         self.note(state);
         // Later opens start from the node's content.
@@ -426,7 +427,7 @@ impl OpenFile {
                 ino = self.ino,
                 "the node lost the handle of an open file; reopening the file"
             );
-            state.journal.lost();
+            state.wal.lost();
         }
     }
 
@@ -460,7 +461,7 @@ impl OpenFile {
     where
         F: Future<Output = Result<T>>,
     {
-        let mut patience = Patience::new(self.shared.patience);
+        let mut patience = Retry::new(self.shared.patience);
         loop {
             let mut handle = None;
             let ask = async {
@@ -492,7 +493,7 @@ impl OpenFile {
         let mut state = self.state.lock().await;
         if flushed.is_err() {
             // This was the last writer, so the flush will not be retried.
-            state.journal = Journal::default();
+            state.wal = WriteAheadLog::default();
             self.note(&state);
         }
         let Some(handle) = state.handle.take() else {
@@ -502,9 +503,13 @@ impl OpenFile {
         if flushed.as_ref().is_err_and(is_refused) && self.shared.open.forget_handle(handle) {
             // Close synchronously, so that later reads do not see data that the node received but
             // could not store. If closing fails, the handle expires with its lease.
-            let patience = Patience::new(self.shared.patience);
+            let patience = Retry::new(self.shared.patience);
             let closed = patience.once(self.inodes.close(vec![handle])).await;
-            tracing::debug!(ino = self.ino, ?closed, "closed a file whose writes could not be stored");
+            tracing::debug!(
+                ino = self.ino,
+                ?closed,
+                "closed a file whose writes could not be stored"
+            );
         } else {
             self.shared.open.close_handle(handle);
         }
@@ -518,11 +523,11 @@ impl Drop for OpenFile {
     }
 }
 
-fn put(journal: &mut Journal, mut offset: u64, mut bytes: Bytes) {
+fn put(wal: &mut WriteAheadLog, mut offset: u64, mut bytes: Bytes) {
     while !bytes.is_empty() {
         let call = bytes.split_to(bytes.len().min(CALL_BYTES_MAX));
         let length = call.len() as u64;
-        journal.put(offset, call);
+        wal.put(offset, call);
         offset += length;
     }
 }
@@ -547,6 +552,6 @@ fn is_lost(error: &Error) -> bool {
     error.kind() == Kind::NotFound && error.fact("handle").is_some()
 }
 
-pub(crate) fn unnumbered() -> Error {
+pub(crate) fn missing_handle() -> Error {
     Error::unsupported("the node opened a file but returned no handle; upgrade the node")
 }

@@ -24,16 +24,16 @@
 #![deny(missing_docs)]
 
 mod convert;
+mod directory_cache;
 mod feed;
 mod file;
-mod filling;
-mod journal;
 mod locks;
 mod open_files;
 mod past;
-mod patience;
 mod remote_file;
+mod retry;
 mod shared;
 mod volume;
+mod write_ahead_log;
 
 pub use volume::{Options, RemoteVolume};

@@ -71,7 +71,7 @@ impl Locks {
 
     /// Returns the locker id that fences writes to a locked file. The node refuses such a write
     /// once the lease has expired.
-    pub(crate) fn behind(&self, ino: u64) -> Option<u64> {
+    pub(crate) fn fence_for(&self, ino: u64) -> Option<u64> {
         let state = self.state.lock();
         state.locker.filter(|_| state.held.contains_key(&ino))
     }
@@ -94,7 +94,7 @@ impl Locks {
                 .lost
                 .extend(owners.into_iter().map(|owner| (ino, owner)));
             if let Some(writer) = self.open.writer(ino) {
-                writer.forsake();
+                writer.discard_writes();
             }
         }
     }

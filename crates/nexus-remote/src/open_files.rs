@@ -23,7 +23,7 @@ const GATHER_FOR: Duration = Duration::from_millis(5);
 const NAMED_MAX: usize = 16_384;
 
 /// When all write-ahead logs together reach this size, the largest is flushed.
-const JOURNALS_BYTES_MAX: usize = 256 << 20;
+const ALL_WALS_BYTES_MAX: usize = 256 << 20;
 /// Writes to a file that stays open are flushed after this time.
 const AGE_MAX: Duration = Duration::from_secs(30);
 /// The number of such files that are flushed concurrently.
@@ -134,7 +134,7 @@ impl OpenFiles {
 
     /// Flushes the largest write-ahead logs until their total size is below the limit.
     pub(crate) async fn make_room(&self) -> Result<()> {
-        while self.held.load(Ordering::Relaxed) >= JOURNALS_BYTES_MAX {
+        while self.held.load(Ordering::Relaxed) >= ALL_WALS_BYTES_MAX {
             let fullest = self
                 .all_writers()
                 .into_iter()
@@ -155,7 +155,7 @@ impl OpenFiles {
     /// Sends a file's buffered writes, so that the node's responses include them.
     pub(crate) async fn send(&self, ino: u64) -> Result<()> {
         match self.writer(ino) {
-            Some(writer) => writer.send_gathered().await,
+            Some(writer) => writer.send_buffered().await,
             None => Ok(()),
         }
     }
@@ -272,7 +272,10 @@ async fn close(inodes: Inodes, mut closed: UnboundedReceiver<u64>) {
         }
         let close = inodes.close(handles);
         if let Ok(Err(error)) = tokio::time::timeout(RENEW_EVERY, close).await {
-            tracing::debug!(?error, "cannot close file handles; they will expire with their lease");
+            tracing::debug!(
+                ?error,
+                "cannot close file handles; they will expire with their lease"
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_types::{At, DirEntry, Ino, Stat, Version};
 
 use crate::convert;
-use crate::patience::patiently;
+use crate::retry::with_retries;
 use crate::shared::Shared;
 
 /// A past state of a zone on a remote node.
@@ -25,7 +25,7 @@ pub(crate) struct RemotePast {
 
 impl RemotePast {
     pub(crate) async fn new(inodes: &Inodes, shared: Arc<Shared>, at: At) -> Result<Self> {
-        let revision = patiently(shared.patience, |_| revision(inodes, &at)).await?;
+        let revision = with_retries(shared.patience, |_| revision(inodes, &at)).await?;
         Ok(Self {
             inodes: inodes.clone(),
             shared,
@@ -38,7 +38,7 @@ impl RemotePast {
     where
         F: Future<Output = Result<T>>,
     {
-        patiently(self.shared.patience, |_| call()).await
+        with_retries(self.shared.patience, |_| call()).await
     }
 }
 

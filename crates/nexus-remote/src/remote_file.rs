@@ -91,7 +91,8 @@ impl VolumeFile for RemoteFile {
         let file = Arc::clone(&self.file);
         let closed = tokio::spawn(async move { file.close().await });
         closed.await.unwrap_or_else(|stopped| {
-            let error = Error::unavailable("closing the file was interrupted; recent writes may be lost");
+            let error =
+                Error::unavailable("closing the file was interrupted; recent writes may be lost");
             Err(error.because(stopped))
         })
     }

@@ -9,10 +9,10 @@ use nexus_kernel::{Durability, Result};
 use nexus_service_api::Clock;
 use nexus_types::Record;
 
-use crate::filling::Filling;
+use crate::directory_cache::DirectoryCache;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
-use crate::patience::patiently;
+use crate::retry::with_retries;
 
 /// The state shared by all callers of a volume.
 #[derive(nexus_macros::SendSync)]
@@ -20,7 +20,7 @@ pub(crate) struct Shared {
     pub(crate) patience: Duration,
     pub(crate) durability: Durability,
     pub(crate) open: Arc<OpenFiles>,
-    pub(crate) filling: Filling,
+    pub(crate) dir_cache: DirectoryCache,
     /// `None` if the kernel manages locks.
     pub(crate) locks: Option<Arc<Locks>>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -38,7 +38,7 @@ impl Shared {
 
     /// Makes all earlier changes durable.
     pub(crate) async fn sync(&self) -> Result<()> {
-        patiently(self.patience, |_| self.client.sync())
+        with_retries(self.patience, |_| self.client.sync())
             .await
             .map(drop)
     }

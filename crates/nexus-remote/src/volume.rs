@@ -18,18 +18,18 @@ use nexus_types::{
 };
 
 use crate::convert;
+use crate::directory_cache::DirectoryCache;
 use crate::feed;
 use crate::file::{HEAD_BYTES, OpenFile};
-use crate::filling::Filling;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
 use crate::past::RemotePast;
-use crate::patience::{Patience, patiently};
 use crate::remote_file::RemoteFile;
+use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
 
 /// The number of recent commits that are searched for a change whose response was lost.
-const LOOKED_THROUGH: u32 = 256;
+const COMMITS_SEARCHED: u32 = 256;
 
 /// Options for accessing a zone on a remote node.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ impl RemoteVolume {
             patience: options.patience,
             durability: options.durability,
             open,
-            filling: Filling::default(),
+            dir_cache: DirectoryCache::default(),
             locks,
             client: client.clone(),
             clock: options.clock,
@@ -98,7 +98,7 @@ impl RemoteVolume {
     where
         F: Future<Output = Result<T>>,
     {
-        patiently(self.shared.patience, |_| call()).await
+        with_retries(self.shared.patience, |_| call()).await
     }
 
     fn open_file(&self, opened: &Opened, writes: bool) -> Arc<OpenFile> {
@@ -150,7 +150,7 @@ impl RemoteVolume {
         let query = LogQuery {
             request_id: Some(self.shared.request_id.clone()),
             newest_first: true,
-            limit: LOOKED_THROUGH,
+            limit: COMMITS_SEARCHED,
             ..LogQuery::default()
         };
         let log = self.client.log(query).await?;
@@ -186,8 +186,8 @@ impl RemoteVolume {
                 removed => removed,
             }
         };
-        let removed = patiently(self.shared.patience, remove).await;
-        self.shared.filling.changed();
+        let removed = with_retries(self.shared.patience, remove).await;
+        self.shared.dir_cache.changed();
         removed
     }
 
@@ -255,8 +255,10 @@ impl Volume for RemoteVolume {
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
-        if self.shared.filling.lacks((parent, name)) {
-            return Err(Error::not_found("no such file or directory").with("name", name.escape_debug()));
+        if self.shared.dir_cache.lacks((parent, name)) {
+            return Err(
+                Error::not_found("no such file or directory").with("name", name.escape_debug())
+            );
         }
         let at = latest();
         let found = self.ask(|| self.inodes.lookup(parent.0, name, &at)).await?;
@@ -264,13 +266,13 @@ impl Volume for RemoteVolume {
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        if let Some(stat) = self.shared.filling.attributes(ino) {
+        if let Some(stat) = self.shared.dir_cache.attributes(ino) {
             return Ok(stat);
         }
         self.shared.open.settle(ino.0).await?;
-        let (at, since) = (latest(), self.shared.filling.now());
+        let (at, since) = (latest(), self.shared.dir_cache.now());
         let stat = Stat::try_from(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
-        self.shared.filling.told(&stat, since);
+        self.shared.dir_cache.told(&stat, since);
         Ok(stat)
     }
 
@@ -282,19 +284,19 @@ impl Volume for RemoteVolume {
         }
         self.shared.open.settle(ino.0).await?;
         let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await;
-        self.shared.filling.changed();
+        self.shared.dir_cache.changed();
         self.shared.open.count_write();
         Stat::try_from(stat?)
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
         let make = |again| self.try_make(at, &new, again);
-        let (filling, since) = (&self.shared.filling, self.shared.filling.now());
-        filling.expect(at);
-        let opened = patiently(self.shared.patience, make).await;
-        let opened = opened.inspect_err(|_| filling.changed())?;
+        let (dir_cache, since) = (&self.shared.dir_cache, self.shared.dir_cache.now());
+        dir_cache.expect(at);
+        let opened = with_retries(self.shared.patience, make).await;
+        let opened = opened.inspect_err(|_| dir_cache.changed())?;
         let stat = Stat::try_from(opened.stat.clone())?;
-        filling.made(at.0, &stat, since);
+        dir_cache.made(at.0, &stat, since);
         self.shared.open.keep_made(opened);
         Ok(stat)
     }
@@ -309,19 +311,19 @@ impl Volume for RemoteVolume {
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
         let rename = |again| self.try_rename(from, to, replace, again);
-        self.shared.filling.expect(to);
+        self.shared.dir_cache.expect(to);
         let renamed = match replace {
             // An exchange is not retried, because a second one would undo the first.
             Replace::Exchange => {
-                let patience = Patience::new(self.shared.patience);
+                let patience = Retry::new(self.shared.patience);
                 patience.once(rename(false)).await
             }
             Replace::Allow | Replace::Refuse => {
                 self.flush_to_move(from).await?;
-                patiently(self.shared.patience, rename).await
+                with_retries(self.shared.patience, rename).await
             }
         };
-        self.shared.filling.changed();
+        self.shared.dir_cache.changed();
         renamed
     }
 
@@ -340,9 +342,9 @@ impl Volume for RemoteVolume {
                 linked => linked,
             }
         };
-        self.shared.filling.expect((parent, name));
-        let linked = patiently(self.shared.patience, link).await;
-        self.shared.filling.changed();
+        self.shared.dir_cache.expect((parent, name));
+        let linked = with_retries(self.shared.patience, link).await;
+        self.shared.dir_cache.changed();
         self.settled(linked?).await
     }
 
@@ -399,8 +401,8 @@ impl Volume for RemoteVolume {
             self.inodes
                 .set_metadata_value(ino.0, key, value.clone(), must)
         };
-        let set = patiently(self.shared.patience, set).await;
-        self.shared.filling.changed();
+        let set = with_retries(self.shared.patience, set).await;
+        self.shared.dir_cache.changed();
         set
     }
 
@@ -441,11 +443,11 @@ impl Volume for RemoteVolume {
             Ok(record) if shared.is_own(record) => {}
             Ok(record) => {
                 shared.open.count_write();
-                shared.filling.heard(record);
+                shared.dir_cache.heard(record);
             }
             Err(_) => {
                 shared.open.count_write();
-                shared.filling.forget();
+                shared.dir_cache.forget();
             }
         };
         feed::changes(self.client.clone(), after)
@@ -467,7 +469,7 @@ impl Volume for RemoteVolume {
         until: Revision,
     ) -> BoxStream<'static, Result<Record>> {
         self.shared.open.count_write();
-        self.shared.filling.forget();
+        self.shared.dir_cache.forget();
         feed::changes_until(self.client.clone(), after, until)
     }
 }

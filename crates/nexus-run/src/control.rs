@@ -20,7 +20,7 @@ pub(crate) const SOCKET_INSIDE: &str = "/dev/nexus/control";
 
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 /// The read and write timeout, which limits how long a stalled client blocks the next one.
-const PATIENCE: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The error kinds that clients distinguish. Any other kind becomes `Unavailable`.
 const KINDS: [Kind; 4] = [
@@ -79,8 +79,8 @@ pub(crate) fn answer<Q: for<'de> Deserialize<'de>, R: Serialize>(
     mut stream: UnixStream,
     answer: impl FnOnce(Q) -> Result<R>,
 ) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
     let mut line = String::new();
     BufReader::new((&stream).take(REQUEST_BYTES_MAX)).read_line(&mut line)?;
     let reply = answer(serde_json::from_str(&line)?).map_err(|error| Failure {

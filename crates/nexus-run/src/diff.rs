@@ -8,11 +8,11 @@ use nexus_text::{LINE_STEPS_MAX, steps_to_compare};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Context;
+use crate::file_state::{Body, FileState};
 use crate::files::contents::Contents;
 use crate::paths::readable;
 use crate::run::Run;
 use crate::stage::Change;
-use crate::thing::{Body, Thing};
 
 /// The changes to one path.
 #[derive(Debug, Deserialize, Serialize)]
@@ -43,7 +43,7 @@ impl Run {
             .changes()
             .filter(|change| selection.has(&change.path));
         let mut diffs = Vec::new();
-        for change in self.that_matter(changes)? {
+        for change in self.effective_changes(changes)? {
             let [old_mode, new_mode] =
                 [&change.from, &change.to].map(|thing| mode_for_git(thing.as_ref()?));
             if old_mode.or(new_mode).is_none() {
@@ -62,7 +62,7 @@ impl Run {
     }
 }
 
-fn mode_for_git(thing: &Thing) -> Option<u32> {
+fn mode_for_git(thing: &FileState) -> Option<u32> {
     match thing.body {
         Body::Link(_) => Some(0o120_000),
         _ => thing.is_file().then_some(if thing.mode & 0o100 == 0 {
@@ -74,13 +74,13 @@ fn mode_for_git(thing: &Thing) -> Option<u32> {
 }
 
 pub(crate) fn compare(contents: &Contents, change: &Change) -> io::Result<Option<Patch>> {
-    let text = |thing: &Option<Thing>| match thing {
+    let text = |thing: &Option<FileState>| match thing {
         None
-        | Some(Thing {
+        | Some(FileState {
             body: Body::Directory,
             ..
         }) => Ok(Some(String::new())),
-        Some(Thing {
+        Some(FileState {
             body: Body::Link(target),
             ..
         }) => Ok(Some(readable(target))),

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use nexus_text::TEXT_BYTES_MAX;
 
+use crate::file_state::{Body, Content, FileState, Stamp};
 use crate::git;
 use crate::stage::Change;
-use crate::thing::{Body, Content, Stamp, Thing};
 
 pub(crate) mod contents;
 pub(crate) mod real;
@@ -22,7 +22,7 @@ const INDEX_BYTES_MAX: u64 = 256 << 20;
 impl Contents {
     /// Opens the content of a file that is or was at `path`. Returns `None` if the content was only
     /// in the real file and that file has changed.
-    pub(crate) fn bytes_of(&self, path: &Path, file: &Thing) -> io::Result<Option<File>> {
+    pub(crate) fn bytes_of(&self, path: &Path, file: &FileState) -> io::Result<Option<File>> {
         if let Some(content) = file.content() {
             return self.open(content).map(Some);
         }
@@ -33,14 +33,14 @@ impl Contents {
     }
 
     /// Returns the content of a file if it is text that can be compared line by line.
-    pub(crate) fn text_of(&self, path: &Path, file: &Thing) -> io::Result<Option<String>> {
+    pub(crate) fn text_of(&self, path: &Path, file: &FileState) -> io::Result<Option<String>> {
         if !file.is_file() || self.size_of(file)? > TEXT_BYTES_MAX {
             return Ok(None);
         }
         self.bytes_of(path, file)?.map_or(Ok(None), read_text)
     }
 
-    pub(crate) fn size_of(&self, thing: &Thing) -> io::Result<u64> {
+    pub(crate) fn size_of(&self, thing: &FileState) -> io::Result<u64> {
         Ok(match thing.body {
             Body::Staged(content) => self.metadata(content)?.len(),
             Body::Real { stamp, .. } => stamp.size,
@@ -52,8 +52,8 @@ impl Contents {
     pub(crate) fn are_same(
         &self,
         path: &Path,
-        a: Option<&Thing>,
-        b: Option<&Thing>,
+        a: Option<&FileState>,
+        b: Option<&FileState>,
     ) -> io::Result<bool> {
         let (Some(a), Some(b)) = (a, b) else {
             return Ok(a.is_none() && b.is_none());
@@ -61,7 +61,12 @@ impl Contents {
         Ok((a.mode, a.uid, a.gid) == (b.mode, b.uid, b.gid) && self.have_same_body(path, a, b)?)
     }
 
-    pub(crate) fn have_same_body(&self, path: &Path, a: &Thing, b: &Thing) -> io::Result<bool> {
+    pub(crate) fn have_same_body(
+        &self,
+        path: &Path,
+        a: &FileState,
+        b: &FileState,
+    ) -> io::Result<bool> {
         if !a.is_file() || !b.is_file() {
             return Ok(a.body == b.body);
         }
@@ -84,7 +89,7 @@ impl Contents {
         }
     }
 
-    fn staged_by(&self, path: &Path, index: &Thing) -> io::Result<Option<Vec<u8>>> {
+    fn staged_by(&self, path: &Path, index: &FileState) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = Vec::new();
         self.bytes_of(path, index)?
             .map(|file| file.take(INDEX_BYTES_MAX).read_to_end(&mut bytes))
@@ -94,7 +99,7 @@ impl Contents {
 
     /// Saves a copy of a real file if `keep` could use it as a merge base, that is, if the file is
     /// text or a git index.
-    pub(crate) fn save(&self, path: &Path, file: &Thing) -> io::Result<Option<Content>> {
+    pub(crate) fn save(&self, path: &Path, file: &FileState) -> io::Result<Option<Content>> {
         // An unreadable file is identified by its stamp alone.
         if git::is_index(path) {
             return self
@@ -112,7 +117,7 @@ impl Contents {
     /// Returns whether a change has any net effect. Sockets are ignored, because they are useless
     /// without their process.
     pub(crate) fn matters(&self, Change { path, from, to }: &Change) -> io::Result<bool> {
-        let is_socket = |thing: &Thing| thing.body == Body::Socket;
+        let is_socket = |thing: &FileState| thing.body == Body::Socket;
         if from.iter().chain(to).all(is_socket) {
             return Ok(false);
         }

@@ -12,19 +12,19 @@ use nexus_kernel::{Error, Result};
 use serde::Serialize;
 
 use crate::failure::Context;
+use crate::file_state::{Body, is_directory};
 use crate::files::real;
 use crate::git;
 use crate::journal::Record;
 use crate::paths::AnyPath;
 use crate::run::Run;
 use crate::stage::Change;
-use crate::thing::{Body, is_directory};
 
+mod file_groups;
 mod plan;
 mod steps;
-mod wholes;
 
-use plan::{Plan, Wish};
+use plan::{PendingChange, Plan};
 
 /// What to do if a path changed both in the run and outside it, and the changes cannot be merged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,14 +71,14 @@ impl Run {
     /// other error, each file is in either its old or its new state, and calling `keep` again
     /// resumes.
     pub fn keep(&mut self, paths: &[PathBuf], on_conflict: OnConflict) -> Result<Outcome> {
-        let selection = self.selection(paths)?.widened(wholes::whole_of);
-        let mut wishes = Vec::new();
+        let selection = self.selection(paths)?.widened(file_groups::group_of);
+        let mut pending = Vec::new();
         let mut leaving = Vec::new();
         for (path, entry) in self.state.stage.entries() {
             let change = entry.change_at(path);
             let makes_directory =
                 is_directory(change.to.as_ref()) && !is_directory(change.from.as_ref());
-            if selection.has(wholes::whole_of(path))
+            if selection.has(file_groups::group_of(path))
                 || makes_directory && selection.leads_through(&change.path)
             {
                 leaving.push(change.path.clone());
@@ -87,19 +87,19 @@ impl Run {
                     .matters(&change)
                     .could_not("compare a file", &change.path)?
                 {
-                    wishes.push(Wish {
-                        change: harmless(change),
+                    pending.push(PendingChange {
+                        change: without_set_ids(change),
                         stale: entry.stale,
                     });
                 }
             }
         }
-        self.check_project(&wishes)?;
-        let plan = self.plan(wishes, on_conflict)?;
+        self.check_project(&pending)?;
+        let plan = self.plan(pending, on_conflict)?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied && !leaving.is_empty() {
             let left: HashSet<_> = plan.left().collect();
-            leaving.retain(|path| !left.contains(wholes::whole_of(path)));
+            leaving.retain(|path| !left.contains(file_groups::group_of(path)));
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
             self.record_durably(Record::Kept {
@@ -119,7 +119,7 @@ impl Run {
             let message = "there is nothing to undo: no changes of this run are kept";
             return Err(Error::not_found(message).with("run", &self.name));
         };
-        let opposite = |step: &Change| Wish {
+        let opposite = |step: &Change| PendingChange {
             change: Change {
                 path: step.path.clone(),
                 from: step.to.clone(),
@@ -149,12 +149,12 @@ impl Run {
         Ok(outcome)
     }
 
-    fn check_project(&self, wishes: &[Wish]) -> Result<()> {
+    fn check_project(&self, pending: &[PendingChange]) -> Result<()> {
         let project = &self.state.project;
         let is_removed = self.state.stage.get(project).is_some();
         if is_removed
             || real::is_directory(project)
-            || !wishes
+            || !pending
                 .iter()
                 .any(|wish| wish.change.path.starts_with(project))
         {
@@ -165,7 +165,7 @@ impl Run {
         Err(Error::not_found(message).with("folder", project.display()))
     }
 
-    fn plan(&self, mut wishes: Vec<Wish>, on_conflict: OnConflict) -> Result<Plan> {
+    fn plan(&self, mut pending: Vec<PendingChange>, on_conflict: OnConflict) -> Result<Plan> {
         // A directory that was created just before a crash may not have its final mode yet.
         let unfinished: HashSet<_> = self
             .state
@@ -173,7 +173,7 @@ impl Run {
             .iter()
             .map(|step| &step.path)
             .collect();
-        for Wish { change, .. } in &mut wishes {
+        for PendingChange { change, .. } in &mut pending {
             if unfinished.contains(&change.path)
                 && is_directory(change.to.as_ref())
                 && real::is_directory(&change.path)
@@ -185,7 +185,7 @@ impl Run {
         steps::clear_drafts(&self.name, &self.state.unfinished);
         Plan::new(
             &self.contents,
-            wishes,
+            pending,
             self.state.looking_since,
             on_conflict == OnConflict::Overwrite,
         )
@@ -249,7 +249,7 @@ impl Run {
 
 /// Clears the set-id bits, so that a file created by a command cannot run with the privileges of
 /// the user who keeps it.
-fn harmless(mut change: Change) -> Change {
+fn without_set_ids(mut change: Change) -> Change {
     if let Some(file) = change.to.as_mut().filter(|to| to.is_file()) {
         file.mode &= 0o1777;
     }

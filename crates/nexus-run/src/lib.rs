@@ -25,6 +25,7 @@ mod clock;
 mod control;
 mod diff;
 mod failure;
+mod file_state;
 mod files;
 mod git;
 mod journal;
@@ -40,7 +41,6 @@ mod session;
 mod stage;
 mod summary;
 mod terminal;
-mod thing;
 mod view;
 
 pub use diff::FileDiff;

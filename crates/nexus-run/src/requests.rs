@@ -42,7 +42,7 @@ pub enum Reply {
 }
 
 /// Serves requests for a run, and is notified when a request changes the stage.
-pub(crate) trait Answering {
+pub(crate) trait RequestHandler {
     fn run(&mut self) -> &mut Run;
 
     /// Called just before these updates are applied to the stage.
@@ -52,7 +52,7 @@ pub(crate) trait Answering {
     fn freeze(&mut self) {}
 }
 
-impl Answering for Run {
+impl RequestHandler for Run {
     fn run(&mut self) -> &mut Run {
         self
     }
@@ -72,7 +72,7 @@ impl Request {
         !matches!(self, Self::Mark(_) | Self::Back(_))
     }
 
-    pub(crate) fn answer(&self, by: &mut impl Answering) -> Result<Reply> {
+    pub(crate) fn answer(&self, by: &mut impl RequestHandler) -> Result<Reply> {
         Ok(match self {
             Self::Summary => Reply::Summary(by.run().summary()?),
             Self::Diff(paths) => {
@@ -82,7 +82,7 @@ impl Request {
             Self::Points => Reply::Points(by.run().state.points.clone()),
             Self::Mark(label) => Reply::Summary(mark(by, label)?),
             &Self::Back(point) => {
-                let sets = by.run().way_back(point)?;
+                let sets = by.run().sets_to_point(point)?;
                 mark(by, "before going back")?;
                 by.will_set(&sets);
                 by.run().record(Record::WentBack { point, sets })?;
@@ -92,7 +92,7 @@ impl Request {
     }
 }
 
-pub(crate) fn mark(by: &mut impl Answering, label: &str) -> Result<Summary> {
+pub(crate) fn mark(by: &mut impl RequestHandler, label: &str) -> Result<Summary> {
     by.freeze();
     let run = by.run();
     let mut summary = run.summarize(run.state.stage.changes_since_point())?;

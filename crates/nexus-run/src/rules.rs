@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::paths::{self, parent, resolved};
 
+mod aliases;
 mod mounts;
-mod other_names;
 mod sources;
 mod windows;
 

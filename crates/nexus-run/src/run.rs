@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock;
 use crate::failure::Context;
+use crate::file_state::FileState;
 use crate::files::contents::Contents;
 use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
 use crate::paths::Places;
 use crate::rules::Rule;
 use crate::stage::{Change, Entry, Set, Stage};
-use crate::thing::Thing;
 
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const CONTENTS: &str = "contents";
@@ -81,7 +81,7 @@ impl Keep {
     /// Adds a step. A repeated step may start from an intermediate state, with the old entry
     /// removed or the directory created, so it retains the first attempt's original state.
     fn add(&mut self, mut step: Change) {
-        let is_halfway = step.from.as_ref().is_none_or(Thing::is_directory);
+        let is_halfway = step.from.as_ref().is_none_or(FileState::is_directory);
         if let Some(earlier) = self.steps.remove(&step.path).filter(|_| is_halfway) {
             step.from = earlier.from;
         }
@@ -136,7 +136,7 @@ impl State {
             }
             Record::Kept { paths } => self.release(paths.into_iter().map(|path| path.0), at),
             Record::Undoing { steps } => self.unfinished = steps,
-            Record::Undone => self.take_back(at),
+            Record::Undone => self.restage_last_keep(at),
         }
     }
 
@@ -157,14 +157,14 @@ impl State {
     }
 
     /// Stages the entries of the last keep again. Changes made since the keep take precedence.
-    fn take_back(&mut self, at: i64) {
+    fn restage_last_keep(&mut self, at: i64) {
         let Keep {
             steps, released, ..
         } = self.keeps.pop().unwrap_or_default();
         for (path, mut entry) in released.into_iter().flatten() {
             // The undo wrote a new real file with a new stamp, so identify it by the copy that the
             // keep saved.
-            let stamp = |thing: &Option<Thing>| thing.as_ref()?.stamp();
+            let stamp = |thing: &Option<FileState>| thing.as_ref()?.stamp();
             if let Some(step) = steps
                 .get(&path)
                 .filter(|step| stamp(&step.from) == stamp(&entry.before))
@@ -282,7 +282,7 @@ impl Run {
     }
 
     /// Returns the updates that restore the stage to a point.
-    pub(crate) fn way_back(&self, point: usize) -> Result<Vec<Set>> {
+    pub(crate) fn sets_to_point(&self, point: usize) -> Result<Vec<Set>> {
         let last = self.state.points.len();
         if point > last {
             let message = format!("there is no point {point}; this run has points 0 to {last}");

@@ -30,10 +30,10 @@ use layout::Layout;
 pub(crate) use mounts::PROGRAM_INSIDE;
 
 /// The program name (`argv[0]`) under which the launcher is started.
-const MAKER: &str = "nexus-run-sandbox";
+const LAUNCHER: &str = "nexus-run-sandbox";
 
 pub(crate) struct Sandbox {
-    maker: Child,
+    launcher: Child,
     channel: Channel,
 }
 
@@ -49,17 +49,17 @@ impl Sandbox {
         environment: Vec<(&str, OsString)>,
         streams: [OwnedFd; 3],
     ) -> Result<(Self, OwnedFd)> {
-        let (channel, theirs) = Channel::pair().could_not("start the sandbox", MAKER)?;
+        let (channel, theirs) = Channel::pair().could_not("start the sandbox", LAUNCHER)?;
         // Withhold the API key, with which a command could change a node's files directly.
-        let maker = Command::new("/proc/self/exe")
-            .arg0(MAKER)
+        let launcher = Command::new("/proc/self/exe")
+            .arg0(LAUNCHER)
             .args(command)
             .envs(environment)
             .env_remove("NEXUS_API_KEY")
             .stdin(theirs)
             .spawn();
         let sandbox = Self {
-            maker: maker.could_not("start the sandbox", "/proc/self/exe")?,
+            launcher: launcher.could_not("start the sandbox", "/proc/self/exe")?,
             channel,
         };
         sandbox.send(
@@ -67,7 +67,7 @@ impl Sandbox {
             &streams.each_ref().map(AsFd::as_fd),
         )?;
         sandbox.receive()?;
-        map_owners(sandbox.maker.id())
+        map_owners(sandbox.launcher.id())
             .map_err(|error| Error::unavailable(inside::forbidden(&error)))?;
         sandbox.send(&Message::Done, &[])?;
         let device = sandbox.receive()?.pop().ok_or_else(ended_early)?;
@@ -77,7 +77,7 @@ impl Sandbox {
     fn send(&self, message: &Message, files: &[std::os::fd::BorrowedFd<'_>]) -> Result<()> {
         self.channel
             .send(message, files)
-            .could_not("communicate with the sandbox", MAKER)
+            .could_not("communicate with the sandbox", LAUNCHER)
     }
 
     /// Waits until the sandbox has completed its next step.
@@ -85,7 +85,7 @@ impl Sandbox {
         match self
             .channel
             .receive()
-            .could_not("communicate with the sandbox", MAKER)?
+            .could_not("communicate with the sandbox", LAUNCHER)?
         {
             Some((Message::Done, files)) => Ok(files),
             Some((Message::Failed(why), _)) => Err(Error::unavailable(why)),
@@ -98,13 +98,16 @@ impl Sandbox {
         self.channel
             .try_clone()
             .map(Signaller)
-            .could_not("communicate with the sandbox", MAKER)
+            .could_not("communicate with the sandbox", LAUNCHER)
     }
 
     /// Waits for the command and returns its exit status, as a shell would report it.
     pub(crate) fn wait(mut self) -> Result<u8> {
         self.receive()?;
-        let status = self.maker.wait().could_not("wait for the command", MAKER)?;
+        let status = self
+            .launcher
+            .wait()
+            .could_not("wait for the command", LAUNCHER)?;
         Ok(status.code().unwrap_or(128 + libc::SIGKILL) as u8)
     }
 }
@@ -112,7 +115,7 @@ impl Sandbox {
 impl Drop for Sandbox {
     fn drop(&mut self) {
         self.channel.close();
-        let _ = self.maker.kill().and_then(|()| self.maker.wait());
+        let _ = self.launcher.kill().and_then(|()| self.launcher.wait());
     }
 }
 
@@ -129,10 +132,10 @@ fn ended_early() -> Error {
 
 /// Maps user and group ids to themselves in the sandbox. Root maps all ids; any other user can map
 /// only their own.
-fn map_owners(maker: u32) -> io::Result<()> {
+fn map_owners(launcher: u32) -> io::Result<()> {
     let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
     if !uid.is_root() {
-        fs::write(format!("/proc/{maker}/setgroups"), "deny")?;
+        fs::write(format!("/proc/{launcher}/setgroups"), "deny")?;
     }
     for (map, own) in [("uid_map", uid.as_raw()), ("gid_map", gid.as_raw())] {
         let known = match uid.is_root() {
@@ -146,7 +149,10 @@ fn map_owners(maker: u32) -> io::Result<()> {
                     _ => None,
                 },
             );
-        fs::write(format!("/proc/{maker}/{map}"), ranges.collect::<String>())?;
+        fs::write(
+            format!("/proc/{launcher}/{map}"),
+            ranges.collect::<String>(),
+        )?;
     }
     Ok(())
 }

@@ -30,7 +30,7 @@ use crate::sandbox::{PROGRAM_INSIDE, Sandbox};
 use crate::summary::Summary;
 use crate::terminal::{self, Slave, Terminal};
 use crate::view::watcher::{self, Watches};
-use crate::view::{Served, View};
+use crate::view::{View, ViewFilesystem};
 use crate::{RUN_VARIABLE, clock, control};
 
 /// The number of threads that serve FUSE requests. Each pending prompt occupies one.
@@ -159,7 +159,7 @@ impl Session {
         let (terminal, slave) = terminal
             .map(|(terminal, slave)| (Arc::new(terminal), slave))
             .unzip();
-        let serving = Serving {
+        let serving = CommandServices {
             view: &view,
             terminal: terminal.as_ref(),
             listener,
@@ -205,7 +205,9 @@ impl Session {
                 .iter()
                 .any(|own| project.starts_with(own))
         {
-            return unfit("cannot start a run in this folder; change to the project's folder first");
+            return unfit(
+                "cannot start a run in this folder; change to the project's folder first",
+            );
         }
         if real::handle(&project).is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
             return Err(Error::unsupported(
@@ -267,14 +269,14 @@ impl Run {
 }
 
 /// The services that run alongside a command.
-struct Serving<'a> {
+struct CommandServices<'a> {
     view: &'a Shared,
     terminal: Option<&'a Arc<Terminal>>,
     listener: UnixListener,
     news: Option<OwnedFd>,
 }
 
-impl Serving<'_> {
+impl CommandServices<'_> {
     fn serve(
         &self,
         mut layout: Layout,
@@ -285,7 +287,7 @@ impl Serving<'_> {
         let start = "start the command";
         let mut signals =
             Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH]).could_not(start, run)?;
-        let served = Served {
+        let served = ViewFilesystem {
             view: Arc::clone(self.view),
             terminal: Mutex::new(self.terminal.cloned()),
             checks_opens: layout.checks_opens,
@@ -302,7 +304,9 @@ impl Serving<'_> {
         config.n_threads = Some(THREADS);
         let kernel = fuser::Session::from_fd(served, device, SessionACL::All, config)
             .and_then(fuser::Session::spawn);
-        let kernel = kernel.could_not("serve the run's filesystem", "/dev/fuse")?.notifier();
+        let kernel = kernel
+            .could_not("serve the run's filesystem", "/dev/fuse")?
+            .notifier();
         let (signaller, last_signal) = (sandbox.signaller()?, signals.handle());
         let (ended, ending) = io::pipe().could_not(start, run)?;
         let (ended, kernel) = (ended.as_fd(), &kernel);
@@ -324,7 +328,7 @@ impl Serving<'_> {
             if let Some(news) = self.news.as_ref().map(AsFd::as_fd) {
                 scope.spawn(move || {
                     whenever_readable(news, ended, || {
-                        self.with_view(kernel, |view| view.read_news(news))
+                        self.with_view(kernel, |view| view.read_events(news))
                             .is_some()
                     });
                 });

@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::file_state::{Content, FileState};
 use crate::paths::{self, parent};
-use crate::thing::{Content, Thing};
 
 /// A changed path. `None` means that nothing exists at the path.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Entry {
     /// The state of the real file when the run first changed the path.
-    pub(crate) before: Option<Thing>,
-    pub(crate) now: Option<Thing>,
+    pub(crate) before: Option<FileState>,
+    pub(crate) now: Option<FileState>,
     /// Whether the real file had changed outside the run by then, without the run seeing that
     /// change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -53,8 +53,8 @@ impl Set {
 pub(crate) struct Change {
     #[serde(with = "paths::escaped")]
     pub(crate) path: PathBuf,
-    pub(crate) from: Option<Thing>,
-    pub(crate) to: Option<Thing>,
+    pub(crate) from: Option<FileState>,
+    pub(crate) to: Option<FileState>,
 }
 
 #[derive(Default)]

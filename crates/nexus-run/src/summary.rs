@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::diff::compare;
 use crate::failure::Context;
+use crate::file_state::{Body, FileState, is_directory};
 use crate::paths::readable;
 use crate::run::Run;
 use crate::stage::Change;
-use crate::thing::{Body, Thing, is_directory};
 
 /// A directory that needs more lines than its limit is collapsed to one line for each kind of
 /// change.
@@ -91,7 +91,7 @@ impl Change {
             }
             (
                 _,
-                Thing {
+                FileState {
                     body: Body::Link(target),
                     ..
                 },
@@ -129,7 +129,10 @@ impl Run {
         self.summarize(self.state.stage.changes())
     }
 
-    pub(crate) fn that_matter(&self, changes: impl Iterator<Item = Change>) -> Result<Vec<Change>> {
+    pub(crate) fn effective_changes(
+        &self,
+        changes: impl Iterator<Item = Change>,
+    ) -> Result<Vec<Change>> {
         let mut all = Vec::new();
         for change in changes {
             if self
@@ -144,7 +147,7 @@ impl Run {
     }
 
     pub(crate) fn summarize(&self, changes: impl Iterator<Item = Change>) -> Result<Summary> {
-        let changes = self.that_matter(changes)?;
+        let changes = self.effective_changes(changes)?;
         let mut lines = Vec::new();
         for group in self.groups(Path::new("/"), &changes) {
             lines.push(self.line(&group).could_not("compare a file", &group.path)?);
@@ -232,7 +235,7 @@ impl Run {
         let (mut lines, mut remark) = (None, None);
         if let [only] = group.changes[..] {
             remark = only.remark();
-            if only.to.as_ref().is_some_and(Thing::is_file) {
+            if only.to.as_ref().is_some_and(FileState::is_file) {
                 lines = compare(&self.contents, only)?.map(|patch| (patch.added, patch.removed));
             }
         }

@@ -21,7 +21,7 @@ pub(crate) struct Terminal {
     /// The original settings of the user's terminal.
     found: Termios,
     /// Grants exclusive use of the user's terminal.
-    floor: Mutex<()>,
+    exclusive_use: Mutex<()>,
     /// How long a prompt waits for an answer.
     patience: Duration,
 }
@@ -66,7 +66,7 @@ impl Terminal {
         let terminal = Self {
             master: master.into(),
             found,
-            floor: Mutex::new(()),
+            exclusive_use: Mutex::new(()),
             patience,
         };
         terminal.resize();
@@ -86,10 +86,10 @@ impl Terminal {
     /// Forwards the available input to the command. Returns false at the end of the input.
     pub(crate) fn relay_input(&self) -> bool {
         let mut typed = [0; 1024];
-        let floor = self.floor.lock();
+        let exclusive_use = self.exclusive_use.lock();
         // A prompt may have consumed the input.
         let length = read_within(Duration::ZERO, &mut typed);
-        drop(floor);
+        drop(exclusive_use);
         match length {
             None => true,
             Some(length) => length > 0 && (&self.master).write_all(&typed[..length]).is_ok(),
@@ -104,7 +104,7 @@ impl Terminal {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(0) | Err(_) => return,
                 Ok(length) => {
-                    let _floor = self.floor.lock();
+                    let _floor = self.exclusive_use.lock();
                     show(&written[..length]);
                 }
             }
@@ -117,7 +117,7 @@ impl Terminal {
 
     /// Prompts the user. Returns `None` if no answer arrives in time.
     pub(crate) fn ask(&self, question: &str) -> Option<Answer> {
-        let _floor = self.floor.lock();
+        let _floor = self.exclusive_use.lock();
         // Discard earlier input, so that it is not taken as the answer.
         let _ = termios::tcflush(stdin(), QueueSelector::IFlush);
         self.say(question);

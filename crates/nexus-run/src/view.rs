@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use fuser::{Errno, FileAttr};
 
+use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::real;
 use crate::journal::Record;
 use crate::paths::parent;
-use crate::requests::Answering;
+use crate::requests::RequestHandler;
 use crate::rules::{Access, Rules, Verdict};
 use crate::run::Run;
 use crate::stage::Set;
-use crate::thing::{Body, Content, Stamp, Thing, is_directory};
 
 mod attributes;
 mod callers;
@@ -32,7 +32,7 @@ mod listing;
 mod nodes;
 pub(crate) mod watcher;
 
-pub(crate) use filesystem::Served;
+pub(crate) use filesystem::ViewFilesystem;
 
 use attributes::Owners;
 use callers::Callers;
@@ -106,20 +106,20 @@ type Done<T> = Result<T, Stop>;
 /// The real or staged entry that a path or an inode shows.
 enum Shown {
     Real(Metadata),
-    Staged(Thing),
+    Staged(FileState),
 }
 
 impl Shown {
-    fn thing(self, path: &Path) -> io::Result<Thing> {
+    fn thing(self, path: &Path) -> io::Result<FileState> {
         match self {
-            Self::Real(found) => real::thing_of(path, &found),
+            Self::Real(found) => real::state_of(path, &found),
             Self::Staged(thing) => Ok(thing),
         }
     }
 }
 
 /// A result, and how long the kernel may cache it.
-type ForAWhile<T> = (T, Duration);
+type Cached<T> = (T, Duration);
 
 impl View {
     pub(crate) fn new(run: Run, rules: Rules, watches: Watches) -> Self {
@@ -195,7 +195,7 @@ impl View {
         })
     }
 
-    fn thing_at(&self, path: &Path) -> io::Result<Option<Thing>> {
+    fn state_at(&self, path: &Path) -> io::Result<Option<FileState>> {
         self.at(path)?.map(|shown| shown.thing(path)).transpose()
     }
 
@@ -206,7 +206,7 @@ impl View {
         let path = node.path();
         let shown = match node.orphan.as_deref() {
             None => self.at(&path)?,
-            Some(Thing {
+            Some(FileState {
                 body: Body::Real { .. },
                 ..
             }) => real::metadata(&path)?.map(Shown::Real),
@@ -225,7 +225,7 @@ impl View {
     }
 
     /// Looks up a name. The kernel references the inode until it sends `forget`.
-    fn look_up(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<Option<FileAttr>>> {
+    fn look_up(&mut self, directory: Ino, name: &OsStr) -> Done<Cached<Option<FileAttr>>> {
         let path = self.child(directory, name)?;
         let lasts = self.watch(directory)?;
         let shown = if self.is_hidden(&path) {
@@ -238,7 +238,7 @@ impl View {
         };
         let mut attributes = self.attributes(&path, &shown)?;
         let names = match &shown {
-            Shown::Staged(Thing {
+            Shown::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }) => self.run.state.stage.names(*content),
@@ -262,7 +262,7 @@ impl View {
         }
     }
 
-    fn get_attributes(&self, ino: Ino) -> Done<ForAWhile<FileAttr>> {
+    fn get_attributes(&self, ino: Ino) -> Done<Cached<FileAttr>> {
         let ((path, shown), node) = (self.of(ino)?, self.nodes.get(ino)?);
         let mut attributes = self.attributes(&path, &shown)?;
         if attributes.kind != node.kind {
@@ -294,7 +294,7 @@ impl View {
         let (path, shown) = self.of(ino)?;
         self.permit(&path, Need::Read)?;
         let file = match shown {
-            Shown::Staged(Thing {
+            Shown::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }) => self.run.contents.open_to_write(content)?,
@@ -343,7 +343,7 @@ impl View {
         let mut files = Vec::new();
         if let (
             _,
-            Shown::Staged(Thing {
+            Shown::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }),
@@ -359,7 +359,7 @@ impl View {
     }
 }
 
-impl Answering for View {
+impl RequestHandler for View {
     fn run(&mut self) -> &mut Run {
         &mut self.run
     }
@@ -368,7 +368,7 @@ impl Answering for View {
     /// path resolves to a new inode.
     fn will_set(&mut self, sets: &[Set]) {
         for Set(path, entry) in sets {
-            let old = self.thing_at(path).ok().flatten();
+            let old = self.state_at(path).ok().flatten();
             let will_be_directory = match entry {
                 Some(entry) => is_directory(entry.now.as_ref()),
                 None => real::is_directory(path),

@@ -39,6 +39,6 @@ impl ZoneFilesystem {
             core.wait_for_lock(file, &lock, interrupted).await
         };
         self.bridge
-            .serve_patiently("wait for a lock", reply, work, done);
+            .serve_without_deadline("wait for a lock", reply, work, done);
     }
 }

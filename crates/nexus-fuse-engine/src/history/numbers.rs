@@ -25,7 +25,7 @@ pub(super) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
 pub(super) enum Node {
     Present,
     /// A virtual directory that leads to past states.
-    Door(Door),
+    VirtualDir(VirtualDir),
     Past(StateNumber, Ino),
     /// `/__sys__` or an entry below it, identified by its index among the paths that were looked
     /// up.
@@ -36,7 +36,7 @@ pub(super) enum Node {
 pub(super) type StateNumber = u32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Door {
+pub(super) enum VirtualDir {
     /// `.nexus`.
     Top,
     /// `.nexus/at`.
@@ -51,15 +51,15 @@ impl Node {
         let state = ((ino.0 & !PAST) >> INO_BITS) as u32;
         let ino = Ino(ino.0 & INO_MAX);
         match state {
-            0 if ino == Ino::ROOT => Self::Door(Door::Top),
-            0 if ino.0 < FIRST_SYSTEM => Self::Door(Door::Points),
+            0 if ino == Ino::ROOT => Self::VirtualDir(VirtualDir::Top),
+            0 if ino.0 < FIRST_SYSTEM => Self::VirtualDir(VirtualDir::Points),
             0 => Self::System((ino.0 - FIRST_SYSTEM) as usize),
             state => Self::Past(state, ino),
         }
     }
 }
 
-impl Door {
+impl VirtualDir {
     pub(super) const fn ino(self) -> Ino {
         match self {
             Self::Top => Ino(PAST | Ino::ROOT.0),

@@ -133,7 +133,8 @@ impl<V: Clone> States<V> {
 impl<V> Table<V> {
     fn state(&self, number: StateNumber) -> Result<&State<V>> {
         self.states.get(&number).ok_or_else(|| {
-            Error::conflict("this past state is no longer cached; look up its path again").with("state", number)
+            Error::conflict("this past state is no longer cached; look up its path again")
+                .with("state", number)
         })
     }
 

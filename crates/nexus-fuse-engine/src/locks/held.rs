@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// How long to wait for the kernel's `release` request after a file was closed.
-const TOLD_WITHIN: Duration = Duration::from_millis(100);
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The number of mutexes that owners are hashed to.
 const TURNS: usize = 64;
 
@@ -25,7 +25,7 @@ pub(crate) struct Locks {
     left: Mutex<HashSet<Owner>>,
     /// The closed files whose locks are being released, counted by inode.
     closed: Mutex<HashMap<Ino, usize>>,
-    news_of_closed: Notify,
+    release_changed: Notify,
     /// The requests that are waiting for a lock.
     waiting: Mutex<HashMap<RequestId, Arc<Notify>>>,
 }
@@ -50,7 +50,7 @@ impl Default for Locks {
             turns: std::array::from_fn(|_| tokio::sync::Mutex::default()),
             left: Mutex::default(),
             closed: Mutex::default(),
-            news_of_closed: Notify::default(),
+            release_changed: Notify::default(),
             waiting: Mutex::default(),
         }
     }
@@ -100,7 +100,7 @@ impl Locks {
     }
 
     /// Waits for the releases that are in progress on a file.
-    pub(super) async fn until_given_back(&self, ino: Ino) {
+    pub(super) async fn wait_for_releases(&self, ino: Ino) {
         let is_given_back = || !self.closed.lock().contains_key(&ino);
         self.until(is_given_back).await;
     }
@@ -114,23 +114,23 @@ impl Locks {
 
     /// Waits briefly for the kernel to release the files of these owners, and returns whether all
     /// of them were released.
-    pub(super) async fn until_told(&self, ino: Ino, left: &[Owner]) -> bool {
+    pub(super) async fn wait_for_close(&self, ino: Ino, left: &[Owner]) -> bool {
         let are_closed = || !left.iter().any(|owner| self.holds(owner));
         let told = self.until(|| self.closed.lock().contains_key(&ino) || are_closed());
-        if tokio::time::timeout(TOLD_WITHIN, told).await.is_err() {
+        if tokio::time::timeout(RELEASE_TIMEOUT, told).await.is_err() {
             // The files are still open through other descriptors, so later requests should not wait
             // for them.
             self.left.lock().retain(|owner| !left.contains(owner));
             return false;
         }
-        self.until_given_back(ino).await;
+        self.wait_for_releases(ino).await;
         are_closed()
     }
 
     /// Waits until a condition holds, checking it whenever a release begins or ends.
     async fn until(&self, is_so: impl Fn() -> bool) {
         loop {
-            let closed = self.news_of_closed.notified();
+            let closed = self.release_changed.notified();
             if is_so() {
                 return;
             }
@@ -143,7 +143,7 @@ impl Locks {
     }
 
     /// Returns whether the owner may hold an exclusive lock.
-    pub(super) fn has_alone(&self, owner: &Owner) -> bool {
+    pub(super) fn holds_exclusive(&self, owner: &Owner) -> bool {
         let owners = self.owners.lock();
         owners.get(owner).is_some_and(|holding| holding.exclusive)
     }
@@ -178,17 +178,17 @@ impl Locks {
 }
 
 /// A guard that marks the locks on a file as being released.
-pub(super) struct GivingBack<'a>(&'a Locks, Ino);
+pub(super) struct ReleaseGuard<'a>(&'a Locks, Ino);
 
-impl<'a> GivingBack<'a> {
+impl<'a> ReleaseGuard<'a> {
     pub(super) fn begin(locks: &'a Locks, ino: Ino) -> Self {
         *locks.closed.lock().entry(ino).or_default() += 1;
-        locks.news_of_closed.notify_waiters();
+        locks.release_changed.notify_waiters();
         Self(locks, ino)
     }
 }
 
-impl Drop for GivingBack<'_> {
+impl Drop for ReleaseGuard<'_> {
     fn drop(&mut self) {
         let Self(locks, ino) = self;
         let mut closed = locks.closed.lock();
@@ -198,6 +198,6 @@ impl Drop for GivingBack<'_> {
                 closed.remove(ino);
             }
         }
-        locks.news_of_closed.notify_waiters();
+        locks.release_changed.notify_waiters();
     }
 }

@@ -7,7 +7,7 @@ use nexus_client::{Finish, Opened};
 use nexus_kernel::{Error, Result};
 
 use super::{OpenFile, Piece, State};
-use crate::patience::patiently;
+use crate::retry::with_retries;
 
 /// The size of a file including local writes, and the largest size that the quota allowed when the
 /// node was last queried.
@@ -52,7 +52,7 @@ impl OpenFile {
         }
         self.send(state, Finish::Nothing).await?;
         let open = |_| self.inodes.open(self.ino, false, 0);
-        let opened = patiently(self.shared.patience, open).await?;
+        let opened = with_retries(self.shared.patience, open).await?;
         if let Some(handle) = opened.handle {
             self.shared.open.add_handle(handle);
             self.shared.open.close_handle(handle);

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rustix::fs::{SeekFrom, XattrFlags, fgetxattr, flistxattr, fsetxattr, seek};
 use rustix::io::Errno;
 
-use crate::thing::Content;
+use crate::file_state::Content;
 
 /// The largest number of files that are flushed individually. For more files, `syncfs` is faster,
 /// although it also waits for other programs' writes.

@@ -12,7 +12,7 @@ use std::path::Path;
 use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, ResolveFlags, openat2, readlinkat};
 use rustix::io::Errno;
 
-use crate::thing::{Body, Stamp, Thing, modified};
+use crate::file_state::{Body, FileState, Stamp, modified};
 
 fn open_with(path: &Path, flags: OFlags) -> io::Result<File> {
     let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -47,13 +47,13 @@ pub(crate) fn is_directory(path: &Path) -> bool {
     matches!(metadata(path), Ok(Some(found)) if found.is_dir())
 }
 
-pub(crate) fn thing(path: &Path) -> io::Result<Option<Thing>> {
+pub(crate) fn thing(path: &Path) -> io::Result<Option<FileState>> {
     metadata(path)?
-        .map(|found| thing_of(path, &found))
+        .map(|found| state_of(path, &found))
         .transpose()
 }
 
-pub(crate) fn thing_of(path: &Path, found: &Metadata) -> io::Result<Thing> {
+pub(crate) fn state_of(path: &Path, found: &Metadata) -> io::Result<FileState> {
     let body = match FileType::from_raw_mode(found.mode()) {
         FileType::RegularFile => Body::Real {
             stamp: Stamp::of(found),
@@ -68,7 +68,7 @@ pub(crate) fn thing_of(path: &Path, found: &Metadata) -> io::Result<Thing> {
         FileType::Socket => Body::Socket,
         _ => Body::Device,
     };
-    Ok(Thing {
+    Ok(FileState {
         body,
         mode: found.mode() & 0o7777,
         uid: found.uid(),

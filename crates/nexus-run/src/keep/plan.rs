@@ -8,26 +8,27 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, Merged, merge_lines};
 
-use super::wholes::{is_of_database_in_use, whole_of};
+use super::file_groups::{group_of, is_of_database_in_use};
 use crate::failure::Context;
+use crate::file_state::{Body, FileState, is_directory};
 use crate::files::contents::Contents;
 use crate::files::real;
 use crate::git;
 use crate::paths::parent;
 use crate::stage::Change;
-use crate::thing::{Body, Thing, is_directory};
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
 const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
 const IN_USE: &str = "it belongs to a database that is open or has been written outside the run";
-const STALE: &str = "it was changed outside the run, and the run replaced it without reading that change";
+const STALE: &str =
+    "it was changed outside the run, and the run replaced it without reading that change";
 const CAME: &str = "something else with this name was created outside the run";
 const WENT: &str = "it was removed outside the run";
 const CHANGED_AND_REMOVED: &str = "it was changed outside the run, and would be removed";
 const NOT_EMPTY: &str = "it is a directory with files that the run did not see";
 const NO_DIRECTORY: &str = "its parent is not a directory outside the run";
 
-pub(super) struct Wish {
+pub(super) struct PendingChange {
     pub(super) change: Change,
     pub(super) stale: bool,
 }
@@ -42,8 +43,8 @@ pub(super) struct Plan {
 
 enum Decision {
     Nothing,
-    Take(Option<Thing>),
-    Merge(Thing),
+    Take(Option<FileState>),
+    Merge(FileState),
     Conflict(&'static str),
 }
 
@@ -53,7 +54,7 @@ impl Plan {
     /// Plans the requested changes, which are based on the real files as they were at `since`.
     pub(super) fn new(
         contents: &Contents,
-        wishes: Vec<Wish>,
+        pending: Vec<PendingChange>,
         since: i64,
         overwrite: bool,
     ) -> Result<Self> {
@@ -64,8 +65,11 @@ impl Plan {
             conflicts: Vec::new(),
         };
         let mut steps = Steps::new();
-        let wished: HashSet<_> = wishes.iter().map(|wish| wish.change.path.clone()).collect();
-        for wish in wishes {
+        let wished: HashSet<_> = pending
+            .iter()
+            .map(|wish| wish.change.path.clone())
+            .collect();
+        for wish in pending {
             let path = &wish.change.path;
             let found = real::thing(path).could_not("inspect a file", path)?;
             // This conflict cannot be forced, because a log that belongs to a different database
@@ -100,7 +104,7 @@ impl Plan {
         plan.spare_full_directories(&mut steps)?;
         plan.provide_directories(&mut steps)?;
         let left: HashSet<_> = plan.left().map(Path::to_owned).collect();
-        steps.retain(|path, _| !left.contains(whole_of(path)));
+        steps.retain(|path, _| !left.contains(group_of(path)));
         plan.merged.retain(|path| steps.contains_key(path));
         plan.not_empty
             .retain(|path| git::directory_of(path).is_none());
@@ -112,7 +116,7 @@ impl Plan {
 
     /// Returns the file groups that stay unchanged because they contain a conflict.
     pub(super) fn left(&self) -> impl Iterator<Item = &Path> {
-        self.conflicts.iter().map(|(path, _)| whole_of(path))
+        self.conflicts.iter().map(|(path, _)| group_of(path))
     }
 
     /// Cancels the removal of any directory that would not be empty.
@@ -191,12 +195,12 @@ fn open_directories(steps: &mut Steps) -> Result<()> {
 
 /// Ensures that a directory will exist at `path` and returns it. Returns `None` if a non-directory
 /// is in the way.
-fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<Thing>> {
+fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<FileState>> {
     if let Some(step) = steps.get(path) {
-        return Ok(step.to.clone().filter(Thing::is_directory));
+        return Ok(step.to.clone().filter(FileState::is_directory));
     }
     if let Some(found) = real::thing(path)? {
-        return Ok(Some(found).filter(Thing::is_directory));
+        return Ok(Some(found).filter(FileState::is_directory));
     }
     let like_above = provide(steps, parent(path))?;
     if like_above.is_some() {
@@ -212,7 +216,11 @@ fn provide(steps: &mut Steps, path: &Path) -> io::Result<Option<Thing>> {
     Ok(like_above)
 }
 
-fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result<Decision> {
+fn decide(
+    contents: &Contents,
+    wish: &PendingChange,
+    found: Option<&FileState>,
+) -> io::Result<Decision> {
     let Change { path, from, to } = &wish.change;
     if contents.are_same(path, found, to.as_ref())? {
         return Ok(Decision::Nothing);
@@ -250,15 +258,19 @@ fn decide(contents: &Contents, wish: &Wish, found: Option<&Thing>) -> io::Result
 
 /// Performs a three-way merge. The content, mode and owners each come from the side that changed
 /// them.
-fn merge(contents: &Contents, path: &Path, [from, found, to]: [&Thing; 3]) -> io::Result<Decision> {
-    let pick = |of: fn(&Thing) -> u32| {
+fn merge(
+    contents: &Contents,
+    path: &Path,
+    [from, found, to]: [&FileState; 3],
+) -> io::Result<Decision> {
+    let pick = |of: fn(&FileState) -> u32| {
         if of(to) == of(from) {
             of(found)
         } else {
             of(to)
         }
     };
-    let with = |body| Thing {
+    let with = |body| FileState {
         mode: pick(|thing| thing.mode),
         uid: pick(|thing| thing.uid),
         gid: pick(|thing| thing.gid),

@@ -18,11 +18,11 @@ use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
 use crate::failure::Context;
+use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
 use crate::files::real;
 use crate::paths::parent;
 use crate::stage::Change;
-use crate::thing::{Body, Content, Stamp, Thing, is_directory};
 
 fn draft_name(run: &str, step: usize) -> String {
     format!(".nexus-keep-{run}-{step}")
@@ -153,7 +153,7 @@ impl Writer<'_> {
                 let mut file =
                     fs::openat(here, &draft_name, flags, Mode::RUSR | Mode::WUSR)?.into();
                 contents::copy(&contents.open(content)?, &mut file)?;
-                if step.from.as_ref().is_some_and(Thing::is_file) {
+                if step.from.as_ref().is_some_and(FileState::is_file) {
                     // A replaced file keeps its access control lists and security labels.
                     let stays = |name: &[u8]| name != b"security.capability";
                     real::open(&step.path)
@@ -178,7 +178,12 @@ impl Writer<'_> {
         Ok(Some(draft))
     }
 
-    fn put(&mut self, step: &Change, expected: Option<&Thing>, draft: Option<&Path>) -> Result<()> {
+    fn put(
+        &mut self,
+        step: &Change,
+        expected: Option<&FileState>,
+        draft: Option<&Path>,
+    ) -> Result<()> {
         let path = step.path.as_path();
         check_unchanged(path, expected)?;
         let [here, there] = self
@@ -242,12 +247,12 @@ impl Writer<'_> {
 }
 
 /// Checks a path again just before changing it, because writing the drafts may have taken a while.
-fn check_unchanged(path: &Path, expected: Option<&Thing>) -> Result<()> {
+fn check_unchanged(path: &Path, expected: Option<&FileState>) -> Result<()> {
     let found = real::metadata(path).could_not("inspect a file", path)?;
     let stamp = found
         .as_ref()
         .map(|found| found.is_file().then(|| Stamp::of(found)));
-    if stamp == expected.map(Thing::stamp) {
+    if stamp == expected.map(FileState::stamp) {
         return Ok(());
     }
     let message = "another program has just changed a file, so it was left unchanged; repeat the \
@@ -263,7 +268,7 @@ fn open_up(step: &Change) -> io::Result<()> {
     }
 }
 
-fn close(step: &Change, to: &Thing) -> io::Result<()> {
+fn close(step: &Change, to: &FileState) -> io::Result<()> {
     let path = &step.path;
     // A new directory inherits the set-group-id bit and the group from its parent.
     let is_new = !is_directory(step.from.as_ref());
@@ -283,7 +288,7 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 }
 
 /// Sets the owner and group of an entry, as far as this user is permitted to.
-fn give(directory: &File, name: &OsStr, thing: &Thing) -> io::Result<()> {
+fn give(directory: &File, name: &OsStr, thing: &FileState) -> io::Result<()> {
     let (me, mine) = (rustix::process::geteuid(), rustix::process::getegid());
     let uid = Some(Uid::from_raw(thing.uid)).filter(|uid| *uid != me && me.is_root());
     let gid = Some(Gid::from_raw(thing.gid)).filter(|gid| *gid != mine);

@@ -115,7 +115,7 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
     if !of_project.is_empty() {
         let without_project = complete(rules.clone())?;
         for rule in &of_project {
-            check_takes_away(&without_project, rule)
+            check_only_restricts(&without_project, rule)
                 .and_then(|()| rules.add(rule))
                 .map_err(|error| error.with("file", file.display()))?;
         }
@@ -138,11 +138,14 @@ fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec
 
 /// Checks that a project's rule only restricts access. A kept command or an untrusted repository
 /// can write the project's file, and must not gain access to the home folder that way.
-fn check_takes_away(rules: &Rules, rule: &Rule) -> Result<()> {
+fn check_only_restricts(rules: &Rules, rule: &Rule) -> Result<()> {
     let mut trial = Rules::new(&rules.project);
     trial.paths.clear();
     trial.add(rule)?;
-    match trial.paths().find(|(path, access)| !access.is_within(rules.verdict(path, &|_| true).access)) {
+    match trial
+        .paths()
+        .find(|(path, access)| !access.is_within(rules.verdict(path, &|_| true).access))
+    {
         None => Ok(()),
         Some((path, access)) => Err(Error::invalid(
             "a project's rules can only restrict access; pass this rule as a flag, or put \

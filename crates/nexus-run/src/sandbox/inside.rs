@@ -13,7 +13,7 @@ use rustix::thread::{self, CapabilitySet, CapabilitySets, UnshareFlags};
 
 use super::channel::{Channel, Message};
 use super::layout::Layout;
-use super::{MAKER, mounts};
+use super::{LAUNCHER, mounts};
 use crate::failure::Context;
 
 /// The capabilities that root retains, to manage the view's files and its own processes. They do
@@ -32,7 +32,7 @@ const ROOT_KEEPS: CapabilitySet = CapabilitySet::CHOWN
 #[must_use]
 pub fn become_sandbox() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
-    arguments.next().filter(|name| name == MAKER)?;
+    arguments.next().filter(|name| name == LAUNCHER)?;
     let Ok(channel) = stdin().as_fd().try_clone_to_owned().map(Channel) else {
         return Some(ExitCode::FAILURE);
     };
@@ -60,7 +60,8 @@ pub(super) fn forbidden(reason: &io::Error) -> String {
 
 fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
     let talk = "communicate with `nexus run`";
-    let Some((Message::Layout(layout), streams)) = channel.receive().could_not(talk, MAKER)? else {
+    let Some((Message::Layout(layout), streams)) = channel.receive().could_not(talk, LAUNCHER)?
+    else {
         return Ok(ExitCode::FAILURE);
     };
     let refused = |error| Error::unavailable(forbidden(&error));
@@ -69,26 +70,30 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
     channel
         .send(&Message::Done, &[])
         .and_then(|()| channel.receive())
-        .could_not(talk, MAKER)?;
+        .could_not(talk, LAUNCHER)?;
     // The kernel requires the device to be opened in the user namespace that mounts it.
-    let device = File::options().read(true).write(true).open("/dev/fuse").could_not(
-        "open the FUSE device: load its module (modprobe fuse), give this user access \
+    let device = File::options()
+        .read(true)
+        .write(true)
+        .open("/dev/fuse")
+        .could_not(
+            "open the FUSE device: load its module (modprobe fuse), give this user access \
          (package fuse3), or give the container the device (--device /dev/fuse)",
-        "/dev/fuse",
-    )?;
+            "/dev/fuse",
+        )?;
     mounts::mount_view(&layout.root.0, &device).map_err(refused)?;
     channel
         .send(&Message::Done, &[device.as_fd()])
-        .could_not(talk, MAKER)?;
+        .could_not(talk, LAUNCHER)?;
     drop(device);
-    let child = match fork().could_not("start the sandbox", MAKER)? {
+    let child = match fork().could_not("start the sandbox", LAUNCHER)? {
         Some(first) => {
             drop(streams);
             first
         }
         None => start(channel, &layout, command, streams)?,
     };
-    wait_for(child).could_not("wait for the command", MAKER)
+    wait_for(child).could_not("wait for the command", LAUNCHER)
 }
 
 /// Withholds all inherited descriptors from the command except pipes, as used by `<(...)`. A file
@@ -144,11 +149,11 @@ fn start(
     streams: Vec<OwnedFd>,
 ) -> Result<Pid> {
     mounts::enter(layout)?;
-    process::setsid().could_not("start the sandbox", MAKER)?;
+    process::setsid().could_not("start the sandbox", LAUNCHER)?;
     if let (Some(terminal), Some(input)) = (&layout.terminal, streams.first()) {
         process::ioctl_tiocsctty(input).could_not("give the command its terminal", &terminal.0)?;
     }
-    give_up_rights().could_not("drop the sandbox's capabilities", MAKER)?;
+    drop_capabilities().could_not("drop the sandbox's capabilities", LAUNCHER)?;
     let directory = &layout.directory.0;
     std::env::set_current_dir(directory).could_not("enter the command's directory", directory)?;
     let mut streams = streams.into_iter().map(stream);
@@ -171,10 +176,10 @@ fn start(
     };
     let outside = channel
         .try_clone()
-        .could_not("communicate with `nexus run`", MAKER)?;
+        .could_not("communicate with `nexus run`", LAUNCHER)?;
     outside
         .send(&Message::Done, &[])
-        .could_not("communicate with `nexus run`", MAKER)?;
+        .could_not("communicate with `nexus run`", LAUNCHER)?;
     std::thread::spawn(move || {
         while let Ok(Some((Message::Signal(signal), _))) = outside.receive() {
             // Process group 1 becomes -1 for kill(2), which means all other processes.
@@ -196,7 +201,7 @@ fn stream(file: OwnedFd) -> Stdio {
     }
 }
 
-fn give_up_rights() -> io::Result<()> {
+fn drop_capabilities() -> io::Result<()> {
     let kept = if process::geteuid().is_root() {
         ROOT_KEEPS
     } else {

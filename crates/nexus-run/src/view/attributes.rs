@@ -9,8 +9,8 @@ use fuser::{FileAttr, FileType, INodeNo};
 
 use super::{Shown, View};
 use crate::clock;
+use crate::file_state::{Body, FileState};
 use crate::rules::Access;
-use crate::thing::{Body, Thing};
 
 /// Staged entries have inode numbers above those of real files.
 const STAGED_FILES: u64 = 1 << 62;
@@ -41,7 +41,7 @@ impl View {
         Ok(attributes)
     }
 
-    fn staged_attributes(&self, path: &Path, thing: &Thing) -> io::Result<FileAttr> {
+    fn staged_attributes(&self, path: &Path, thing: &FileState) -> io::Result<FileAttr> {
         let time = clock::time(thing.modified);
         let plain = |kind, size| FileAttr {
             ino: INodeNo(OTHER_STAGED | number_of(path)),

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use fuser::{Errno, FileAttr, Owner};
 
 use super::nodes::Ino;
-use super::{Done, ForAWhile, Need, Shown, View};
+use super::{Cached, Done, Need, Shown, View};
 use crate::clock;
+use crate::file_state::{Body, FileState, Stamp};
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
 use crate::stage::{Entry, Set};
-use crate::thing::{Body, Stamp, Thing};
 
 /// The kind of entry to create.
 pub(super) enum New {
@@ -43,7 +43,7 @@ enum Bytes {
 impl View {
     /// Returns the update that puts `now` at a path. The first change records the real file's
     /// state. When a real text file is replaced, a copy is saved as the merge base.
-    fn set(&mut self, path: &Path, now: Option<Thing>, bytes: Bytes) -> io::Result<Set> {
+    fn set(&mut self, path: &Path, now: Option<FileState>, bytes: Bytes) -> io::Result<Set> {
         let mut entry = match (self.run.state.stage.get(path), self.real(path)) {
             (Some(entry), _) => entry.clone(),
             (None, found) => match found? {
@@ -53,13 +53,13 @@ impl View {
                     stale: false,
                 },
                 Some(found) => Entry {
-                    before: Some(real::thing_of(path, &found)?),
+                    before: Some(real::state_of(path, &found)?),
                     now: None,
                     stale: found.is_file() && self.is_stale(path, &found, bytes),
                 },
             },
         };
-        let gets_successor = entry.now.is_none() && now.as_ref().is_some_and(Thing::is_file);
+        let gets_successor = entry.now.is_none() && now.as_ref().is_some_and(FileState::is_file);
         if let Some(before) = entry.before.as_mut().filter(|_| gets_successor)
             && let Body::Real { stamp, copy: None } = before.body
         {
@@ -107,7 +107,7 @@ impl View {
     }
 
     /// Prepares an entry for a new name or mode, copying a real file into the content store.
-    fn taken_in(&mut self, path: &Path, thing: Thing) -> Done<Thing> {
+    fn copy_up(&mut self, path: &Path, thing: FileState) -> Done<FileState> {
         match thing.body {
             Body::Real { .. } => {
                 let content = self.run.contents.copy(&real::open(path)?)?;
@@ -126,8 +126,8 @@ impl View {
     fn replace(
         &mut self,
         ino: Ino,
-        old: &Thing,
-        new: Thing,
+        old: &FileState,
+        new: FileState,
         did: Action,
         bytes: Bytes,
     ) -> Done<()> {
@@ -150,7 +150,7 @@ impl View {
     }
 
     /// Removes a name from an inode. The inode survives while it is open or has other names.
-    fn unname(&mut self, path: &Path, was: Thing) {
+    fn unname(&mut self, path: &Path, was: FileState) {
         let other = was
             .content()
             .and_then(|content| self.run.state.stage.names(content).first());
@@ -160,7 +160,7 @@ impl View {
     }
 
     /// Looks up a name that was just created.
-    fn found(&mut self, directory: Ino, name: &OsStr) -> Done<ForAWhile<FileAttr>> {
+    fn found(&mut self, directory: Ino, name: &OsStr) -> Done<Cached<FileAttr>> {
         let (found, lasts) = self.look_up(directory, name)?;
         Ok((found.ok_or(Errno::EIO)?, lasts))
     }
@@ -181,7 +181,7 @@ impl View {
         new: &New,
         mode: u32,
         by: Owner,
-    ) -> Done<ForAWhile<FileAttr>> {
+    ) -> Done<Cached<FileAttr>> {
         let path = self.free_name(directory, name)?;
         let (above, shown) = self.of(directory)?;
         let above = shown.thing(&above)?;
@@ -195,7 +195,7 @@ impl View {
             New::Other(link @ Body::Link(_)) => (link.clone(), None, Action::Symlink),
             New::Other(body) => (body.clone(), None, Action::Create),
         };
-        let mut thing = Thing {
+        let mut thing = FileState {
             body,
             mode: mode & 0o7777,
             uid: by.uid,
@@ -225,14 +225,14 @@ impl View {
         ino: Ino,
         directory: Ino,
         name: &OsStr,
-    ) -> Done<ForAWhile<FileAttr>> {
+    ) -> Done<Cached<FileAttr>> {
         let to = self.free_name(directory, name)?;
         let (from, shown) = self.of(ino)?;
         self.permit(&from, Need::Change)?;
         if self.nodes.get(ino)?.orphan.is_some() {
             return Err(Errno::ENOENT.into());
         }
-        let thing = self.taken_in(&from, shown.thing(&from)?)?;
+        let thing = self.copy_up(&from, shown.thing(&from)?)?;
         let sets = vec![
             self.set(&from, Some(thing.clone()), Bytes::Taken)?,
             self.set(&to, Some(thing), Bytes::Discarded)?,
@@ -242,9 +242,9 @@ impl View {
     }
 
     /// Checks that the entry at a path may be removed, and returns it.
-    fn removable(&mut self, path: &Path) -> Done<Option<Thing>> {
+    fn removable(&mut self, path: &Path) -> Done<Option<FileState>> {
         self.permit(path, Need::Change)?;
-        match self.thing_at(path)? {
+        match self.state_at(path)? {
             Some(thing) if thing.is_directory() && !self.names(path)?.is_empty() => {
                 Err(Errno::ENOTEMPTY.into())
             }
@@ -278,7 +278,7 @@ impl View {
         while let Some(path) = ahead.pop() {
             self.permit(&path, Need::Change)?;
             self.permit(&moved(&path, &from, &to), Need::Change)?;
-            let thing = self.thing_at(&path)?.ok_or(Errno::ENOENT)?;
+            let thing = self.state_at(&path)?.ok_or(Errno::ENOENT)?;
             if thing.is_directory() {
                 ahead.extend(self.names(&path)?.iter().map(|name| path.join(name)));
             }
@@ -286,7 +286,7 @@ impl View {
         }
         let mut sets = Vec::new();
         for (path, thing) in moving {
-            let thing = self.taken_in(&path, thing)?;
+            let thing = self.copy_up(&path, thing)?;
             sets.push(self.set(&path, None, Bytes::Taken)?);
             sets.push(self.set(&moved(&path, &from, &to), Some(thing), Bytes::Discarded)?);
         }
@@ -332,11 +332,7 @@ impl View {
         Ok(self.keep_open(ino, self.run.contents.open_to_write(content)?))
     }
 
-    pub(super) fn set_attributes(
-        &mut self,
-        ino: Ino,
-        set: &Attributes,
-    ) -> Done<ForAWhile<FileAttr>> {
+    pub(super) fn set_attributes(&mut self, ino: Ino, set: &Attributes) -> Done<Cached<FileAttr>> {
         if let Some(size) = set.size {
             let bytes = if size == 0 {
                 Bytes::Discarded
@@ -369,12 +365,12 @@ impl View {
         let (path, old) = self.of(ino)?;
         self.permit(&path, Need::Change)?;
         let old = Shown::thing(old, &path)?;
-        let new = Thing {
+        let new = FileState {
             mode: mode.unwrap_or(old.mode),
             uid: uid.unwrap_or(old.uid),
             gid: gid.unwrap_or(old.gid),
             modified: set.modified.unwrap_or_else(|| clock::nanos(shown.mtime)),
-            ..self.taken_in(&path, old.clone())?
+            ..self.copy_up(&path, old.clone())?
         };
         self.replace(ino, &old, new, did, Bytes::Taken)?;
         self.get_attributes(ino)

@@ -20,15 +20,15 @@ use fuser::{
 use parking_lot::Mutex;
 
 use super::changing::{Attributes, New};
-use super::{Done, ForAWhile, Need, Question, Stop, View};
+use super::{Cached, Done, Need, Question, Stop, View};
 use crate::clock;
+use crate::file_state::Body;
 use crate::journal::Record;
 use crate::rules::{self, Access, Rule};
 use crate::terminal::Terminal;
-use crate::thing::Body;
 
 /// A view shared by the threads that serve FUSE requests.
-pub(crate) struct Served {
+pub(crate) struct ViewFilesystem {
     /// `None` after the command has ended.
     pub(crate) view: Arc<Mutex<Option<View>>>,
     /// The terminal for permission prompts. The mutex allows one prompt at a time.
@@ -38,7 +38,7 @@ pub(crate) struct Served {
     pub(crate) checks_opens: bool,
 }
 
-impl Served {
+impl ViewFilesystem {
     fn locked<T>(&self, request: &Request, work: impl FnOnce(&mut View) -> Done<T>) -> Done<T> {
         let mut view = self.view.lock();
         let view = view.as_mut().ok_or(Errno::EIO)?;
@@ -144,14 +144,14 @@ impl Served {
     }
 }
 
-fn entry(reply: ReplyEntry, found: Result<ForAWhile<FileAttr>, Errno>) {
+fn entry(reply: ReplyEntry, found: Result<Cached<FileAttr>, Errno>) {
     match found {
         Ok((attributes, lasts)) => reply.entry(&lasts, &attributes, Generation(0)),
         Err(errno) => reply.error(errno),
     }
 }
 
-fn attributes(reply: ReplyAttr, found: Result<ForAWhile<FileAttr>, Errno>) {
+fn attributes(reply: ReplyAttr, found: Result<Cached<FileAttr>, Errno>) {
     match found {
         Ok((attributes, lasts)) => reply.attr(&lasts, &attributes),
         Err(errno) => reply.error(errno),
@@ -184,7 +184,7 @@ const NOTHING: FileAttr = FileAttr {
     flags: 0,
 };
 
-impl Filesystem for Served {
+impl Filesystem for ViewFilesystem {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let wanted = InitFlags::FUSE_DO_READDIRPLUS
             | InitFlags::FUSE_PARALLEL_DIROPS

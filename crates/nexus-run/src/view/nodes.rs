@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use fuser::{Errno, FileAttr, FileType};
 
+use crate::file_state::{FileState, Stamp};
 use crate::paths::{moved, subtree};
-use crate::thing::{Stamp, Thing};
 
 pub(super) type Ino = fuser::INodeNo;
 
@@ -21,7 +21,7 @@ pub(super) struct Node {
     /// How long the kernel may cache the attributes.
     pub(super) lasts: Duration,
     /// The state of the inode once it has no names left.
-    pub(super) orphan: Option<Box<Thing>>,
+    pub(super) orphan: Option<Box<FileState>>,
     /// The stamp of the real file when it was last read.
     pub(super) read: Option<Stamp>,
     /// The thread that last wrote to the inode.
@@ -150,7 +150,7 @@ impl Nodes {
     }
 
     /// Removes a path from its inode, and returns the inode if it has no names left.
-    pub(super) fn unname(&mut self, path: &Path, was: Thing) -> Option<Ino> {
+    pub(super) fn unname(&mut self, path: &Path, was: FileState) -> Option<Ino> {
         let ino = self.named.remove(path)?;
         let node = self.nodes.get_mut(&ino)?;
         if node.names.len() > 1 {

@@ -141,7 +141,7 @@ impl View {
     }
 
     /// Reads one buffer of inotify events and queues the invalidations.
-    pub(crate) fn read_news(&mut self, inotify: BorrowedFd<'_>) {
+    pub(crate) fn read_events(&mut self, inotify: BorrowedFd<'_>) {
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut news = inotify::Reader::new(inotify.as_fd(), &mut buffer);
         while let Ok(event) = news.next() {

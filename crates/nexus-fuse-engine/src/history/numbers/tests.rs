@@ -1,14 +1,14 @@
 use nexus_types::Ino;
 
-use super::{Door, INO_MAX, Node, STATE_MAX, in_part, ino_of, part_of, system_ino};
+use super::{INO_MAX, Node, STATE_MAX, VirtualDir, in_part, ino_of, part_of, system_ino};
 
 #[test]
 fn a_number_says_what_it_stands_for() {
     for ino in [1, 2, 1 << 40, (1 << 63) - 1] {
         assert_eq!(Node::of(Ino(ino)), Node::Present);
     }
-    for door in [Door::Top, Door::Points] {
-        assert_eq!(Node::of(door.ino()), Node::Door(door));
+    for virtual_dir in [VirtualDir::Top, VirtualDir::Points] {
+        assert_eq!(Node::of(virtual_dir.ino()), Node::VirtualDir(virtual_dir));
     }
     for index in [0, 1, 4095] {
         assert_eq!(Node::of(system_ino(index)), Node::System(index));

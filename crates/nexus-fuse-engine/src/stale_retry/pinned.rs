@@ -13,48 +13,48 @@ use tokio::time::Instant;
 use crate::volume::VolumeFile;
 
 /// How long a thread may take to resolve a path and then use the result.
-const A_MOMENT: Duration = Duration::from_secs(1);
+const PIN_FOR: Duration = Duration::from_secs(1);
 /// The maximum number of tracked threads, and of pinned inodes.
 const KEPT_MAX: usize = 1024;
 
 /// The threads that are retrying a path, and the inodes that are pinned for them.
 #[derive(Default)]
-pub(crate) struct SecondLooks {
+pub(crate) struct StaleRetries {
     /// The threads that received `ESTALE`, and when.
-    sent_back: Mutex<HashMap<u32, Instant>>,
+    retrying: Mutex<HashMap<u32, Instant>>,
     /// Whether any thread may be retrying. It can be read without the mutex.
     any: AtomicBool,
-    kept: Mutex<HashMap<Ino, Kept>>,
+    kept: Mutex<HashMap<Ino, PinnedInode>>,
 }
 
 /// A pinned inode, with its attributes at the time of the lookup.
-struct Kept {
+struct PinnedInode {
     since: Instant,
     stat: Stat,
     /// Holding the file open keeps its inode alive.
     file: Option<Arc<dyn VolumeFile>>,
 }
 
-impl SecondLooks {
-    pub(super) fn send_back(&self, thread: u32) {
-        let mut sent_back = self.sent_back.lock();
-        if sent_back.len() >= KEPT_MAX {
-            sent_back.retain(|_, since| since.elapsed() < A_MOMENT);
+impl StaleRetries {
+    pub(super) fn mark_retrying(&self, thread: u32) {
+        let mut retrying = self.retrying.lock();
+        if retrying.len() >= KEPT_MAX {
+            retrying.retain(|_, since| since.elapsed() < PIN_FOR);
         }
-        if sent_back.len() < KEPT_MAX {
-            sent_back.insert(thread, Instant::now());
+        if retrying.len() < KEPT_MAX {
+            retrying.insert(thread, Instant::now());
             self.any.store(true, Ordering::Release);
         }
     }
 
-    pub(super) fn is_sent_back(&self, thread: u32) -> bool {
+    pub(super) fn is_retrying(&self, thread: u32) -> bool {
         if !self.any.load(Ordering::Acquire) {
             return false;
         }
-        let mut sent_back = self.sent_back.lock();
-        sent_back.retain(|_, since| since.elapsed() < A_MOMENT);
-        self.any.store(!sent_back.is_empty(), Ordering::Release);
-        sent_back.contains_key(&thread)
+        let mut retrying = self.retrying.lock();
+        retrying.retain(|_, since| since.elapsed() < PIN_FOR);
+        self.any.store(!retrying.is_empty(), Ordering::Release);
+        retrying.contains_key(&thread)
     }
 
     /// Pins an inode for a short time.
@@ -63,11 +63,11 @@ impl SecondLooks {
         if kept.len() < KEPT_MAX {
             let ino = stat.ino;
             let (since, stat) = (Instant::now(), stat.clone());
-            kept.insert(ino, Kept { since, stat, file });
-            let second_looks = Arc::clone(self);
+            kept.insert(ino, PinnedInode { since, stat, file });
+            let stale_retries = Arc::clone(self);
             tokio::spawn(async move {
-                tokio::time::sleep(A_MOMENT).await;
-                second_looks.give_up(A_MOMENT).await;
+                tokio::time::sleep(PIN_FOR).await;
+                stale_retries.unpin_older_than(PIN_FOR).await;
             });
         }
     }
@@ -78,8 +78,8 @@ impl SecondLooks {
     }
 
     /// Unpins the inodes that have been pinned for at least `age`.
-    pub(crate) async fn give_up(&self, age: Duration) {
-        let is_old = |_: &Ino, kept: &mut Kept| kept.since.elapsed() >= age;
+    pub(crate) async fn unpin_older_than(&self, age: Duration) {
+        let is_old = |_: &Ino, kept: &mut PinnedInode| kept.since.elapsed() >= age;
         let old: Vec<_> = self.kept.lock().extract_if(is_old).collect();
         for file in old.into_iter().filter_map(|(_, kept)| kept.file) {
             let ino = file.ino();

@@ -15,7 +15,7 @@ async fn only_a_try_whose_answer_was_lost_may_have_done_it() {
         told.push(again);
         std::future::ready(answers.next().expect("it has ended before"))
     };
-    patiently(Duration::from_secs(9), call).await.unwrap();
+    with_retries(Duration::from_secs(9), call).await.unwrap();
     assert_eq!(told, [false, false, true, true]);
 }
 
@@ -25,7 +25,7 @@ async fn a_call_that_came_too_early_is_made_again() {
     let early = || Error::limit("too often").with(RETRY_AFTER_MS, 300);
     let mut answers = [Err(early()), Err(early()), Ok(7)].into_iter();
     let call = |_| std::future::ready(answers.next().expect("it has ended before"));
-    assert_eq!(patiently(Duration::from_secs(9), call).await.unwrap(), 7);
+    assert_eq!(with_retries(Duration::from_secs(9), call).await.unwrap(), 7);
     let full = |_| std::future::ready(Err::<(), _>(Error::limit("the disk is full")));
-    assert!(patiently(Duration::from_secs(9), full).await.is_err());
+    assert!(with_retries(Duration::from_secs(9), full).await.is_err());
 }

@@ -7,12 +7,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::files::real;
-use crate::{git, thing};
+use crate::{file_state, git};
 
 const LOGS: [&str; 2] = ["-wal", "-journal"];
 
 /// Returns the path that identifies the group of `path`. For most files this is `path` itself.
-pub(super) fn whole_of(path: &Path) -> &Path {
+pub(super) fn group_of(path: &Path) -> &Path {
     let mut endings = LOGS.into_iter().chain(["-shm"]);
     let database =
         endings.find_map(|ending| path.as_os_str().as_bytes().strip_suffix(ending.as_bytes()));
@@ -28,7 +28,7 @@ pub(super) fn is_of_database_in_use(
     since: i64,
     is_known: impl Fn(&Path) -> bool,
 ) -> bool {
-    let database = whole_of(path);
+    let database = group_of(path);
     // Ignore errors, because the log's name may be too long to exist.
     let unknown = |path: &Path| real::metadata(Some(path).filter(|path| !is_known(path))?).ok()?;
     let has_log = LOGS.iter().any(|ending| {
@@ -36,7 +36,7 @@ pub(super) fn is_of_database_in_use(
         log.as_mut_os_string().push(ending);
         unknown(&log).is_some()
     });
-    (has_log || unknown(database).is_some_and(|found| thing::modified(&found) > since))
+    (has_log || unknown(database).is_some_and(|found| file_state::modified(&found) > since))
         && is_sqlite(database)
 }
 

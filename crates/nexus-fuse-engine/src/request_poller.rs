@@ -18,13 +18,13 @@ const SOON: Duration = Duration::from_micros(100);
 
 /// Polls for requests on at most one thread at a time.
 #[derive(Default)]
-pub(crate) struct Lookout {
+pub(crate) struct RequestPoller {
     device: OnceLock<OwnedFd>,
     /// When a thread last started to poll.
     last: Mutex<Option<Instant>>,
 }
 
-impl Lookout {
+impl RequestPoller {
     /// Sets the device to poll.
     pub(crate) fn on(&self, device: OwnedFd) {
         // A mount is started only once, so the cell is empty.

@@ -12,10 +12,10 @@ use fuser::INodeNo;
 use nexus_kernel::Kind;
 use nexus_types::{FileKind, OpenMode, Stat};
 
-use crate::bridge::{Answer, Refusal};
+use crate::bridge::{FuseResult, RequestError};
 use crate::mounted::Core;
 
-pub(crate) mod kept;
+pub(crate) mod pinned;
 
 impl Core {
     /// Runs a request on an inode that a thread found by path. If the result is `ESTALE`, records
@@ -23,11 +23,11 @@ impl Core {
     pub(crate) async fn after_walk<T>(
         &self,
         thread: u32,
-        work: impl Future<Output = Answer<T>>,
-    ) -> Answer<T> {
+        work: impl Future<Output = FuseResult<T>>,
+    ) -> FuseResult<T> {
         let answer = work.await;
-        if answer.as_ref().is_err_and(Refusal::is_stale) {
-            self.second_looks.send_back(thread);
+        if answer.as_ref().is_err_and(RequestError::is_stale) {
+            self.stale_retries.mark_retrying(thread);
         }
         answer
     }
@@ -38,11 +38,11 @@ impl Core {
         thread: u32,
         parent: INodeNo,
         name: &OsStr,
-    ) -> Answer<Option<Stat>> {
+    ) -> FuseResult<Option<Stat>> {
         loop {
             let found = self.lookup(parent, name).await?;
             let is_kept = match &found {
-                Some(stat) if self.second_looks.is_sent_back(thread) => self.keep(stat).await,
+                Some(stat) if self.stale_retries.is_retrying(thread) => self.keep(stat).await,
                 _ => true,
             };
             if is_kept {
@@ -63,7 +63,7 @@ impl Core {
                 Err(error) => return error.kind() != Kind::NotFound,
             },
         };
-        self.second_looks.keep(stat, file);
+        self.stale_retries.keep(stat, file);
         true
     }
 }

@@ -13,7 +13,7 @@ use crate::{clock, paths};
 pub(crate) type Content = u64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct Thing {
+pub(crate) struct FileState {
     pub(crate) body: Body,
     /// Permission bits.
     pub(crate) mode: u32,
@@ -63,7 +63,7 @@ pub(crate) fn modified(metadata: &Metadata) -> i64 {
     metadata.modified().map_or(0, clock::nanos)
 }
 
-impl Thing {
+impl FileState {
     pub(crate) fn with(&self, body: Body) -> Self {
         Self { body, ..*self }
     }
@@ -104,6 +104,6 @@ impl Thing {
     }
 }
 
-pub(crate) fn is_directory(thing: Option<&Thing>) -> bool {
-    thing.is_some_and(Thing::is_directory)
+pub(crate) fn is_directory(thing: Option<&FileState>) -> bool {
+    thing.is_some_and(FileState::is_directory)
 }

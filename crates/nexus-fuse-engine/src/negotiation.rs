@@ -26,7 +26,7 @@ const WANTED: [InitFlags; 8] = [
 ];
 
 impl Core {
-    pub(crate) fn agree(&self, config: &mut KernelConfig) {
+    pub(crate) fn negotiate(&self, config: &mut KernelConfig) {
         let write_cache = self.options.write_cache;
         let write_cache = write_cache.then_some(InitFlags::FUSE_WRITEBACK_CACHE);
         let locks = LOCKS.into_iter().filter(|_| self.shares_locks());

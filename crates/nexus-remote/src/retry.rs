@@ -10,12 +10,12 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
 /// The deadline and current backoff of a call that is being retried.
-pub(crate) struct Patience {
+pub(crate) struct Retry {
     end: Instant,
     pause: Duration,
 }
 
-impl Patience {
+impl Retry {
     pub(crate) fn new(lasts: Duration) -> Self {
         Self {
             end: Instant::now() + lasts,
@@ -46,11 +46,14 @@ impl Patience {
 
 /// Retries a call until it succeeds, fails permanently or runs out of time. The argument of `call`
 /// is true if an earlier attempt had an unknown outcome and may already have taken effect.
-pub(crate) async fn patiently<T, F>(lasts: Duration, mut call: impl FnMut(bool) -> F) -> Result<T>
+pub(crate) async fn with_retries<T, F>(
+    lasts: Duration,
+    mut call: impl FnMut(bool) -> F,
+) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
-    let mut patience = Patience::new(lasts);
+    let mut patience = Retry::new(lasts);
     let mut again = false;
     loop {
         match patience.once(call(again)).await {

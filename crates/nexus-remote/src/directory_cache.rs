@@ -22,7 +22,7 @@ const GAP_MAX: Duration = Duration::from_millis(250);
 const NOTED_MAX: usize = 1 << 17;
 
 #[derive(Default)]
-pub(crate) struct Filling(Mutex<Known>);
+pub(crate) struct DirectoryCache(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
@@ -31,7 +31,7 @@ struct Known {
     /// does not exist.
     names: HashMap<Ino, HashSet<Box<str>>>,
     noted: usize,
-    now: Moment,
+    now: ChangeCounters,
     /// The number of consecutive creations, and the time of the last.
     row: Option<(usize, Instant)>,
 }
@@ -39,13 +39,13 @@ struct Known {
 /// Change counters, read before a call. The response is not cached if the counters have changed
 /// since.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Moment {
+pub(crate) struct ChangeCounters {
     own_changes: u64,
     other_changes: u64,
 }
 
-impl Filling {
-    pub(crate) fn now(&self) -> Moment {
+impl DirectoryCache {
+    pub(crate) fn now(&self) -> ChangeCounters {
         self.0.lock().now
     }
 
@@ -66,7 +66,7 @@ impl Filling {
     }
 
     /// Caches attributes that the node returned for a request sent at `since`.
-    pub(crate) fn told(&self, stat: &Stat, since: Moment) {
+    pub(crate) fn told(&self, stat: &Stat, since: ChangeCounters) {
         let mut known = self.0.lock();
         if stat.is_dir() && known.now == since {
             known.make_room();
@@ -84,7 +84,7 @@ impl Filling {
     }
 
     /// Records an entry that the node created for a request sent at `since`.
-    pub(crate) fn made(&self, directory: Ino, new: &Stat, since: Moment) {
+    pub(crate) fn made(&self, directory: Ino, new: &Stat, since: ChangeCounters) {
         let mut known = self.0.lock();
         known.row = Some((known.row_length() + 1, Instant::now()));
         known.now.own_changes += 1;

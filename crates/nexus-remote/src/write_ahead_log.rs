@@ -24,16 +24,16 @@ const JOINED_BYTES_MAX: usize = 64 << 10;
 /// The unflushed writes of a file: first those that the node has acknowledged, then those in
 /// flight, then those that are only buffered.
 #[derive(Default)]
-pub(crate) struct Journal {
+pub(crate) struct WriteAheadLog {
     entries: VecDeque<Entry>,
     has: usize,
-    under_way: usize,
+    in_flight: usize,
     /// The sequence number of the current or most recent call.
     sequence: u64,
     /// The total size of all entries.
     bytes: usize,
     /// The total size of the entries that are only buffered.
-    gathered: usize,
+    buffered: usize,
     /// The file's size before the first entry.
     base: u64,
     /// The file's version before the first entry that the node acknowledged.
@@ -45,14 +45,14 @@ pub(crate) struct Journal {
 }
 
 struct Entry {
-    what: What,
+    what: WriteOp,
     /// The offset at which the write ended, as reported by the node or else as predicted.
     end: Option<u64>,
     /// Whether this is an append that the node may have stored before it lost the handle.
     doubtful: bool,
 }
 
-enum What {
+enum WriteOp {
     Put(u64, Data),
     Append(Data),
     Truncate(u64),
@@ -87,7 +87,7 @@ pub(crate) enum Reopened {
     Changed,
 }
 
-impl Journal {
+impl WriteAheadLog {
     /// Creates an empty log for a file of this size.
     pub(crate) fn new(size: u64) -> Self {
         Self {
@@ -112,41 +112,41 @@ impl Journal {
 
     /// Returns whether enough writes are buffered to fill a call.
     pub(crate) fn is_full(&self) -> bool {
-        let gathered = self.entries.len() - self.has - self.under_way;
-        self.gathered >= CALL_BYTES_MAX || gathered >= CALL_PIECES_MAX
+        let buffered = self.entries.len() - self.has - self.in_flight;
+        self.buffered >= CALL_BYTES_MAX || buffered >= CALL_PIECES_MAX
     }
 
     pub(crate) fn put(&mut self, offset: u64, bytes: Bytes) {
         self.count(bytes.len());
         let touches = |entry: &Entry| match &entry.what {
-            What::Put(at, data) => at + data.len() as u64 == offset,
+            WriteOp::Put(at, data) => at + data.len() as u64 == offset,
             _ => false,
         };
         if let Some(entry) = self.joinable(bytes.len(), touches) {
             return entry.join(&bytes);
         }
-        self.push(What::Put(offset, Data::Whole(bytes)));
+        self.push(WriteOp::Put(offset, Data::Whole(bytes)));
     }
 
     pub(crate) fn append(&mut self, bytes: Bytes) {
         self.count(bytes.len());
-        let touches = |entry: &Entry| matches!(entry.what, What::Append(_));
+        let touches = |entry: &Entry| matches!(entry.what, WriteOp::Append(_));
         if let Some(entry) = self.joinable(bytes.len(), touches) {
             return entry.join(&bytes);
         }
-        self.push(What::Append(Data::Whole(bytes)));
+        self.push(WriteOp::Append(Data::Whole(bytes)));
     }
 
     pub(crate) fn truncate(&mut self, size: u64) {
-        self.push(What::Truncate(size));
+        self.push(WriteOp::Truncate(size));
     }
 
     fn count(&mut self, bytes: usize) {
         self.bytes += bytes;
-        self.gathered += bytes;
+        self.buffered += bytes;
     }
 
-    fn push(&mut self, what: What) {
+    fn push(&mut self, what: WriteOp) {
         self.entries.push_back(Entry {
             what,
             end: None,
@@ -156,7 +156,7 @@ impl Journal {
 
     /// Returns the last entry if it is unsent, has room for `more` bytes and satisfies `touches`.
     fn joinable(&mut self, more: usize, touches: impl Fn(&Entry) -> bool) -> Option<&mut Entry> {
-        let may_grow = self.entries.len() > self.has + self.under_way;
+        let may_grow = self.entries.len() > self.has + self.in_flight;
         let last = self.entries.back_mut().filter(|_| may_grow)?;
         let fits = more < JOINED_BYTES_MAX && last.len() + more <= CALL_BYTES_MAX;
         (fits && !last.doubtful && touches(last)).then_some(last)
@@ -165,7 +165,7 @@ impl Journal {
     /// Returns the next step. The same call is returned until it is [answered](Self::answered).
     pub(crate) fn next(&mut self) -> Next {
         let rest = self.entries.range(self.has..);
-        if self.under_way == 0 {
+        if self.in_flight == 0 {
             match rest.clone().next() {
                 None => return Next::Done,
                 Some(entry) if entry.doubtful => return entry.check(),
@@ -176,12 +176,12 @@ impl Journal {
                 bytes += entry.len();
                 !entry.doubtful && (bytes <= CALL_BYTES_MAX || bytes == entry.len())
             };
-            self.under_way = rest.take(CALL_PIECES_MAX).take_while(fits).count();
+            self.in_flight = rest.take(CALL_PIECES_MAX).take_while(fits).count();
             self.sequence += 1;
-            let sent = self.entries.range(self.has..self.has + self.under_way);
-            self.gathered -= sent.map(Entry::len).sum::<usize>();
+            let sent = self.entries.range(self.has..self.has + self.in_flight);
+            self.buffered -= sent.map(Entry::len).sum::<usize>();
         }
-        let call = self.entries.range_mut(self.has..self.has + self.under_way);
+        let call = self.entries.range_mut(self.has..self.has + self.in_flight);
         Next::Call(self.sequence, call.map(Entry::piece).collect())
     }
 
@@ -190,17 +190,17 @@ impl Journal {
         if self.has == 0 {
             self.version = *version;
         }
-        let call = self.entries.range_mut(self.has..self.has + self.under_way);
+        let call = self.entries.range_mut(self.has..self.has + self.in_flight);
         for (entry, end) in call.zip(ends) {
             entry.end = Some(*end);
         }
-        self.has += self.under_way;
-        self.under_way = 0;
+        self.has += self.in_flight;
+        self.in_flight = 0;
     }
 
     /// Returns whether nothing is left to send after the call in flight.
     pub(crate) fn is_last_call(&self) -> bool {
-        self.has + self.under_way == self.entries.len()
+        self.has + self.in_flight == self.entries.len()
     }
 
     /// Records the result of a [check](Next::Check).
@@ -210,7 +210,7 @@ impl Journal {
         };
         entry.doubtful = false;
         if is_there {
-            self.gathered -= entry.len();
+            self.buffered -= entry.len();
             self.has += 1;
         }
     }
@@ -234,19 +234,19 @@ impl Journal {
     /// sequence numbers.
     pub(crate) fn lost(&mut self) {
         let mut size = self.base;
-        let (known, sent) = (self.has, self.has + self.under_way);
+        let (known, sent) = (self.has, self.has + self.in_flight);
         for (index, entry) in self.entries.iter_mut().enumerate() {
             if index >= known {
                 entry.end = Some(entry.size_after(size));
             }
             size = entry.size_after(size);
             if index < sent {
-                entry.doubtful = matches!(entry.what, What::Append(_));
-                self.gathered += entry.len();
+                entry.doubtful = matches!(entry.what, WriteOp::Append(_));
+                self.buffered += entry.len();
             }
         }
-        (self.had, self.in_doubt) = (self.has, self.under_way);
-        (self.has, self.under_way, self.sequence) = (0, 0, 0);
+        (self.had, self.in_doubt) = (self.has, self.in_flight);
+        (self.has, self.in_flight, self.sequence) = (0, 0, 0);
     }
 
     /// Decides how to continue with a file that was reopened with this version and size. Entries
@@ -267,7 +267,7 @@ impl Journal {
     pub(crate) fn kept(&mut self) {
         for entry in self.entries.range_mut(..self.had) {
             entry.doubtful = false;
-            self.gathered -= entry.len();
+            self.buffered -= entry.len();
         }
         self.has = self.had;
     }
@@ -307,24 +307,24 @@ impl Journal {
 impl Entry {
     fn len(&self) -> usize {
         match &self.what {
-            What::Put(_, data) | What::Append(data) => data.len(),
-            What::Truncate(_) => 0,
+            WriteOp::Put(_, data) | WriteOp::Append(data) => data.len(),
+            WriteOp::Truncate(_) => 0,
         }
     }
 
     fn join(&mut self, bytes: &Bytes) {
         // The recorded end was that of the entry before the merge.
         self.end = None;
-        if let What::Put(_, data) | What::Append(data) = &mut self.what {
+        if let WriteOp::Put(_, data) | WriteOp::Append(data) = &mut self.what {
             data.join(bytes);
         }
     }
 
     fn piece(&mut self) -> Piece {
         match &mut self.what {
-            What::Put(offset, data) => Piece::Put(*offset, data.whole()),
-            What::Append(data) => Piece::Append(data.whole()),
-            What::Truncate(size) => Piece::Truncate(*size),
+            WriteOp::Put(offset, data) => Piece::Put(*offset, data.whole()),
+            WriteOp::Append(data) => Piece::Append(data.whole()),
+            WriteOp::Truncate(size) => Piece::Truncate(*size),
         }
     }
 
@@ -334,8 +334,8 @@ impl Entry {
 
     fn bytes(&self) -> Option<Bytes> {
         match &self.what {
-            What::Put(_, data) | What::Append(data) => Some(data.bytes()),
-            What::Truncate(_) => None,
+            WriteOp::Put(_, data) | WriteOp::Append(data) => Some(data.bytes()),
+            WriteOp::Truncate(_) => None,
         }
     }
 
@@ -343,12 +343,12 @@ impl Entry {
     fn touches(&self) -> Range<u64> {
         let length = self.len() as u64;
         match self.what {
-            What::Put(offset, _) => offset..offset + length,
-            What::Append(_) => {
+            WriteOp::Put(offset, _) => offset..offset + length,
+            WriteOp::Append(_) => {
                 let end = self.end.unwrap_or_default();
                 end.saturating_sub(length)..end
             }
-            What::Truncate(size) => size..u64::MAX,
+            WriteOp::Truncate(size) => size..u64::MAX,
         }
     }
 
@@ -356,9 +356,9 @@ impl Entry {
     fn size_after(&self, size: u64) -> u64 {
         let length = self.len() as u64;
         match &self.what {
-            What::Put(offset, _) => size.max(offset + length),
-            What::Append(_) => self.end.unwrap_or(size + length),
-            What::Truncate(size) => *size,
+            WriteOp::Put(offset, _) => size.max(offset + length),
+            WriteOp::Append(_) => self.end.unwrap_or(size + length),
+            WriteOp::Truncate(size) => *size,
         }
     }
 }
