@@ -16,7 +16,7 @@ use crate::files::point;
 use crate::search::LIMIT_MAX;
 use crate::texts;
 use crate::tokens::tokens;
-use crate::{Asker, Knowledge, bounded, why};
+use crate::{Caller, Knowledge, bounded, why};
 
 const SOURCES_MAX: usize = 100;
 /// How long to wait for the index to catch up. A result that depended on the index's progress would
@@ -114,10 +114,10 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if a source is not of exactly one kind. An error from a source is returned
     /// with the source's name.
-    pub async fn build_context(&self, asker: &Asker, ask: BuildContext) -> Result<BuiltContext> {
+    pub async fn build_context(&self, caller: &Caller, ask: BuildContext) -> Result<BuiltContext> {
         bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
         let room = bounded("tokens", ask.tokens, 8_000, Recall::TOKENS_MAX)?;
-        let revision = asker.files.revision_at(&point(&ask.at)?).await?;
+        let revision = caller.files.revision_at(&point(&ask.at)?).await?;
         let built = BuiltContext {
             text: String::new(),
             tokens: 0,
@@ -139,7 +139,7 @@ impl Knowledge {
                 source.at = ask.at.clone();
             }
             let before = builder.built.included.len() + builder.built.left_out.len();
-            self.add_source(asker, source, revision, &mut builder)
+            self.add_source(caller, source, revision, &mut builder)
                 .await
                 .map_err(|error| error.with("source", &builder.source))?;
             if builder.built.included.len() + builder.built.left_out.len() == before {
@@ -151,7 +151,7 @@ impl Knowledge {
 
     async fn add_source(
         &self,
-        asker: &Asker,
+        caller: &Caller,
         source: ContextSource,
         revision: Revision,
         builder: &mut Builder,
@@ -182,7 +182,7 @@ impl Knowledge {
                 };
                 return self
                     .add_files(
-                        asker,
+                        caller,
                         query,
                         bounded("limit", limit, LIMIT_MAX, LIMIT_MAX)?,
                         builder,
@@ -197,7 +197,7 @@ impl Knowledge {
                     limit,
                     wait_ms
                 });
-                builder.add_hits(self.search(&asker.files, search).await?)
+                builder.add_hits(self.search(&caller.files, search).await?)
             }
             (None, None, query @ Some(_), None) => {
                 let (directory, tokens) = (path, Some(Recall::TOKENS_MAX));
@@ -208,7 +208,7 @@ impl Knowledge {
                     tokens,
                     wait_ms
                 });
-                builder.add_memories(self.recall(asker, recall).await?)
+                builder.add_memories(self.recall(caller, recall).await?)
             }
             (None, None, None, Some(text)) => {
                 builder.add("text", None, &text);
@@ -229,14 +229,14 @@ impl Knowledge {
 
     async fn add_files(
         &self,
-        asker: &Asker,
+        caller: &Caller,
         query: GlobQuery,
         limit: usize,
         builder: &mut Builder,
     ) -> Result<()> {
         /// An upper bound on the number of bytes per token in any text.
         const BYTES_A_TOKEN: u64 = 8;
-        let (files, at) = (&asker.files, query.at.clone());
+        let (files, at) = (&caller.files, query.at.clone());
         let found = files
             .glob(query)
             .try_filter(|entry| std::future::ready(entry.kind == FileKind::File));

@@ -47,7 +47,7 @@ pub(crate) fn check_name(what: &'static str, name: &str) -> Result<()> {
 
 /// Maps an error to `None` if it means that the entry is missing, has the wrong type or is not
 /// accessible to the caller.
-pub(crate) fn if_there<T>(found: Result<T>) -> Result<Option<T>> {
+pub(crate) fn if_accessible<T>(found: Result<T>) -> Result<Option<T>> {
     match found {
         Err(error)
             if matches!(
@@ -70,7 +70,7 @@ pub(crate) async fn entries(files: &Session, directory: &str) -> Result<Vec<DirE
             limit: ListOptions::LIMIT_MAX,
             ..ListOptions::default()
         };
-        let Some(page) = if_there(files.list(directory, options).await)? else {
+        let Some(page) = if_accessible(files.list(directory, options).await)? else {
             return Ok(all);
         };
         all.extend(page.entries);

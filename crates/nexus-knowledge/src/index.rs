@@ -19,15 +19,15 @@ use tokio::sync::{Notify, RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::Means;
-use crate::room::Room;
+use crate::Dependencies;
+use crate::budget::MemoryBudget;
 use crate::texts::Texts;
 
 mod catalog;
 mod content;
 mod erasing;
 mod follower;
-mod sight;
+mod view;
 mod workers;
 
 #[cfg(test)]
@@ -35,10 +35,10 @@ mod tests;
 
 pub(crate) use catalog::File;
 pub(crate) use content::{Content, Read, Reading};
-pub(crate) use sight::{Seen, Shelf, Sight};
+pub(crate) use view::{DirectoryView, View, VisibleFile};
 
 use catalog::Catalog;
-use workers::Lane;
+use workers::WorkQueue;
 
 /// The memory charged for a file in the catalog, in addition to its name and its content.
 const FILE_BYTES: usize = 2 * size_of::<File>();
@@ -47,12 +47,12 @@ const FILE_BYTES: usize = 2 * size_of::<File>();
 pub(crate) struct Index {
     /// The zone's files, accessed with system privileges.
     pub files: Session,
-    pub means: Means,
+    pub dependencies: Dependencies,
     pub texts: Texts,
     catalog: Arc<RwLock<Catalog>>,
     /// The known contents, keyed by hash and by the format that the file name suggests.
     contents: Mutex<HashMap<(Etag, Format), Weak<Content>>>,
-    lanes: [Lane; 3],
+    queues: [WorkQueue; 3],
     /// Updated whenever the index makes progress. Only waiting queries hold a receiver.
     progress: watch::Sender<Progress>,
     hurry: Notify,
@@ -72,7 +72,7 @@ struct Progress {
 
 /// How long a query waits for the index to catch up.
 #[derive(Clone, Copy)]
-pub(crate) enum Patience {
+pub(crate) enum WaitPolicy {
     /// Wait briefly, which is enough for a file that the caller has just written. The wait is
     /// longer just after indexing has started.
     Usual,
@@ -82,7 +82,7 @@ pub(crate) enum Patience {
     All(Duration),
 }
 
-impl Patience {
+impl WaitPolicy {
     const MOMENT: Duration = Duration::from_millis(250);
     const AT_FIRST: Duration = Duration::from_secs(10);
     const MOST: Duration = Duration::from_secs(60 * 60);
@@ -95,14 +95,14 @@ impl Patience {
 }
 
 impl Index {
-    pub(crate) fn new(files: Session, means: Means, texts: Texts) -> Self {
+    pub(crate) fn new(files: Session, dependencies: Dependencies, texts: Texts) -> Self {
         Self {
             files,
-            means,
+            dependencies,
             texts,
             catalog: Arc::default(),
             contents: Mutex::default(),
-            lanes: Default::default(),
+            queues: Default::default(),
             progress: watch::Sender::default(),
             hurry: Notify::new(),
             has_expired: Notify::new(),
@@ -124,70 +124,70 @@ impl Index {
         files: &Session,
         paths: &[String],
         at: &At,
-        patience: Patience,
-    ) -> Result<Sight> {
+        policy: WaitPolicy,
+    ) -> Result<View> {
         let (now, began) = (Instant::now(), self.progress.borrow().began);
-        let deadline = match patience {
-            Patience::Words(wait) | Patience::All(wait) => now + wait,
-            Patience::Usual if !matches!(at, At::Latest | At::AtLeast(_)) => {
-                now + Patience::AT_FIRST
+        let deadline = match policy {
+            WaitPolicy::Words(wait) | WaitPolicy::All(wait) => now + wait,
+            WaitPolicy::Usual if !matches!(at, At::Latest | At::AtLeast(_)) => {
+                now + WaitPolicy::AT_FIRST
             }
-            Patience::Usual => {
-                (began.unwrap_or(now) + Patience::AT_FIRST).max(now + Patience::MOMENT)
+            WaitPolicy::Usual => {
+                (began.unwrap_or(now) + WaitPolicy::AT_FIRST).max(now + WaitPolicy::MOMENT)
             }
         };
         let revision = files.revision_at(at).await?;
         if !matches!(at, At::Latest | At::AtLeast(_)) {
-            let sight = self.sight_of_the_past(files, paths, revision).await?;
+            let view = self.view_at_revision(files, paths, revision).await?;
             self.wait_for(
-                sight.unfinished(self.awaits_vectors(patience)),
-                patience,
+                view.unfinished(self.awaits_vectors(policy)),
+                policy,
                 deadline,
             )
             .await;
-            return Ok(sight);
+            return Ok(view);
         }
         self.wait(deadline, |progress| {
             progress.revision >= Some(revision) || progress.problem.is_some()
         })
         .await;
-        let sight = self.sight(files, paths).await?;
+        let view = self.view(files, paths).await?;
         // Check the queues in the order in which contents pass through them, so that none is
         // missed.
-        if self.lanes.iter().all(Lane::is_idle) {
-            return Ok(sight);
+        if self.queues.iter().all(WorkQueue::is_idle) {
+            return Ok(view);
         }
-        let unfinished = sight.unfinished(self.awaits_vectors(patience));
+        let unfinished = view.unfinished(self.awaits_vectors(policy));
         if unfinished.is_empty() {
-            return Ok(sight);
+            return Ok(view);
         }
         // Release the read lock, so that the catalog can advance during the wait.
-        drop(sight);
-        self.wait_for(unfinished, patience, deadline).await;
-        self.sight(files, paths).await
+        drop(view);
+        self.wait_for(unfinished, policy, deadline).await;
+        self.view(files, paths).await
     }
 
-    fn awaits_vectors(&self, patience: Patience) -> bool {
+    fn awaits_vectors(&self, policy: WaitPolicy) -> bool {
         let works = self
-            .means
+            .dependencies
             .meanings
             .as_ref()
             .filter(|model| model.problem().is_none());
-        works.is_some_and(|model| match patience {
-            Patience::Usual => model.opened().is_none_or(|embedder| embedder.is_quick()),
-            Patience::Words(_) => false,
-            Patience::All(_) => true,
+        works.is_some_and(|model| match policy {
+            WaitPolicy::Usual => model.opened().is_none_or(|embedder| embedder.is_quick()),
+            WaitPolicy::Words(_) => false,
+            WaitPolicy::All(_) => true,
         })
     }
 
     async fn wait_for(
         &self,
         mut contents: Vec<Arc<Content>>,
-        patience: Patience,
+        policy: WaitPolicy,
         deadline: Instant,
     ) {
         self.wait(deadline, |_| {
-            let with_vectors = self.awaits_vectors(patience);
+            let with_vectors = self.awaits_vectors(policy);
             while contents
                 .pop_if(|content| content.is_finished(with_vectors))
                 .is_some()
@@ -210,7 +210,7 @@ impl Index {
     /// `revision`.
     fn file(
         &self,
-        room: &Arc<Room>,
+        room: &Arc<MemoryBudget>,
         path: &str,
         revision: Revision,
         named: NamedFile,
@@ -234,7 +234,7 @@ impl Index {
                     contents.reserve(alive);
                 }
                 contents.insert(key, Arc::downgrade(&new));
-                self.lanes[workers::TEXTS].push(&new);
+                self.queues[workers::TEXTS].push(&new);
                 new
             }
         };

@@ -17,52 +17,56 @@ use nexus_store_api::DerivedStore;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+mod budget;
 mod context;
+mod duplicates;
 mod files;
 mod index;
-mod meanings;
+mod lazy_embedder;
 mod memories;
 mod note;
 mod parser;
 mod personal;
 pub mod playbooks;
 mod reflection;
-mod room;
 mod search;
 pub mod skills;
 mod texts;
 mod tokens;
 mod trajectories;
-mod wording;
 
-pub use meanings::Meanings;
+pub use lazy_embedder::LazyEmbedder;
 pub use parser::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input};
 
+// The names under which these types were first released.
+#[doc(hidden)]
+pub use self::{Caller as Asker, Dependencies as Means, LazyEmbedder as Meanings};
+
+use budget::MemoryBudget;
 use index::Index;
 use parser::Parser;
-use room::Room;
 use texts::Texts;
 
 /// The settings, models and memory budget that the [`Knowledge`] services of all zones on a node
 /// share.
 #[derive(Clone)]
 #[non_exhaustive]
-pub struct Means {
+pub struct Dependencies {
     /// The names of directories that are excluded from search.
     pub skipped: Vec<String>,
     /// The embedding model. Without one, search uses keywords only.
-    pub meanings: Option<Arc<Meanings>>,
+    pub meanings: Option<Arc<LazyEmbedder>>,
     /// The language model. Without one, [`Knowledge::reflect`] fails.
     pub model: Option<Arc<dyn LanguageModel>>,
     parser: Arc<Parser>,
-    room: Arc<Room>,
+    room: Arc<MemoryBudget>,
     /// A separate budget, so that searching a past revision cannot keep current files out of the
     /// index.
-    room_for_the_past: Arc<Room>,
+    history_budget: Arc<MemoryBudget>,
     entropy: Arc<dyn Entropy>,
 }
 
-impl Means {
+impl Dependencies {
     /// Creates dependencies with no models and no excluded directories.
     ///
     /// `parser` is a program that calls [`parse_standard_input`] when its first argument is
@@ -75,15 +79,15 @@ impl Means {
             meanings: None,
             model: None,
             parser: Arc::new(Parser::new(parser)),
-            room: Arc::new(Room::new(memory_bytes)),
-            room_for_the_past: Arc::new(Room::new(memory_bytes / 2)),
+            room: Arc::new(MemoryBudget::new(memory_bytes)),
+            history_budget: Arc::new(MemoryBudget::new(memory_bytes / 2)),
             entropy,
         }
     }
 }
 
 /// The caller of a request.
-pub struct Asker {
+pub struct Caller {
     /// The caller's handle on the zone.
     pub files: Session,
     /// The user who is calling, or on whose behalf the calling agent acts.
@@ -108,10 +112,18 @@ impl Knowledge {
     /// Creates the service for a zone. `store` caches parsed texts and vectors. Without it, they
     /// are computed again after every restart.
     #[must_use]
-    pub fn new(zone: &Zone, means: Means, store: Option<Arc<dyn DerivedStore>>) -> Self {
-        let texts = Texts::new(Arc::clone(&means.parser), store);
+    pub fn new(
+        zone: &Zone,
+        dependencies: Dependencies,
+        store: Option<Arc<dyn DerivedStore>>,
+    ) -> Self {
+        let texts = Texts::new(Arc::clone(&dependencies.parser), store);
         Self {
-            index: Arc::new(Index::new(zone.session(Context::system()), means, texts)),
+            index: Arc::new(Index::new(
+                zone.session(Context::system()),
+                dependencies,
+                texts,
+            )),
             directories: zone
                 .settings()
                 .rows(memories::SERVICE)
@@ -133,7 +145,7 @@ impl Knowledge {
             .ok_or_else(|| Error::unavailable("the zone is closing; try again"))?;
         if tasks.is_empty() {
             self.index.spawn_on(tasks);
-            tasks.spawn(memories::forget_what_expires(
+            tasks.spawn(memories::erase_expired_periodically(
                 Arc::clone(&self.index),
                 Arc::clone(&self.directories),
             ));
@@ -173,7 +185,7 @@ fn bounded(name: &'static str, given: Option<usize>, usual: usize, most: usize) 
 }
 
 /// Checks that an optional number is between 0 and 1.
-fn check_share(name: &'static str, given: Option<f64>) -> Result<()> {
+fn check_fraction(name: &'static str, given: Option<f64>) -> Result<()> {
     match given.filter(|number| !(0.0..=1.0).contains(number)) {
         Some(number) => {
             Err(Error::invalid(format!("`{name}` must be between 0 and 1")).with(name, number))
@@ -183,7 +195,7 @@ fn check_share(name: &'static str, given: Option<f64>) -> Result<()> {
 }
 
 /// Runs CPU-intensive work on the blocking thread pool.
-async fn computed<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|why| {
         Error::invalid("an internal task failed, which is a bug; please report it")

@@ -15,18 +15,18 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Expect, PrincipalKind, RowChange, Service, ServiceRows};
 use serde_json::{Value, json};
 
-use crate::files::{self, at_home, if_there};
+use crate::files::{self, at_home, if_accessible};
 use crate::note::{self, Facts, Note};
 use crate::personal::agent_name;
 use crate::search::rounded;
-use crate::{Asker, Knowledge, check_share};
+use crate::{Caller, Knowledge, check_fraction};
 
 mod forget;
 mod graph;
 mod recall;
 mod remember;
 
-pub(crate) use forget::forget_what_expires;
+pub(crate) use forget::erase_expired_periodically;
 
 /// The service whose rows list the registered directories, keyed by path.
 pub(crate) const SERVICE: Service = Service {
@@ -97,13 +97,13 @@ struct Own {
 }
 
 impl Own {
-    fn of(asker: &Asker) -> Self {
-        let who = &asker.files.context().principal;
+    fn of(caller: &Caller) -> Self {
+        let who = &caller.files.context().principal;
         let is_agent = who.kind == PrincipalKind::Agent;
         Self {
-            agent: agent_name(&asker.files),
+            agent: agent_name(&caller.files),
             of_delegation: is_agent.then(|| personal::name(&who.id)),
-            user: asker.user.as_deref().map(personal::name),
+            user: caller.user.as_deref().map(personal::name),
             is_agent,
         }
     }
@@ -229,14 +229,14 @@ impl Knowledge {
     /// `InvalidArgument` if the name is invalid, or if the caller cannot store memories in this
     /// scope.
     pub fn place_of_memory(
-        asker: &Asker,
+        caller: &Caller,
         scope: MemoryScope,
         directory: Option<&str>,
         name: &str,
     ) -> Result<String> {
         name.split('/')
             .try_for_each(|name| files::check_name("name", name))?;
-        let reaches_all = asker
+        let reaches_all = caller
             .files
             .context()
             .principal
@@ -246,7 +246,7 @@ impl Knowledge {
             if reaches_all {
                 COMMON.to_owned()
             } else {
-                at_home(&asker.files, NAME)
+                at_home(&caller.files, NAME)
             }
         };
         let root = directory.map_or_else(usual, str::to_owned);
@@ -254,7 +254,7 @@ impl Knowledge {
             &root,
             &format!(
                 "{}/{}.md",
-                Own::of(asker).directory(scope)?,
+                Own::of(caller).directory(scope)?,
                 name.trim_end_matches(".md")
             ),
         ))
@@ -266,7 +266,7 @@ impl Knowledge {
     ///
     /// The errors of [`memory`](Self::memory) and of writing a file.
     pub async fn update_memory(&self, files: &Session, ask: UpdateMemory) -> Result<Memory> {
-        check_share("importance", ask.importance)?;
+        check_fraction("importance", ask.importance)?;
         let roots = self.roots(files).await?;
         roots.check(&ask.path)?;
         let change = |text: Option<&str>| {
@@ -381,7 +381,7 @@ impl Knowledge {
         let mut directories = Vec::new();
         let sees_all = files.check_administers().await.is_ok();
         for row in self.directories.list(None, DIRECTORIES_MAX).await? {
-            if sees_all || if_there(files.stat(&row.name, At::Latest).await)?.is_some() {
+            if sees_all || if_accessible(files.stat(&row.name, At::Latest).await)?.is_some() {
                 let about: Value = serde_json::from_slice(&row.value).unwrap_or_default();
                 let [name, description] =
                     ["name", "description"].map(|field| about[field].as_str().map(str::to_owned));

@@ -6,7 +6,7 @@ use nexus_fs::{At, FileKind, Session};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::PrincipalKind;
 
-use crate::files::if_there;
+use crate::files::if_accessible;
 
 /// Returns the name of the caller's directory below `agents`. A user who requests the agent scope
 /// has one too.
@@ -36,7 +36,7 @@ pub(crate) async fn check_no_link(files: &Session, directory: &str) -> Result<()
     let paths = std::iter::successors(Some(directory), |path| Some(path.rsplit_once('/')?.0));
     // Check the directory itself, `users` or `agents`, and the root.
     for path in paths.take(3).filter(|path| !path.is_empty()) {
-        let found = if_there(files.lstat(path, At::Latest).await)?;
+        let found = if_accessible(files.lstat(path, At::Latest).await)?;
         if found.is_some_and(|stat| stat.kind == FileKind::Symlink) {
             return Err(Error::wrong_type(
                 "a personal directory would not be private behind a symbolic link; remove the link",

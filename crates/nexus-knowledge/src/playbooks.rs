@@ -9,9 +9,9 @@ use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 
-use crate::files::{self, at_home, check_name, if_there};
+use crate::duplicates::{normal_form, one_line};
+use crate::files::{self, at_home, check_name, if_accessible};
 use crate::search::LIMIT_MAX;
-use crate::wording::{gist, one_line};
 
 const DIRECTORY: &str = "playbooks";
 const SECTION: &str = "Strategies";
@@ -20,7 +20,7 @@ const LINES_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 4_096;
 
 /// The parsed lines of a playbook.
-struct Book(Vec<Line>);
+struct ParsedPlaybook(Vec<Line>);
 
 enum Line {
     Entry(PlaybookEntry),
@@ -28,14 +28,14 @@ enum Line {
 }
 
 fn id_of(text: &str) -> String {
-    blake3::hash(gist(text).as_bytes()).to_hex()[..8].to_owned()
+    blake3::hash(normal_form(text).as_bytes()).to_hex()[..8].to_owned()
 }
 
 fn description_of(line: &str) -> Option<&str> {
     line.strip_prefix("> ")
 }
 
-impl Book {
+impl ParsedPlaybook {
     /// Parses a playbook. A plain list item, as a person would add it, also counts as an entry.
     fn parse(text: &str) -> Self {
         let mut section = "";
@@ -252,7 +252,7 @@ fn playbook(name: &str, path: String, text: &str, version: u64) -> Playbook {
         path,
         description,
         version,
-        entries: Book::parse(text)
+        entries: ParsedPlaybook::parse(text)
             .entries()
             .map(|entry| entry.clone())
             .collect(),
@@ -275,7 +275,7 @@ pub async fn update(files: &Session, ask: UpdatePlaybook) -> Result<Playbook> {
                 "a playbook can have at most 10,000 lines; split it",
             ));
         }
-        let mut book = Book::parse(text.unwrap_or(&format!("# {}\n", ask.name)));
+        let mut book = ParsedPlaybook::parse(text.unwrap_or(&format!("# {}\n", ask.name)));
         ask.description
             .iter()
             .for_each(|description| book.describe(description));
@@ -317,7 +317,7 @@ pub async fn list(files: &Session) -> Result<Playbooks> {
         .filter_map(|entry| entry.name().strip_suffix(".md"))
         .filter(|name| check_name("name", name).is_ok());
     for name in names.take(LIMIT_MAX) {
-        playbooks.extend(if_there(get(files, name).await)?);
+        playbooks.extend(if_accessible(get(files, name).await)?);
     }
     Ok(Playbooks { playbooks })
 }
@@ -342,7 +342,7 @@ mod tests {
 
     fn after(text: &str, deltas: &[&PlaybookDelta]) -> String {
         deltas.iter().fold(text.to_owned(), |text, delta| {
-            let mut book = Book::parse(&text);
+            let mut book = ParsedPlaybook::parse(&text);
             book.apply(delta).unwrap();
             book.written()
         })

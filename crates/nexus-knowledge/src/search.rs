@@ -15,10 +15,10 @@ use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_ranking::{Query, Ranked, Wanted, rank};
 
-use crate::files::{if_there, point};
-use crate::index::{Content, Patience, Reading, Seen, Sight};
+use crate::files::{if_accessible, point};
+use crate::index::{Content, Reading, View, VisibleFile, WaitPolicy};
 use crate::texts::{self, Text};
-use crate::{Knowledge, bounded, computed};
+use crate::{Knowledge, bounded, run_blocking};
 
 const QUERY_BYTES_MAX: usize = 4_096;
 pub(crate) const LIMIT_MAX: usize = 1_000;
@@ -35,13 +35,13 @@ struct Found {
 
 /// Counts of the files that are not fully indexed.
 #[derive(Default)]
-pub(crate) struct Lack {
+pub(crate) struct IndexGaps {
     waiting: u64,
     without_vectors: u64,
     unreadable: u64,
 }
 
-impl Lack {
+impl IndexGaps {
     pub(crate) fn count(&mut self, content: &Content) {
         match content.reading.get() {
             None => self.waiting += 1,
@@ -101,12 +101,12 @@ impl Knowledge {
             one_per_file: ask.one_per_file,
             ..wanted
         };
-        let sight = self
+        let view = self
             .index
-            .look(files, &[path], &at, Patience::of(ask.wait_ms))
+            .look(files, &[path], &at, WaitPolicy::of(ask.wait_ms))
             .await?;
-        let revision = sight.revision();
-        let (found, lacking) = computed(move || best(&sight, &globs, &wanted)).await?;
+        let revision = view.revision();
+        let (found, lacking) = run_blocking(move || best(&view, &globs, &wanted)).await?;
         missing.extend(lacking);
         let mut hits = Vec::new();
         for file in found {
@@ -117,7 +117,7 @@ impl Knowledge {
                 .await?
             {
                 let query = query.clone();
-                hits.extend(computed(move || hits_in(file, &text, &query)).await?);
+                hits.extend(run_blocking(move || hits_in(file, &text, &query)).await?);
             }
         }
         hits.sort_by(|a, b| b.score.total_cmp(&a.score));
@@ -148,7 +148,7 @@ impl Knowledge {
             )
         })?;
         self.start()?;
-        let (meaning, missing) = match (&self.index.means.meanings, mode) {
+        let (meaning, missing) = match (&self.index.dependencies.meanings, mode) {
             (None, SearchMode::Meaning) => {
                 return Err(Error::unsupported(
                     "this node has no embedding model to search by meaning; configure one \
@@ -183,7 +183,7 @@ impl Knowledge {
         etag: Etag,
         revision: Revision,
     ) -> Result<Option<Text>> {
-        match if_there(texts::open(files, path, At::Revision(revision)).await)?
+        match if_accessible(texts::open(files, path, At::Revision(revision)).await)?
             .filter(|file| file.etag == etag)
         {
             Some(file) => self.index.texts.of(files, file).await.map(Some),
@@ -202,16 +202,16 @@ impl Knowledge {
             .await?;
         self.start()?;
         let newest = files.revision().await?;
-        let sight = self
+        let view = self
             .index
-            .look(files, &[path], &At::Latest, Patience::of(ask.wait_ms))
+            .look(files, &[path], &At::Latest, WaitPolicy::of(ask.wait_ms))
             .await?;
-        let model = self.index.means.meanings.clone();
-        computed(move || {
+        let model = self.index.dependencies.meanings.clone();
+        run_blocking(move || {
             let embedder = model.as_ref().and_then(|model| model.opened());
             let (mut lack, mut files, mut passages, mut without_text, mut unreadable) =
-                (Lack::default(), 0, 0, 0, Vec::new());
-            for seen in sight.files() {
+                (IndexGaps::default(), 0, 0, 0, Vec::new());
+            for seen in view.files() {
                 let content = &seen.file.content;
                 lack.count(content);
                 files += u64::from(content.read().is_some());
@@ -231,8 +231,8 @@ impl Knowledge {
             }
             let problem = model.as_ref().and_then(|model| model.problem());
             SearchStatus {
-                revision: sight.revision(),
-                newest: newest.max(sight.revision()),
+                revision: view.revision(),
+                newest: newest.max(view.revision()),
                 files,
                 passages,
                 without_text,
@@ -245,7 +245,7 @@ impl Knowledge {
                 model: embedder.map(|embedder| embedder.model().to_owned()),
                 dimension: embedder.map(|embedder| embedder.dimension() as u32),
                 unreadable,
-                missing: sight.missing.iter().cloned().chain(problem).collect(),
+                missing: view.missing.iter().cloned().chain(problem).collect(),
             }
         })
         .await
@@ -272,14 +272,18 @@ impl Knowledge {
 
 /// Ranks the visible files. Of several files with the same content, the one with the shortest path
 /// represents the rest.
-fn best(sight: &Sight, globs: &[PathPattern], wanted: &Wanted) -> (Vec<Found>, Vec<String>) {
-    let is_chosen =
-        |seen: &Seen<'_>| globs.is_empty() || globs.iter().any(|glob| glob.matches(&seen.path()));
-    let length = |seen: &Seen<'_>| seen.shelf.directory().len() + seen.name.len();
-    let (mut lack, mut chosen, mut candidates) =
-        (Lack::default(), Vec::<Seen<'_>>::new(), Vec::new());
+fn best(view: &View, globs: &[PathPattern], wanted: &Wanted) -> (Vec<Found>, Vec<String>) {
+    let is_chosen = |seen: &VisibleFile<'_>| {
+        globs.is_empty() || globs.iter().any(|glob| glob.matches(&seen.path()))
+    };
+    let length = |seen: &VisibleFile<'_>| seen.directory_view.directory().len() + seen.name.len();
+    let (mut lack, mut chosen, mut candidates) = (
+        IndexGaps::default(),
+        Vec::<VisibleFile<'_>>::new(),
+        Vec::new(),
+    );
     let (mut shared, mut copies) = (HashMap::new(), Vec::new());
-    for seen in sight.files().filter(is_chosen) {
+    for seen in view.files().filter(is_chosen) {
         let content = &seen.file.content;
         lack.count(content);
         let Some(read) = content.read() else { continue };
@@ -318,8 +322,7 @@ fn best(sight: &Sight, globs: &[PathPattern], wanted: &Wanted) -> (Vec<Found>, V
         });
     (
         found.collect(),
-        sight
-            .missing
+        view.missing
             .iter()
             .cloned()
             .chain(lack.told(wanted.meaning.is_some()))

@@ -13,8 +13,8 @@ use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_ranking::{Analyzer, Candidate, DigestBuilder, Name, Query, Wanted, rank};
 
-use crate::computed;
-use crate::files::{self, at_home, if_there};
+use crate::files::{self, at_home, if_accessible};
+use crate::run_blocking;
 use crate::search::LIMIT_MAX;
 
 mod archive;
@@ -69,7 +69,7 @@ impl<'f> Tiers<'f> {
     async fn find_in(&self, name: &str, directories: Vec<&str>) -> Result<Option<String>> {
         files::check_name("skill", name)?;
         for path in directories.iter().map(|directory| join(directory, name)) {
-            if if_there(self.files.stat(&join(&path, MAIN), At::Latest).await)?.is_some() {
+            if if_accessible(self.files.stat(&join(&path, MAIN), At::Latest).await)?.is_some() {
                 return Ok(Some(path));
             }
         }
@@ -227,7 +227,7 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
             .filter(|entry| entry.kind != FileKind::File)
             .take(LIMIT_MAX)
         {
-            if let Some(main) = if_there(Package::read_main(files, &entry.path).await)? {
+            if let Some(main) = if_accessible(Package::read_main(files, &entry.path).await)? {
                 let skill = main.summary(tiers.tier_of(&entry.path));
                 skills.entry(skill.name.clone()).or_insert(skill);
             }
@@ -349,7 +349,7 @@ pub async fn create(
 /// `InvalidArgument` if the data is not an archive of skills, and the errors of [`install`].
 #[compile_once]
 pub async fn import(files: &Session, ask: ImportSkills) -> Result<SkillList> {
-    let packages = computed(move || archive::unpack(&ask.zip)).await??;
+    let packages = run_blocking(move || archive::unpack(&ask.zip)).await??;
     match ask.dry_run {
         true => Ok(SkillList {
             skills: packages
@@ -378,6 +378,8 @@ pub async fn export(files: &Session, ask: ExportSkill) -> Result<SkillArchive> {
         tiers.complete(&mut packages, &[]).await?;
     }
     Ok(SkillArchive {
-        zip: computed(move || archive::pack(&packages)).await??.into(),
+        zip: run_blocking(move || archive::pack(&packages))
+            .await??
+            .into(),
     })
 }

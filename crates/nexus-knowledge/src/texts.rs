@@ -12,8 +12,8 @@ use nexus_kernel::{Error, Result};
 use nexus_store_api::DerivedStore;
 use tokio::sync::RwLock;
 
-use crate::computed;
 use crate::parser::{Parsed, Parser};
+use crate::run_blocking;
 
 /// The size of the first read of a file. It covers most files entirely, and fetches little of a
 /// large binary file such as a video.
@@ -139,7 +139,7 @@ impl Texts {
             (false, ..=FIRST_BYTES) => nexus_documents::text(format, &file.first)?,
             (false, size) if size <= TEXT_BYTES_MAX as u64 => {
                 let bytes = file.whole(files).await?;
-                computed(move || nexus_documents::text(format, &bytes)).await??
+                run_blocking(move || nexus_documents::text(format, &bytes)).await??
             }
             (false, _) => {
                 return Err(Error::limit(

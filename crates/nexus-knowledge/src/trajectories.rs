@@ -16,10 +16,10 @@ use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
 use parking_lot::Mutex;
 
-use crate::files::{self, at_home, check_name, if_there};
+use crate::files::{self, at_home, check_name, if_accessible};
 use crate::personal::{check_no_link, own_directory};
 use crate::search::LIMIT_MAX;
-use crate::{Knowledge, bounded, check_share};
+use crate::{Knowledge, bounded, check_fraction};
 
 const DIRECTORY: &str = "trajectories";
 const EXTENSION: &str = ".jsonl";
@@ -51,10 +51,10 @@ async fn path_of(files: &Session, id: &str) -> Result<String> {
     check_name("id", id)?;
     let path_in = |directory: &str| format!("{directory}/{id}{EXTENSION}");
     let own = path_in(&own(files));
-    if if_there(files.stat(&own, At::Latest).await)?.is_none() {
+    if if_accessible(files.stat(&own, At::Latest).await)?.is_none() {
         for directory in directories(files).await? {
             let path = path_in(&directory);
-            if if_there(files.stat(&path, At::Latest).await)?.is_some() {
+            if if_accessible(files.stat(&path, At::Latest).await)?.is_some() {
                 return Ok(path);
             }
         }
@@ -67,7 +67,7 @@ async fn read(files: &Session, id: &str, path: &str) -> Result<Trajectory> {
 }
 
 fn line(files: &Session, event: TrajectoryEvent) -> Result<String> {
-    check_share("score", event.score)?;
+    check_fraction("score", event.score)?;
     let event = TrajectoryEvent {
         by: Some(files.context().principal.actor()),
         time: Some(files.now()),
@@ -145,7 +145,7 @@ impl Knowledge {
             "{}-{:06}-{:04x}",
             &second[..15],
             now % SECOND / 1_000,
-            self.index.means.entropy.id() as u16
+            self.index.dependencies.entropy.id() as u16
         );
         let start = TrajectoryEvent {
             kind: Happened::Start,
@@ -239,7 +239,7 @@ impl Knowledge {
                 {
                     None
                 }
-                found => if_there(found)?,
+                found => if_accessible(found)?,
             };
             let is_chosen = |one: &Trajectory| {
                 ask.status

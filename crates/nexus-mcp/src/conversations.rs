@@ -13,16 +13,16 @@ use parking_lot::Mutex;
 
 use crate::SESSIONS_MAX;
 use crate::endpoint::SESSION;
+use crate::fair_map::{self, FairMap};
 use crate::profile::Profile;
-use crate::seen::Seen;
-use crate::shares::{self, Shares};
+use crate::read_history::ReadHistory;
 
 const CONVERSATION: &str = "x-nexus-conversation";
 const NAME_BYTES_MAX: usize = 256;
 
 /// The read history of each conversation, keyed by owner and conversation name.
 #[derive(Default)]
-pub(crate) struct Conversations(Mutex<Shares<(String, Vec<u8>), Seen>>);
+pub(crate) struct Conversations(Mutex<FairMap<(String, Vec<u8>), ReadHistory>>);
 
 impl Conversations {
     /// Returns the read history of a request's sender, or `None` if nothing links the request to
@@ -32,8 +32,8 @@ impl Conversations {
         context: &Context,
         headers: &HeaderMap,
         profile: Profile,
-        session: &Arc<Seen>,
-    ) -> Result<Option<Arc<Seen>>> {
+        session: &Arc<ReadHistory>,
+    ) -> Result<Option<Arc<ReadHistory>>> {
         let name = match (headers.get(CONVERSATION), &context.session) {
             (Some(name), _) if (1..=NAME_BYTES_MAX).contains(&name.len()) => name.as_bytes(),
             (Some(_), _) => {
@@ -47,7 +47,7 @@ impl Conversations {
             (None, None) if profile == Profile::Filesystem => &[],
             (None, None) => return Ok(None),
         };
-        let owner = shares::owner(context);
+        let owner = fair_map::owner(context);
         let key = (owner.clone(), name.to_vec());
         let mut all = self.0.lock();
         let seen = all.get(&key).unwrap_or_else(|| all.insert(key, owner));

@@ -17,8 +17,8 @@ use rmcp::transport::streamable_http_server::session::local::LocalSessionManager
 use rmcp::transport::streamable_http_server::session::{SessionId, SessionManager};
 use tokio_util::sync::CancellationToken;
 
-use crate::door::Door;
-use crate::shares::{self, Shares};
+use crate::fair_map::{self, FairMap};
+use crate::handler::Handler;
 use crate::{Operations, Profile, SESSIONS_MAX, Service, config, session_manager};
 
 pub(crate) const SESSION: &str = "mcp-session-id";
@@ -30,7 +30,7 @@ pub(crate) const SESSION: &str = "mcp-session-id";
 pub struct Endpoint {
     service: Service,
     manager: Arc<LocalSessionManager>,
-    sessions: Arc<Mutex<Shares<SessionId, ()>>>,
+    sessions: Arc<Mutex<FairMap<SessionId, ()>>>,
 }
 
 impl Endpoint {
@@ -57,9 +57,9 @@ impl Endpoint {
         closing: CancellationToken,
     ) -> Self {
         let manager = session_manager();
-        let door = Door::opener(dispatcher, profile, operations, usize::MAX);
+        let factory = Handler::factory(dispatcher, profile, operations, usize::MAX);
         Self {
-            service: Service::new(door, Arc::clone(&manager), config(closing)),
+            service: Service::new(factory, Arc::clone(&manager), config(closing)),
             manager,
             sessions: Arc::default(),
         }
@@ -70,7 +70,7 @@ impl Endpoint {
         &self,
         request: Request<Full<Bytes>>,
     ) -> Response<BoxBody<Bytes, Infallible>> {
-        let owner = request.extensions().get::<Context>().map(shares::owner);
+        let owner = request.extensions().get::<Context>().map(fair_map::owner);
         let ends_session = request.method() == Method::DELETE;
         let mut busy = session_id(request.headers()).and_then(|id| self.sessions.lock().get(&id));
         let mut response = self.service.handle(request).await;

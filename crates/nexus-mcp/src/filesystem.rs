@@ -12,7 +12,7 @@ use rmcp::model::{CallToolResult, ContentBlock, Tool};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::place;
+use crate::paths;
 use crate::tools::{Call, Run, run};
 
 mod changing;
@@ -56,17 +56,17 @@ struct OnePath {
 }
 
 /// Returns a result that has the text both as plain content and as structured content.
-fn told(text: impl Into<String>) -> CallToolResult {
+fn text_result(text: impl Into<String>) -> CallToolResult {
     let text = text.into();
-    let mut told = CallToolResult::success(vec![ContentBlock::text(&text)]);
-    told.structured_content = Some(json!({ "content": text }));
-    told
+    let mut text_result = CallToolResult::success(vec![ContentBlock::text(&text)]);
+    text_result.structured_content = Some(json!({ "content": text }));
+    text_result
 }
 
 /// Returns the directories that the caller's key is restricted to.
 fn allowed_directories<'c>(call: &'c Call<'_>) -> Vec<&'c str> {
     let others = call.files.context().principal.prefixes().skip(1);
-    std::iter::once(place::home(&call.files))
+    std::iter::once(paths::home(&call.files))
         .chain(others)
         .collect()
 }
@@ -86,7 +86,7 @@ fn path(call: &Call<'_>, asked: &str) -> Result<String> {
 
 /// Rewrites errors about a missing, existing or wrongly typed entry in the words of Node.js,
 /// because prompts and clients match on them. Other errors are unchanged.
-fn as_node_says(error: Error, doing: &str, path: &str) -> Error {
+fn as_nodejs_error(error: Error, doing: &str, path: &str) -> Error {
     let problem = match error.kind() {
         Kind::NotFound => "ENOENT: no such file or directory",
         Kind::AlreadyExists => "EEXIST: file already exists",

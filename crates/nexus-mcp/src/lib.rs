@@ -7,7 +7,7 @@
 //! request's extensions. The tools reach the zone only through its dispatcher, so the zone may be
 //! on another node.
 //!
-//! The `write` tool replaces a file only if the caller has read it; see [`seen`].
+//! The `write` tool replaces a file only if the caller has read it; see [`read_history`].
 #![deny(missing_docs)]
 
 use std::io;
@@ -22,34 +22,38 @@ use tokio_util::sync::CancellationToken;
 
 mod answer;
 mod conversations;
-mod door;
 mod endpoint;
+mod fair_map;
 mod files;
 mod filesystem;
 mod guard;
-mod line_ends;
+mod handler;
+mod line_endings;
 mod lookalike;
 mod memory;
 mod operations;
-mod place;
+mod paths;
 mod profile;
 mod prompts;
+mod read_history;
 mod resources;
 mod rewrite;
 mod schema;
-mod seen;
-mod shares;
 mod skills;
 mod text_file;
 mod tools;
 mod watching;
 mod workflows;
 
-pub use door::Door;
 pub use endpoint::Endpoint;
+pub use handler::Handler;
 pub use nexus_api::WorkflowTool;
 pub use operations::{Offered, Operations};
 pub use profile::Profile;
+
+// The names under which these items were first released.
+#[doc(hidden)]
+pub use self::{Handler as Door, handler_factory as doors};
 
 /// The maximum number of open MCP connections. Protocol versions from 2026-07-28 on are stateless
 /// and do not use any.
@@ -60,7 +64,7 @@ pub const SESSION_IDLE_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// An HTTP service that handles MCP requests. Each request must have a
 /// [`Context`](nexus_service_api::Context) among its extensions.
-pub type Service = StreamableHttpService<Door, LocalSessionManager>;
+pub type Service = StreamableHttpService<Handler, LocalSessionManager>;
 
 /// Creates a service that serves a zone with the tools of `profile` until `closing` is cancelled.
 /// Above [`SESSIONS_MAX`] it refuses new MCP connections, whereas an [`Endpoint`] evicts old ones.
@@ -71,8 +75,8 @@ pub fn service(
     operations: Option<Arc<dyn Operations>>,
     closing: CancellationToken,
 ) -> Service {
-    let doors = doors(zone, profile, operations);
-    Service::new(doors, session_manager(), config(closing))
+    let factory = handler_factory(zone, profile, operations);
+    Service::new(factory, session_manager(), config(closing))
 }
 
 fn session_manager() -> Arc<LocalSessionManager> {
@@ -83,15 +87,15 @@ fn session_manager() -> Arc<LocalSessionManager> {
     Arc::new(manager)
 }
 
-/// Returns a factory that creates a [`Door`] for each MCP connection, up to [`SESSIONS_MAX`] at a
-/// time.
-pub fn doors(
+/// Returns a factory that creates a [`Handler`] for each MCP connection, up to [`SESSIONS_MAX`] at
+/// a time.
+pub fn handler_factory(
     zone: Zone,
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
-) -> impl Fn() -> io::Result<Door> + Clone {
+) -> impl Fn() -> io::Result<Handler> + Clone {
     let dispatcher = Arc::new(Local::of_files(zone));
-    Door::opener(dispatcher, profile, operations, SESSIONS_MAX)
+    Handler::factory(dispatcher, profile, operations, SESSIONS_MAX)
 }
 
 /// Returns the configuration of the MCP HTTP transport.

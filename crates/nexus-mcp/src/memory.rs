@@ -19,7 +19,7 @@ use crate::rewrite::{rewrite, whole};
 use crate::text_file::BYTE_ORDER_MARK;
 use crate::tools::read::image;
 use crate::tools::{Call, tools};
-use crate::{line_ends, place};
+use crate::{line_endings, paths};
 
 tools! { TOOLS:
     memory, Replaces, memory, Ask:
@@ -72,11 +72,11 @@ pub(crate) struct Ask {
 
 pub(crate) async fn memory(call: &Call<'_>, ask: Ask) -> Result<Answer> {
     if let Command::Rename = ask.command {
-        let old = Place::new(call, given(ask.old_path, "old_path")?)?;
-        let new = Place::new(call, given(ask.new_path, "new_path")?)?;
+        let old = MemoryPath::new(call, given(ask.old_path, "old_path")?)?;
+        let new = MemoryPath::new(call, given(ask.new_path, "new_path")?)?;
         return rename(call, &old, &new).await;
     }
-    let place = Place::new(call, given(ask.path, "path")?)?;
+    let place = MemoryPath::new(call, given(ask.path, "path")?)?;
     let text = match ask.command {
         Command::View => return view(call, &place, ask.view_range).await,
         Command::Create => create(call, &place, given(ask.file_text, "file_text")?).await,
@@ -98,33 +98,33 @@ fn given<T>(argument: Option<T>, name: &str) -> Result<T> {
 }
 
 /// A path as the model wrote it, and the path in the zone that it maps to.
-struct Place {
-    told: String,
+struct MemoryPath {
+    requested: String,
     path: String,
 }
 
-impl Place {
-    fn new(call: &Call<'_>, told: String) -> Result<Self> {
-        let below = place::absolute(&told, "/");
-        if !told.starts_with('/') || !is_within(&below, ROOT) {
+impl MemoryPath {
+    fn new(call: &Call<'_>, requested: String) -> Result<Self> {
+        let below = paths::absolute(&requested, "/");
+        if !requested.starts_with('/') || !is_within(&below, ROOT) {
             return Err(Error::denied(format!(
-                "Path must start with {ROOT}, got: {told}"
+                "Path must start with {ROOT}, got: {requested}"
             )));
         }
-        let home = place::home(&call.files).trim_end_matches('/');
+        let home = paths::home(&call.files).trim_end_matches('/');
         let path = call.path(&format!("{home}{below}"))?;
-        Ok(Self { told, path })
+        Ok(Self { requested, path })
     }
 
     fn is_root(&self) -> bool {
-        place::absolute(&self.told, "/") == ROOT
+        paths::absolute(&self.requested, "/") == ROOT
     }
 
     /// Replaces a `NotFound` or `WrongType` error with the memory tool's message for a missing
     /// path.
     fn missing(&self, error: Error, message: impl Fn(&str) -> String) -> Error {
         match error.kind() {
-            Kind::NotFound | Kind::WrongType => Error::not_found(message(&self.told)),
+            Kind::NotFound | Kind::WrongType => Error::not_found(message(&self.requested)),
             _ => error,
         }
     }
@@ -138,12 +138,12 @@ fn no_valid_path(path: &str) -> String {
     format!("The path {path} does not exist. Please provide a valid path.")
 }
 
-async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result<Answer> {
+async fn view(call: &Call<'_>, place: &MemoryPath, range: Option<[i64; 2]>) -> Result<Answer> {
     match call.files.stat(&place.path).await {
         Ok(stat) if stat.is_dir() => return directory(call, place).await,
         // No memory has been written yet.
         Err(error) if error.kind() == Kind::NotFound && place.is_root() => {
-            return Ok(Answer::Text(listing(&place.told, &BTreeMap::new())));
+            return Ok(Answer::Text(listing(&place.requested, &BTreeMap::new())));
         }
         Err(error) => return Err(place.missing(error, no_valid_path)),
         Ok(_) => {}
@@ -157,7 +157,7 @@ async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result
     if all.len() > LINES_MAX {
         return Err(Error::limit(format!(
             "File {} exceeds maximum line limit of 999,999 lines.",
-            place.told
+            place.requested
         )));
     }
     let [first, last] = range.unwrap_or([1, -1]);
@@ -166,7 +166,7 @@ async fn view(call: &Call<'_>, place: &Place, range: Option<[i64; 2]>) -> Result
     let mut lines = Lines::default();
     lines.add(&format!(
         "Here's the content of {} with line numbers:",
-        place.told
+        place.requested
     ));
     for number in first..=last {
         if !lines.add(&numbered(number, all[number - 1])) {
@@ -182,7 +182,7 @@ fn numbered(number: usize, line: &str) -> String {
     format!("{number:>6}\t{line}")
 }
 
-async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
+async fn directory(call: &Call<'_>, place: &MemoryPath) -> Result<Answer> {
     let (mut sizes, mut seen) = (BTreeMap::new(), 0);
     let mut entries = call.files.entries(ask!(ListDirectory {
         path: place.path.clone(),
@@ -210,7 +210,7 @@ async fn directory(call: &Call<'_>, place: &Place) -> Result<Answer> {
             *sizes.entry(names[..level].join("/") + end).or_default() += size;
         }
     }
-    Ok(Answer::Text(listing(&place.told, &sizes)))
+    Ok(Answer::Text(listing(&place.requested, &sizes)))
 }
 
 /// Formats a listing. `sizes` is keyed by relative path, and the empty path is the directory
@@ -238,19 +238,19 @@ fn readable(size: u64) -> String {
     }
 }
 
-async fn create(call: &Call<'_>, place: &Place, text: String) -> Result<String> {
+async fn create(call: &Call<'_>, place: &MemoryPath, text: String) -> Result<String> {
     let written = call.files.create(&place.path, text).await;
     written.map_err(|error| match error.kind() {
         Kind::AlreadyExists => {
-            Error::already_exists(format!("Error: File {} already exists", place.told))
+            Error::already_exists(format!("Error: File {} already exists", place.requested))
         }
         _ => error,
     })?;
-    Ok(format!("File created successfully at: {}", place.told))
+    Ok(format!("File created successfully at: {}", place.requested))
 }
 
-async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result<String> {
-    let path = &place.told;
+async fn replace(call: &Call<'_>, place: &MemoryPath, old: &str, new: &str) -> Result<String> {
+    let path = &place.requested;
     let change = |stored: &str| {
         // If the old text contains carriage returns, match it without normalising line endings.
         let is_verbatim = old.contains('\r');
@@ -280,7 +280,7 @@ async fn replace(call: &Call<'_>, place: &Place, old: &str, new: &str) -> Result
             false => text.replacen(old, &new.replace("\r\n", "\n"), 1),
         };
         let snippet = around(&changed, line(&at));
-        Ok((line_ends::restore(stored, &changed), snippet))
+        Ok((line_endings::restore(stored, &changed), snippet))
     };
     let snippet = rewrite(call, &place.path, change).await;
     let snippet = snippet
@@ -300,7 +300,7 @@ fn around(text: &str, line: usize) -> String {
     near.collect::<Vec<_>>().join("\n")
 }
 
-async fn insert(call: &Call<'_>, place: &Place, line: usize, text: &str) -> Result<String> {
+async fn insert(call: &Call<'_>, place: &MemoryPath, line: usize, text: &str) -> Result<String> {
     let text = text.replace("\r\n", "\n");
     let change = |stored: &str| {
         // A byte order mark stays at the beginning.
@@ -316,15 +316,15 @@ async fn insert(call: &Call<'_>, place: &Place, line: usize, text: &str) -> Resu
             )));
         }
         lines.insert(line, text.trim_end_matches('\n'));
-        let new = line_ends::restore(body, &(lines.join("\n") + "\n"));
+        let new = line_endings::restore(body, &(lines.join("\n") + "\n"));
         Ok((format!("{mark}{new}"), ()))
     };
     let inserted = rewrite(call, &place.path, change).await;
     inserted.map_err(|error| place.missing(error, no_such_path))?;
-    Ok(format!("The file {} has been edited.", place.told))
+    Ok(format!("The file {} has been edited.", place.requested))
 }
 
-async fn delete(call: &Call<'_>, place: &Place) -> Result<String> {
+async fn delete(call: &Call<'_>, place: &MemoryPath) -> Result<String> {
     if place.is_root() {
         return Err(Error::denied(format!(
             "Error: {ROOT} itself cannot be deleted; delete its contents instead"
@@ -332,10 +332,10 @@ async fn delete(call: &Call<'_>, place: &Place) -> Result<String> {
     }
     let removed = call.files.remove(&place.path, true).await;
     removed.map_err(|error| place.missing(error, no_such_path))?;
-    Ok(format!("Successfully deleted {}", place.told))
+    Ok(format!("Successfully deleted {}", place.requested))
 }
 
-async fn rename(call: &Call<'_>, old: &Place, new: &Place) -> Result<Answer> {
+async fn rename(call: &Call<'_>, old: &MemoryPath, new: &MemoryPath) -> Result<Answer> {
     if old.is_root() {
         return Err(Error::denied(format!(
             "Error: {ROOT} itself cannot be renamed"
@@ -345,12 +345,12 @@ async fn rename(call: &Call<'_>, old: &Place, new: &Place) -> Result<Answer> {
     renamed.map_err(|error| match error.kind() {
         Kind::AlreadyExists => Error::already_exists(format!(
             "Error: The destination {} already exists",
-            new.told
+            new.requested
         )),
         _ => old.missing(error, no_such_path),
     })?;
     Ok(Answer::Text(format!(
         "Successfully renamed {} to {}",
-        old.told, new.told
+        old.requested, new.requested
     )))
 }

@@ -17,7 +17,7 @@ use crate::guard::Guard;
 use crate::tools::Call;
 
 /// The maximum number of operations that one result describes in full.
-const TOLD_MAX: usize = 5;
+const DESCRIBED_MAX: usize = 5;
 
 /// Access to a node's API operations, which are the same that its other protocols offer.
 pub trait Operations: Send + Sync + 'static {
@@ -58,7 +58,7 @@ pub struct Offered {
 }
 
 impl Offered {
-    fn told(&self) -> String {
+    fn describe(&self) -> String {
         let help = self.help.replace('\n', " ");
         let (takes, needs) = (&self.request["properties"], &self.request["required"]);
         format!("{}: {help}\n  takes {takes}\n  needs {needs}\n", self.name)
@@ -99,13 +99,16 @@ pub(crate) async fn find(call: &Call<'_>, ask: Find) -> Result<Answer> {
     let mut found: Vec<_> = all.iter().map(|one| (one.fits(&words), one)).collect();
     found.retain(|(fits, _)| *fits > 0);
     found.sort_by_key(|(fits, one)| (Reverse(*fits), one.name));
-    let told = found.iter().take(TOLD_MAX).map(|(_, one)| one.told());
-    let told: String = told.collect();
-    let note = match told.is_empty() {
+    let described = found
+        .iter()
+        .take(DESCRIBED_MAX)
+        .map(|(_, one)| one.describe());
+    let described: String = described.collect();
+    let note = match described.is_empty() {
         true => "[no operation matches; try other words, or omit `about` to list all]",
         false => "[call them with call_operation]",
     };
-    Ok(Answer::Text(told + note))
+    Ok(Answer::Text(described + note))
 }
 
 fn first_line(help: &str) -> &str {

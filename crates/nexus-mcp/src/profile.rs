@@ -2,7 +2,7 @@
 
 use rmcp::model::Tool;
 
-use crate::tools::{self, Row, Run};
+use crate::tools::{self, Run, ToolDescriptor};
 use crate::{filesystem, memory};
 
 /// A set of tools that an MCP endpoint offers.
@@ -49,9 +49,12 @@ impl Profile {
 
     pub(crate) fn tools(self) -> Vec<Tool> {
         match self {
-            Self::Files => tools::FILES.iter().map(Row::described).collect(),
+            Self::Files => tools::FILES.iter().map(ToolDescriptor::described).collect(),
             Self::Filesystem => filesystem::described(),
-            Self::Memory => memory::TOOLS.iter().map(Row::described).collect(),
+            Self::Memory => memory::TOOLS
+                .iter()
+                .map(ToolDescriptor::described)
+                .collect(),
         }
     }
 

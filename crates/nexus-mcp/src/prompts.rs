@@ -6,7 +6,7 @@ use nexus_kernel::{Error, Result};
 use rmcp::model::{GetPromptResult, JsonObject, Prompt, PromptArgument, PromptMessage, Role};
 use serde::Deserialize;
 
-use crate::place::resolve;
+use crate::paths::resolve;
 use crate::tools::history::{OPERATIONS, newest, recorded};
 use crate::tools::parse;
 

@@ -47,7 +47,7 @@ pub(crate) fn path(uri: &str) -> Result<String> {
 
 /// Converts an error into an MCP protocol error. Unlike a tool result, it is read by the client
 /// program and not by the model.
-pub(crate) fn told(error: Error) -> ErrorData {
+pub(crate) fn protocol_error(error: Error) -> ErrorData {
     let message = error.to_string();
     match error.kind() {
         Kind::NotFound => ErrorData::resource_not_found(message, None),

@@ -8,7 +8,7 @@ use nexus_service_api::helpers::none_if;
 use nexus_types::Etag;
 
 use crate::files::{Files, etag_of};
-use crate::line_ends;
+use crate::line_endings;
 
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -78,11 +78,11 @@ impl TextFile {
             text.insert(0, BYTE_ORDER_MARK);
             notes.push_str(" The file keeps its encoding and byte order mark.");
         }
-        let given = line_ends::name(&text);
+        let given = line_endings::name(&text);
         if keeps_line_ends && !text.contains("\r\n") {
-            text = line_ends::restore(&self.text, &text);
+            text = line_endings::restore(&self.text, &text);
         }
-        match (line_ends::name(&self.text), line_ends::name(&text)) {
+        match (line_endings::name(&self.text), line_endings::name(&text)) {
             (Some(old), Some(new)) if Some(new) != given => {
                 notes.push_str(&format!(" The file keeps its {old} line endings."));
             }

@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use crate::files::Files;
 use crate::operations::{self, Operations};
-use crate::place;
-use crate::seen::Seen;
+use crate::paths;
+use crate::read_history::ReadHistory;
 
 pub(crate) mod change;
 mod find;
@@ -26,7 +26,7 @@ mod undo;
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Call<'c> {
     pub(crate) files: Files,
-    pub(crate) seen: Arc<Seen>,
+    pub(crate) seen: Arc<ReadHistory>,
     /// Whether later calls share `seen`. If they do not, a write must supply an etag.
     pub(crate) has_session: bool,
     /// The paths that this call has used, kept for a hint if one is not found.
@@ -43,7 +43,7 @@ impl Call<'_> {
                  directory",
             ));
         }
-        let path = place::resolve(&self.files, asked);
+        let path = paths::resolve(&self.files, asked);
         nexus_fs::normalize(&path)?;
         self.paths.lock().push(path.clone());
         Ok(path)
@@ -90,7 +90,7 @@ macro_rules! run {
 pub(crate) use run;
 
 /// The descriptor of one tool.
-pub(crate) struct Row {
+pub(crate) struct ToolDescriptor {
     pub(crate) name: &'static str,
     pub(crate) help: &'static str,
     pub(crate) effect: Effect,
@@ -100,8 +100,8 @@ pub(crate) struct Row {
 
 macro_rules! tools {
     ($table:ident: $($name:ident, $effect:ident, $run:path, $arguments:ty: $help:literal;)*) => {
-        pub(crate) const $table: &[$crate::tools::Row] = &[$(
-            $crate::tools::Row {
+        pub(crate) const $table: &[$crate::tools::ToolDescriptor] = &[$(
+            $crate::tools::ToolDescriptor {
                 name: stringify!($name),
                 help: $help,
                 effect: $crate::tools::Effect::$effect,
@@ -153,11 +153,11 @@ tools! { FILES:
          their destination.";
 }
 
-pub(crate) fn find(table: &[Row], name: &str) -> Option<Run> {
+pub(crate) fn find(table: &[ToolDescriptor], name: &str) -> Option<Run> {
     Some(table.iter().find(|row| row.name() == name)?.run)
 }
 
-impl Row {
+impl ToolDescriptor {
     /// Returns the tool's name without the `r#` prefix that a Rust keyword such as `move` needs.
     fn name(&self) -> &'static str {
         self.name.trim_start_matches("r#")

@@ -8,7 +8,7 @@ use nexus_kernel::{Revision, Timestamp};
 use nexus_ranking::Name;
 
 use super::Content;
-use crate::room::Taken;
+use crate::budget::Reservation;
 
 #[derive(Default)]
 pub(super) struct Catalog {
@@ -41,7 +41,7 @@ pub(crate) struct File {
     pub modified: Timestamp,
     pub name: Name,
     pub content: Arc<Content>,
-    pub(super) _room: Taken,
+    pub(super) _room: Reservation,
 }
 
 pub(super) enum Edit {

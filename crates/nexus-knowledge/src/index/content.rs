@@ -8,8 +8,8 @@ use nexus_fs::Etag;
 use nexus_kernel::{Result, Revision};
 use nexus_ranking::{Analyzer, Digest, DigestBuilder, Vectors};
 
+use crate::budget::{MemoryBudget, Reservation};
 use crate::note::{self, Facts};
-use crate::room::{Room, Taken};
 use crate::texts::Text;
 
 /// The front matter fields whose values are searchable.
@@ -19,14 +19,14 @@ const KEYWORDS: [&str; 4] = ["title", "description", "tags", "entities"];
 pub(crate) struct Content {
     pub reading: OnceLock<Reading>,
     /// The vectors of the passages, or the reason why they cannot be computed.
-    pub(super) vectors: OnceLock<Result<(Vectors, Taken), Box<str>>>,
+    pub(super) vectors: OnceLock<Result<(Vectors, Reservation), Box<str>>>,
     pub etag: Etag,
     pub(super) named: Format,
     pub(super) size: u64,
     /// The path and the revision at which the content was first seen.
     pub(super) origin: (Box<str>, Revision),
     /// The content's memory reservation. Its terms and vectors are charged to the same budget.
-    pub(super) taken: Taken,
+    pub(super) taken: Reservation,
 }
 
 pub(crate) enum Reading {
@@ -39,7 +39,7 @@ pub(crate) struct Read {
     pub digest: Digest,
     /// The text's attributes as a memory, or the reason why its front matter is invalid.
     pub facts: Result<Facts, Box<str>>,
-    _room: Taken,
+    _room: Reservation,
 }
 
 impl Content {
@@ -47,7 +47,7 @@ impl Content {
         (etag, named): (Etag, Format),
         size: u64,
         origin: (Box<str>, Revision),
-        room: &Arc<Room>,
+        room: &Arc<MemoryBudget>,
     ) -> Result<Self> {
         let taken = room.take(size_of::<Self>() * 3 / 2 + origin.0.len())?;
         Ok(Self {
@@ -105,7 +105,7 @@ impl Read {
     pub(super) fn of(
         Text { text, format }: &Text,
         analyzer: &mut Analyzer,
-        room: &Arc<Room>,
+        room: &Arc<MemoryBudget>,
     ) -> Result<Self> {
         let front = (*format == Format::Markdown)
             .then(|| note::front_of(text))

@@ -5,7 +5,7 @@ use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use tokio::time::Instant;
 
-use super::Patience;
+use super::WaitPolicy;
 use crate::Knowledge;
 
 #[compile_once]
@@ -26,7 +26,7 @@ impl Knowledge {
         self.start()?;
         let wanted = Some(erased.revision);
         self.index
-            .wait(Instant::now() + Patience::MOST, |progress| {
+            .wait(Instant::now() + WaitPolicy::MOST, |progress| {
                 progress.revision >= wanted || progress.problem.is_some()
             })
             .await;

@@ -43,7 +43,7 @@ pub(super) async fn follow(index: Arc<Index>) {
 async fn step(index: &Index, after: Option<Revision>) -> Result<Revision> {
     if let Some(after) = after {
         index.files.changed(after).await?;
-        index.make_way(REST_MAX).await;
+        index.yield_to_writers(REST_MAX).await;
     }
     let mut names = index.files.names_since(after).await?;
     let (revision, mut edits, mut lack) = (names.revision, Vec::new(), None);
@@ -54,7 +54,7 @@ async fn step(index: &Index, after: Option<Revision>) -> Result<Revision> {
                 edits.push(Edit::Directory(path, ino));
             }
             NameChange::File(path, named) if !index.skips(&path) => {
-                match index.file(&index.means.room, &path, revision, named) {
+                match index.file(&index.dependencies.room, &path, revision, named) {
                     Ok(file) => edits.push(Edit::File(path, file)),
                     Err(full) => lack = Some(crate::why(&full)),
                 }
@@ -103,13 +103,17 @@ impl Index {
     }
 
     pub(super) fn skips(&self, path: &str) -> bool {
-        path.split('/')
-            .any(|name| self.means.skipped.iter().any(|skipped| skipped == name))
+        path.split('/').any(|name| {
+            self.dependencies
+                .skipped
+                .iter()
+                .any(|skipped| skipped == name)
+        })
     }
 
     /// Pauses for one tick, and then for as long as writers are busy, up to `most`. Returns at once
     /// if a query is waiting.
-    async fn make_way(&self, most: Duration) {
+    async fn yield_to_writers(&self, most: Duration) {
         let until = Instant::now() + most;
         let mut before = self.newest().await;
         while self.progress.receiver_count() == 0 && Instant::now() < until {
@@ -131,7 +135,7 @@ impl Index {
         self.progress.send_modify(|_| {});
         let (took, commits) = (began.elapsed(), self.newest().await.saturating_sub(before));
         if commits > 1 && commits as f64 >= BUSY as f64 * took.div_duration_f64(TICK) {
-            self.make_way((took * REST).min(REST_MAX)).await;
+            self.yield_to_writers((took * REST).min(REST_MAX)).await;
         }
         done
     }

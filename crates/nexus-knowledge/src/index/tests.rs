@@ -22,7 +22,7 @@ async fn fresh(memory_bytes: u64) -> (Zone, Session, Knowledge) {
         .unwrap();
     let knowledge = Knowledge::new(
         &zone,
-        Means::new("none".into(), memory_bytes, Arc::new(SystemEntropy)),
+        Dependencies::new("none".into(), memory_bytes, Arc::new(SystemEntropy)),
         None,
     );
     knowledge.start().unwrap();
@@ -112,17 +112,17 @@ async fn the_catalog_is_the_tree_whatever_happens_to_it() {
             let tree: BTreeMap<_, _> = listed
                 .filter_map(|entry| Some((entry.path, (entry.ino, entry.stat?.etag?, true))))
                 .collect();
-            let sight = knowledge
+            let view = knowledge
                 .index
                 .look(
                     &files,
                     &["/".into()],
                     &At::Latest,
-                    Patience::of(Some(60_000)),
+                    WaitPolicy::of(Some(60_000)),
                 )
                 .await
                 .unwrap();
-            let catalog = sight.files().map(|seen| {
+            let catalog = view.files().map(|seen| {
                 (
                     seen.path(),
                     (

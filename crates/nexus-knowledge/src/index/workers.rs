@@ -15,9 +15,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::{Content, Index, Read, Reading};
-use crate::meanings::{Meanings, TRY_AGAIN};
+use crate::lazy_embedder::{LazyEmbedder, TRY_AGAIN};
 use crate::texts::{self, Opened, Text};
-use crate::{computed, why};
+use crate::{run_blocking, why};
 
 pub(super) const TEXTS: usize = 0;
 const DOCUMENTS: usize = 1;
@@ -33,14 +33,14 @@ const SLOW_AT_ONCE: usize = 16;
 /// A worker's queue of contents. The newest content is taken first, and contents that no longer
 /// belong to any file are dropped.
 #[derive(Default)]
-pub(super) struct Lane {
+pub(super) struct WorkQueue {
     waiting: Mutex<Vec<Weak<Content>>>,
     filled: Notify,
     /// Whether the worker is processing a batch.
     is_busy: AtomicBool,
 }
 
-impl Lane {
+impl WorkQueue {
     pub(super) fn push(&self, content: &Arc<Content>) {
         let mut waiting = self.waiting.lock();
         if waiting.len() == waiting.capacity() {
@@ -87,18 +87,18 @@ impl Lane {
 }
 
 pub(super) fn spawn_on(index: &Arc<Index>, tasks: &mut JoinSet<()>) {
-    for (lane, at_once) in [(TEXTS, FILES_AT_ONCE), (DOCUMENTS, 1)] {
+    for (queue, at_once) in [(TEXTS, FILES_AT_ONCE), (DOCUMENTS, 1)] {
         let index = Arc::clone(index);
         tasks.spawn(async move {
             let analyzer = Arc::default();
             loop {
-                let contents = index.lanes[lane].take(at_once).await;
-                let again = index.paced(index.read(lane, contents, &analyzer)).await;
-                index.lanes[lane].retry(&again).await;
+                let contents = index.queues[queue].take(at_once).await;
+                let again = index.paced(index.read(queue, contents, &analyzer)).await;
+                index.queues[queue].retry(&again).await;
             }
         });
     }
-    if let Some(model) = index.means.meanings.clone() {
+    if let Some(model) = index.dependencies.meanings.clone() {
         let index = Arc::clone(index);
         tasks.spawn(async move {
             loop {
@@ -117,7 +117,7 @@ impl Index {
     /// unavailable.
     async fn read(
         self: &Arc<Self>,
-        lane: usize,
+        queue: usize,
         contents: Vec<Arc<Content>>,
         analyzer: &Arc<Mutex<Analyzer>>,
     ) -> Vec<Arc<Content>> {
@@ -128,8 +128,8 @@ impl Index {
                 Ok(Opened {
                     format: Some(format),
                     ..
-                }) if format.needs_parser() && lane == TEXTS => {
-                    self.lanes[DOCUMENTS].push(&content);
+                }) if format.needs_parser() && queue == TEXTS => {
+                    self.queues[DOCUMENTS].push(&content);
                     continue;
                 }
                 Ok(file) => self.texts.of(&self.files, file).await.map_err(Some),
@@ -150,7 +150,7 @@ impl Index {
             .iter()
             .map(|(content, _)| Arc::clone(content))
             .collect();
-        if let Err(error) = computed(move || index.digest(texts, &mut analyzer.lock())).await {
+        if let Err(error) = run_blocking(move || index.digest(texts, &mut analyzer.lock())).await {
             all.iter()
                 .for_each(|content| _ = content.reading.set(Reading::Failed(why(&error).into())));
         }
@@ -163,8 +163,8 @@ impl Index {
             let _ = content
                 .reading
                 .set(read.map_or_else(|full| Reading::Failed(why(&full).into()), Reading::Text));
-            if self.means.meanings.is_some() && content.read().is_some() {
-                self.lanes[VECTORS].push(&content);
+            if self.dependencies.meanings.is_some() && content.read().is_some() {
+                self.queues[VECTORS].push(&content);
             }
         }
     }
@@ -195,10 +195,10 @@ impl Index {
         }
     }
 
-    async fn embed_next(&self, model: &Meanings) -> Result<()> {
+    async fn embed_next(&self, model: &LazyEmbedder) -> Result<()> {
         let embedder = &**model.embedder().await?;
         self.progress.send_modify(|_| {});
-        let mut contents = self.lanes[VECTORS]
+        let mut contents = self.queues[VECTORS]
             .take(if embedder.is_quick() {
                 FILES_AT_ONCE
             } else {
@@ -226,13 +226,13 @@ impl Index {
             self.progress.send_modify(|_| {});
         }
         contents.retain(|content| !content.is_finished(true));
-        self.lanes[VECTORS].retry(&contents).await;
+        self.queues[VECTORS].retry(&contents).await;
         done
     }
 
     async fn embed(
         &self,
-        model: &Meanings,
+        model: &LazyEmbedder,
         embedder: &dyn Embedder,
         contents: &[Arc<Content>],
     ) -> Result<()> {
@@ -267,7 +267,7 @@ impl Index {
                 }
             }
         }
-        let passages = computed(move || passages_of(&texts)).await?;
+        let passages = run_blocking(move || passages_of(&texts)).await?;
         let at_once = if is_stored {
             SLOW_AT_ONCE
         } else {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::{NAME, Roots};
 use crate::Knowledge;
-use crate::index::{Index, Patience, Seen};
+use crate::index::{Index, VisibleFile, WaitPolicy};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 
@@ -57,7 +57,10 @@ impl Knowledge {
 
 /// Periodically removes the files of expired memories. Recall already omits a memory from the
 /// moment it expires.
-pub(crate) async fn forget_what_expires(index: Arc<Index>, registered: Arc<dyn ServiceRows>) {
+pub(crate) async fn erase_expired_periodically(
+    index: Arc<Index>,
+    registered: Arc<dyn ServiceRows>,
+) {
     loop {
         let _ = timeout(LOOK_EVERY, index.has_expired.notified()).await;
         if let Err(error) = forget_expired(&index, &*registered).await {
@@ -69,21 +72,24 @@ pub(crate) async fn forget_what_expires(index: Arc<Index>, registered: Arc<dyn S
 async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<()> {
     let (files, mut expired) = (&index.files, Vec::new());
     let (roots, now) = (Roots::of(files, registered).await?, files.now());
-    let sight = index
+    let view = index
         .look(
             files,
             &["/".to_owned()],
             &At::Latest,
-            Patience::Words(Duration::ZERO),
+            WaitPolicy::Words(Duration::ZERO),
         )
         .await?;
-    for shelf in &sight.shelves {
+    for directory_view in &view.directory_views {
         // A key that is restricted to a directory keeps its memories in that directory. No
         // administrator has registered those memories, so they are deleted but keep their history.
-        if roots.within(shelf.directory()).is_some()
-            || shelf.directory().split('/').any(|name| name == NAME)
+        if roots.within(directory_view.directory()).is_some()
+            || directory_view
+                .directory()
+                .split('/')
+                .any(|name| name == NAME)
         {
-            let is_over = |seen: &Seen<'_>| {
+            let is_over = |seen: &VisibleFile<'_>| {
                 seen.file.content.read().is_some_and(|read| {
                     read.facts
                         .as_ref()
@@ -91,14 +97,14 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
                 })
             };
             expired.extend(
-                shelf
+                directory_view
                     .files()
                     .filter(is_over)
                     .map(|seen| (seen.path(), seen.file.content.etag)),
             );
         }
     }
-    drop(sight);
+    drop(view);
     let mut outcome = Ok(());
     for (path, etag) in expired {
         let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {

@@ -7,9 +7,9 @@ use nexus_api::{GetMemoryGraph, MemoryEntity, MemoryGraph, Recall, ToldRelation,
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
-use crate::index::Patience;
+use crate::index::WaitPolicy;
 use crate::search::LIMIT_MAX;
-use crate::{Asker, Knowledge, bounded, computed};
+use crate::{Caller, Knowledge, bounded, run_blocking};
 
 const MEMORIES_MAX: usize = 20;
 const DEPTH_MAX: usize = 10;
@@ -21,21 +21,21 @@ impl Knowledge {
     /// # Errors
     ///
     /// `InvalidArgument` if the depth is not between 1 and 10.
-    pub async fn memory_graph(&self, asker: &Asker, ask: GetMemoryGraph) -> Result<MemoryGraph> {
+    pub async fn memory_graph(&self, caller: &Caller, ask: GetMemoryGraph) -> Result<MemoryGraph> {
         let depth = bounded("depth", ask.depth, 2, DEPTH_MAX)?;
         let choice = self
             .choice(
-                asker,
+                caller,
                 ask!(Recall {
                     scope: ask.scope,
                     at: ask.at
                 }),
             )
             .await?;
-        let sight = self.sight_for(asker, &choice, Patience::Usual).await?;
-        computed(move || {
+        let view = self.view_for(caller, &choice, WaitPolicy::Usual).await?;
+        run_blocking(move || {
             let (mut entities, mut relations) = (BTreeMap::new(), Vec::new());
-            choice.each(&sight, |seen, _, facts| {
+            choice.each(&view, |seen, _, facts| {
                 for name in facts.labels().all_entities() {
                     let entity =
                         entities

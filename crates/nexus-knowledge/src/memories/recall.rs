@@ -11,19 +11,19 @@ use nexus_macros::compile_once;
 use nexus_ranking::{Wanted, fetched_ahead, rank};
 
 use super::{Own, Roots, memory};
-use crate::index::{Patience, Read, Seen, Shelf, Sight};
+use crate::index::{DirectoryView, Read, View, VisibleFile, WaitPolicy};
 use crate::note::{Facts, Note};
-use crate::search::{Lack, rounded};
+use crate::search::{IndexGaps, rounded};
 use crate::texts::Text;
 use crate::tokens::tokens;
-use crate::{Asker, Knowledge, bounded, computed};
+use crate::{Caller, Knowledge, bounded, run_blocking};
 
 const TOKENS: usize = 2_000;
 /// For a memory longer than this, recall returns only one passage.
 const WHOLE_BYTES_MAX: usize = 2_000;
 
 /// The criteria that select memories.
-pub(super) struct Choice {
+pub(super) struct MemoryFilter {
     pub roots: Roots,
     pub own: Own,
     pub now: Timestamp,
@@ -34,8 +34,8 @@ pub(super) struct Choice {
 
 /// The problems that were noticed while scanning memories.
 #[derive(Default)]
-pub(super) struct Met {
-    lack: Lack,
+pub(super) struct ScanReport {
+    lack: IndexGaps,
     /// The number of memories with invalid front matter, and the error of the first.
     wrong: Option<(u64, String)>,
     has_expired: bool,
@@ -49,23 +49,23 @@ pub(super) struct Chosen {
     score: Option<f32>,
 }
 
-impl Choice {
+impl MemoryFilter {
     pub(super) fn each<'s>(
         &self,
-        sight: &'s Sight,
-        mut take: impl FnMut(Seen<'s>, &'s Read, &'s Facts),
-    ) -> Met {
+        view: &'s View,
+        mut take: impl FnMut(VisibleFile<'s>, &'s Read, &'s Facts),
+    ) -> ScanReport {
         let is_covered = |directory| {
             self.roots
                 .within(directory)
                 .is_some_and(|within| self.own.covers(self.ask.scope, within))
         };
-        let mut met = Met::default();
-        let shelves = sight
-            .shelves
+        let mut met = ScanReport::default();
+        let directory_views = view
+            .directory_views
             .iter()
-            .filter(|shelf| is_covered(shelf.directory()));
-        let all: Vec<Seen<'s>> = shelves.flat_map(Shelf::files).collect();
+            .filter(|directory_view| is_covered(directory_view.directory()));
+        let all: Vec<VisibleFile<'s>> = directory_views.flat_map(DirectoryView::files).collect();
         for &seen in fetched_ahead(&all, |seen| seen.file.content.touch()) {
             met.lack.count(&seen.file.content);
             let Some(read) = seen.file.content.read() else {
@@ -108,13 +108,18 @@ impl Choice {
 
     /// Returns the memories that best match the query. Without a query, returns pinned memories
     /// first and then the newest.
-    fn best(&self, sight: &Sight, wanted: Option<&Wanted>, limit: usize) -> (Vec<Chosen>, Met) {
-        let count = sight.shelves.iter().map(Shelf::len).sum();
+    fn best(
+        &self,
+        view: &View,
+        wanted: Option<&Wanted>,
+        limit: usize,
+    ) -> (Vec<Chosen>, ScanReport) {
+        let count = view.directory_views.iter().map(DirectoryView::len).sum();
         let (mut all, mut candidates) = (
             Vec::with_capacity(count),
             Vec::with_capacity(wanted.map_or(0, |_| count)),
         );
-        let met = self.each(sight, |seen, read, facts| {
+        let met = self.each(view, |seen, read, facts| {
             all.push((seen, facts));
             // Importance only breaks near-ties in relevance. It does not promote an irrelevant
             // memory.
@@ -125,7 +130,7 @@ impl Choice {
                 )
             }));
         });
-        let chosen = |seen: &Seen<'_>, passage, score| Chosen {
+        let chosen = |seen: &VisibleFile<'_>, passage, score| Chosen {
             path: seen.path(),
             etag: seen.file.content.etag,
             written: seen.file.modified,
@@ -156,35 +161,35 @@ impl Choice {
 
 #[compile_once]
 impl Knowledge {
-    pub(super) async fn choice(&self, asker: &Asker, ask: Recall) -> Result<Choice> {
-        let roots = self.roots(&asker.files).await?;
+    pub(super) async fn choice(&self, caller: &Caller, ask: Recall) -> Result<MemoryFilter> {
+        let roots = self.roots(&caller.files).await?;
         ask.directory
             .as_deref()
             .map(|directory| roots.check(directory))
             .transpose()?;
         self.start()?;
-        Ok(Choice {
+        Ok(MemoryFilter {
             roots,
-            own: Own::of(asker),
-            now: asker.files.now(),
+            own: Own::of(caller),
+            now: caller.files.now(),
             ask,
             in_any_state: false,
         })
     }
 
-    pub(super) async fn sight_for(
+    pub(super) async fn view_for(
         &self,
-        asker: &Asker,
-        choice: &Choice,
-        patience: Patience,
-    ) -> Result<Sight> {
+        caller: &Caller,
+        choice: &MemoryFilter,
+        policy: WaitPolicy,
+    ) -> Result<View> {
         let paths = choice
             .ask
             .directory
             .as_ref()
             .map_or(&choice.roots.0[..], std::slice::from_ref);
         self.index
-            .look(&asker.files, paths, &At::Latest, patience)
+            .look(&caller.files, paths, &At::Latest, policy)
             .await
     }
 
@@ -192,17 +197,17 @@ impl Knowledge {
     /// results, and the filter that was passed in.
     pub(super) async fn choose(
         &self,
-        sight: Sight,
-        choice: Choice,
+        view: View,
+        choice: MemoryFilter,
         wanted: Option<Wanted>,
         limit: usize,
-    ) -> Result<(Vec<Chosen>, Revision, Vec<String>, Choice)> {
-        let (revision, mut missing) = (sight.revision(), sight.missing.clone());
+    ) -> Result<(Vec<Chosen>, Revision, Vec<String>, MemoryFilter)> {
+        let (revision, mut missing) = (view.revision(), view.missing.clone());
         let by_meaning = wanted
             .as_ref()
             .is_some_and(|wanted| wanted.meaning.is_some());
         let ((chosen, met), choice) =
-            computed(move || (choice.best(&sight, wanted.as_ref(), limit), choice)).await?;
+            run_blocking(move || (choice.best(&view, wanted.as_ref(), limit), choice)).await?;
         if met.has_expired {
             self.index.has_expired.notify_one();
         }
@@ -222,7 +227,7 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if the directory is not a memory directory, and the errors of
     /// [`search`](Self::search).
-    pub async fn recall(&self, asker: &Asker, mut ask: Recall) -> Result<Recollection> {
+    pub async fn recall(&self, caller: &Caller, mut ask: Recall) -> Result<Recollection> {
         let (limit, budget) = (
             bounded("limit", ask.limit, 10, Recall::LIMIT_MAX)?,
             bounded("tokens", ask.tokens, TOKENS, Recall::TOKENS_MAX)?,
@@ -243,15 +248,15 @@ impl Knowledge {
         if ask.state == MemoryState::Pending && ask.scope == MemoryScope::Mine {
             ask.scope = MemoryScope::All;
         }
-        let patience = Patience::of(ask.wait_ms);
-        let choice = self.choice(asker, ask).await?;
-        let sight = self.sight_for(asker, &choice, patience).await?;
-        let (chosen, revision, lacking, choice) = self.choose(sight, choice, wanted, limit).await?;
+        let policy = WaitPolicy::of(ask.wait_ms);
+        let choice = self.choice(caller, ask).await?;
+        let view = self.view_for(caller, &choice, policy).await?;
+        let (chosen, revision, lacking, choice) = self.choose(view, choice, wanted, limit).await?;
         missing.extend(lacking);
         let (mut memories, mut spent, mut left_out) = (Vec::new(), 0, 0);
         for one in chosen {
             let Some(text) = self
-                .text_as_indexed(&asker.files, &one.path, one.etag, revision)
+                .text_as_indexed(&caller.files, &one.path, one.etag, revision)
                 .await?
             else {
                 continue;

@@ -13,12 +13,12 @@ use nexus_ranking::{Query, Wanted};
 use serde_json::{Value, json};
 
 use super::{Roots, memory, read, scope_at};
-use crate::files::{if_there, lost_race, over};
-use crate::index::Patience;
+use crate::duplicates::{normal_form, one_line};
+use crate::files::{if_accessible, lost_race, over};
+use crate::index::WaitPolicy;
 use crate::note::{self, Facts, Note};
 use crate::personal::check_no_link;
-use crate::wording::{gist, one_line};
-use crate::{Asker, Knowledge, check_share};
+use crate::{Caller, Knowledge, check_fraction};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
 const FRONT_BYTES_MAX: usize = 24 << 10;
@@ -26,7 +26,7 @@ const SOURCES_MAX: usize = 20;
 const WORDING_BYTES_MAX: usize = 1_000;
 /// The number of most similar memories that a new memory is compared with.
 const COMPARED: usize = 8;
-const INDEXED_WITHIN: Patience = Patience::Words(Duration::from_secs(10));
+const INDEXED_WITHIN: WaitPolicy = WaitPolicy::Words(Duration::from_secs(10));
 /// The number of lines at the start of a text that are checked for quotations of recalled memories.
 const CITED_MAX: usize = 200;
 const LABELS_MAX: usize = 500;
@@ -61,8 +61,8 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if the text contains no words, `LimitExceeded` if it is too long, and the
     /// errors of writing a file.
-    pub async fn remember(&self, asker: &Asker, mut ask: Remember) -> Result<Remembered> {
-        let files = &asker.files;
+    pub async fn remember(&self, caller: &Caller, mut ask: Remember) -> Result<Remembered> {
+        let files = &caller.files;
         check(&ask, files)?;
         let roots = self.roots(files).await?;
         let (text, recalled) = without_recalled(files, &roots, &ask.text).await?;
@@ -78,8 +78,8 @@ impl Knowledge {
         let name = ask
             .name
             .clone()
-            .unwrap_or_else(|| format!("{:012x}", self.index.means.entropy.id() >> 80));
-        let path = Self::place_of_memory(asker, ask.scope, ask.directory.as_deref(), &name)?;
+            .unwrap_or_else(|| format!("{:012x}", self.index.dependencies.entropy.id() >> 80));
+        let path = Self::place_of_memory(caller, ask.scope, ask.directory.as_deref(), &name)?;
         let within = roots.check(&path)?;
         if !matches!(ask.scope, MemoryScope::Zone | MemoryScope::Global) {
             let directory = ask.directory.as_deref();
@@ -97,7 +97,7 @@ impl Knowledge {
         for _ in 0..ATTEMPTS_MAX {
             let (draft, outcome) = match &ask.name {
                 Some(_) => named(files, &path).await?,
-                None => self.unnamed(asker, &ask, &path, query.clone()).await?,
+                None => self.unnamed(caller, &ask, &path, query.clone()).await?,
             };
             match write(files, &roots, &ask, draft, outcome).await {
                 Err(error) if lost_race(&error) => {}
@@ -113,28 +113,28 @@ impl Knowledge {
     /// otherwise a draft of a new memory.
     async fn unnamed(
         &self,
-        asker: &Asker,
+        caller: &Caller,
         ask: &Remember,
         path: &str,
         query: Query,
     ) -> Result<(Draft, RememberOutcome)> {
         let mut choice = self
             .choice(
-                asker,
+                caller,
                 ask!(Recall {
                     directory: ask.directory.clone()
                 }),
             )
             .await?;
         choice.in_any_state = true;
-        let sight = self.sight_for(asker, &choice, INDEXED_WITHIN).await?;
+        let view = self.view_for(caller, &choice, INDEXED_WITHIN).await?;
         let wanted = Wanted {
             words: Some(query),
             meaning: None,
             limit: COMPARED,
             one_per_file: true,
         };
-        let (similar, _, _, choice) = self.choose(sight, choice, Some(wanted), COMPARED).await?;
+        let (similar, _, _, choice) = self.choose(view, choice, Some(wanted), COMPARED).await?;
         let reach = |path: &str| match scope_at(choice.roots.within(path).unwrap_or_default()).0 {
             MemoryScope::Agent => 0,
             MemoryScope::User => 1,
@@ -156,8 +156,8 @@ impl Knowledge {
                 reach(&other) == reach(path) && Some(&other) != ask.supersedes.as_ref()
             };
             if is_fit
-                && let Some((note, stat)) = short_memory(&asker.files, &other).await?
-                && gist(&note.body) == gist(&ask.text)
+                && let Some((note, stat)) = short_memory(&caller.files, &other).await?
+                && normal_form(&note.body) == normal_form(&ask.text)
                 && !(is_fixed && Facts::of(&note.front)?.state == MemoryState::Pending)
             {
                 let draft = Draft {
@@ -174,7 +174,7 @@ impl Knowledge {
 }
 
 fn check(ask: &Remember, files: &Session) -> Result<()> {
-    check_share("importance", ask.importance)?;
+    check_fraction("importance", ask.importance)?;
     if ask.text.len() > TEXT_BYTES_MAX {
         return Err(Error::limit(
             "a memory can have at most 32 KiB; write the rest to a file, and remember the \
@@ -236,8 +236,8 @@ fn is_as_recalled(said: &str, known: &str) -> bool {
             said.trim_start_matches("- "),
             said.trim_start_matches("* "),
         ]
-        .map(gist)
-        .contains(&gist(known)),
+        .map(normal_form)
+        .contains(&normal_form(known)),
     }
 }
 
@@ -255,12 +255,12 @@ async fn short_memory(files: &Session, path: &str) -> Result<Option<(Note, Stat)
     };
     match read.await {
         Err(error) if error.kind() == Kind::InvalidArgument => Ok(None),
-        found => Ok(if_there(found)?.flatten()),
+        found => Ok(if_accessible(found)?.flatten()),
     }
 }
 
 async fn named(files: &Session, path: &str) -> Result<(Draft, RememberOutcome)> {
-    let before = if_there(files.stat(path, At::Latest).await)?;
+    let before = if_accessible(files.stat(path, At::Latest).await)?;
     let outcome = if before.is_some() {
         RememberOutcome::Replaced
     } else {

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::package::Package;
 use super::{SHARED, Tiers};
-use crate::Asker;
-use crate::files::{self, check_name, if_there};
+use crate::Caller;
+use crate::files::{self, check_name, if_accessible};
 use crate::search::LIMIT_MAX;
 
 const DIRECTORY: &str = "/skills/proposed";
@@ -18,7 +18,7 @@ const PENDING: &str = "pending";
 
 /// The content of `proposal.json`. The file's owner is the proposer.
 #[derive(Serialize, Deserialize)]
-struct Standing {
+struct ProposalRecord {
     status: String,
     /// The user on whose behalf the skill was proposed.
     user: Option<String>,
@@ -27,16 +27,16 @@ struct Standing {
     reason: Option<String>,
 }
 
-impl Standing {
+impl ProposalRecord {
     async fn read(files: &Session, id: &str) -> Result<(Self, Stat)> {
         check_name("id", id)?;
         let (text, stat) = files::read(files, &Self::path(id)).await?;
-        let standing = serde_json::from_str(&text).map_err(|why| {
+        let record = serde_json::from_str(&text).map_err(|why| {
             Error::wrong_type("this file is not a valid skill proposal")
                 .with("path", Self::path(id))
                 .with("problem", why)
         })?;
-        Ok((standing, stat))
+        Ok((record, stat))
     }
 
     fn path(id: &str) -> String {
@@ -51,7 +51,7 @@ impl Standing {
         }
     }
 
-    fn told(self, id: &str, by: String) -> SkillProposal {
+    fn into_proposal(self, id: &str, by: String) -> SkillProposal {
         let name = id.rsplit_once('-').map_or(id, |(name, _)| name).to_owned();
         let Self {
             status,
@@ -107,37 +107,34 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
 /// `InvalidArgument` if the skill is invalid, `NotFound` if a dependency is not shared, and the
 /// errors of writing a file.
 #[compile_once]
-pub async fn publish(asker: &Asker, ask: PublishSkill) -> Result<SkillProposal> {
+pub async fn publish(caller: &Caller, ask: PublishSkill) -> Result<SkillProposal> {
     let (files, tiers) = (
-        &asker.files,
-        Tiers::of(&asker.files, ask.workspace.as_deref()),
+        &caller.files,
+        Tiers::of(&caller.files, ask.workspace.as_deref()),
     );
     let mut package = tiers.read(&ask.name, None).await?;
     check_needs(&tiers, &package).await?;
     let id = id_of(&package);
-    if let Some((standing, stat)) = if_there(Standing::read(files, &id).await)? {
-        return Ok(standing.told(&id, stat.owner));
+    if let Some((record, stat)) = if_accessible(ProposalRecord::read(files, &id).await)? {
+        return Ok(record.into_proposal(&id, stat.owner));
     }
     package.path = format!("{DIRECTORY}/{id}/{}", package.name());
-    let standing = Standing {
+    let record = ProposalRecord {
         status: PENDING.into(),
-        user: asker.user.clone(),
+        user: caller.user.clone(),
         comment: ask.comment,
         decided_by: None,
         reason: None,
     };
     files
         .batch(
-            package
-                .writes()
-                .chain([standing.write(&id, None)])
-                .collect(),
+            package.writes().chain([record.write(&id, None)]).collect(),
             Durability::Sync,
         )
         .await?;
     Ok(SkillProposal {
         warnings: package.new_readers(files).await,
-        ..standing.told(&id, files.context().principal.actor())
+        ..record.into_proposal(&id, files.context().principal.actor())
     })
 }
 
@@ -156,8 +153,8 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
         .take(LIMIT_MAX)
     {
         proposals.extend(
-            if_there(Standing::read(files, entry.name()).await)?
-                .map(|(standing, stat)| standing.told(entry.name(), stat.owner)),
+            if_accessible(ProposalRecord::read(files, entry.name()).await)?
+                .map(|(record, stat)| record.into_proposal(entry.name(), stat.owner)),
         );
     }
     Ok(SkillProposals { proposals })
@@ -172,26 +169,26 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
 /// `Conflict` if the proposal is already decided or its files have changed. Also the errors of
 /// writing a file.
 #[compile_once]
-pub async fn decide(asker: &Asker, ask: DecideSkill) -> Result<SkillProposal> {
-    let (files, me) = (&asker.files, asker.files.context().principal.actor());
-    let (mut standing, stat) = Standing::read(files, &ask.id).await?;
-    if standing.status != PENDING {
+pub async fn decide(caller: &Caller, ask: DecideSkill) -> Result<SkillProposal> {
+    let (files, me) = (&caller.files, caller.files.context().principal.actor());
+    let (mut record, stat) = ProposalRecord::read(files, &ask.id).await?;
+    if record.status != PENDING {
         return Err(Error::conflict(
             "this proposal has already been decided; change the skill and publish it again",
         )
-        .with("status", standing.status));
+        .with("status", record.status));
     }
-    let is_own = stat.owner == me || standing.user.is_some() && standing.user == asker.user;
+    let is_own = stat.owner == me || record.user.is_some() && record.user == caller.user;
     if ask.approve && is_own && files.check_administers().await.is_err() {
         return Err(Error::denied(
             "a skill cannot be approved by its proposer, the proposer's user or that \
              user's agents; ask someone else to approve it",
         ));
     }
-    (standing.decided_by, standing.reason) = (Some(me), ask.reason);
-    standing.status = if ask.approve { "approved" } else { "rejected" }.into();
-    let mut steps = vec![standing.write(&ask.id, Some(&stat))];
-    let (mut proposal, mut placed) = (standing.told(&ask.id, stat.owner), Vec::new());
+    (record.decided_by, record.reason) = (Some(me), ask.reason);
+    record.status = if ask.approve { "approved" } else { "rejected" }.into();
+    let mut steps = vec![record.write(&ask.id, Some(&stat))];
+    let (mut proposal, mut placed) = (record.into_proposal(&ask.id, stat.owner), Vec::new());
     if ask.approve {
         let (tiers, package) = (
             Tiers::of(files, None),

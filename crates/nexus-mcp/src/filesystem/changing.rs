@@ -5,7 +5,7 @@ use nexus_kernel::{Error, Kind, Result};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{OnePath, as_node_says, path, told};
+use super::{OnePath, as_nodejs_error, path, text_result};
 use crate::files::etag_after;
 use crate::lookalike;
 use crate::rewrite::{TRIES_MAX, busy};
@@ -24,10 +24,10 @@ pub(super) async fn write(call: &Call<'_>, ask: Write) -> Result<CallToolResult>
     let path = path(call, &ask.path)?;
     for _ in 0..TRIES_MAX {
         let notes = try_write(call, &path, &ask.content).await;
-        if let Some(notes) = notes.map_err(|error| as_node_says(error, "open", &path))? {
+        if let Some(notes) = notes.map_err(|error| as_nodejs_error(error, "open", &path))? {
             let joint = if notes.is_empty() { "" } else { "\n" };
             let notes = notes.trim_start();
-            return Ok(told(format!(
+            return Ok(text_result(format!(
                 "Successfully wrote to {}{joint}{notes}",
                 ask.path
             )));
@@ -88,8 +88,11 @@ pub(super) async fn create_directory(call: &Call<'_>, ask: OnePath) -> Result<Ca
         exist_ok: true
     });
     let made = call.files.call(mkdir).await;
-    made.map_err(|error| as_node_says(error, "mkdir", &path))?;
-    Ok(told(format!("Successfully created directory {}", ask.path)))
+    made.map_err(|error| as_nodejs_error(error, "mkdir", &path))?;
+    Ok(text_result(format!(
+        "Successfully created directory {}",
+        ask.path
+    )))
 }
 
 #[derive(Deserialize)]
@@ -103,10 +106,10 @@ pub(super) async fn rename(call: &Call<'_>, ask: Move) -> Result<CallToolResult>
     let moved = call.files.rename(&from, &to, false).await;
     moved.map_err(|error| match error.kind() {
         Kind::AlreadyExists => Error::already_exists(format!("Destination already exists: {to}")),
-        _ => as_node_says(error, "rename", &format!("{from}' -> '{to}")),
+        _ => as_nodejs_error(error, "rename", &format!("{from}' -> '{to}")),
     })?;
     call.seen.moved(&from, &to);
-    Ok(told(format!(
+    Ok(text_result(format!(
         "Successfully moved {} to {}",
         ask.source, ask.destination
     )))

@@ -8,8 +8,8 @@ use nexus_kernel::{Error, Result};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{as_node_says, path, told};
-use crate::line_ends;
+use super::{as_nodejs_error, path, text_result};
+use crate::line_endings;
 use crate::rewrite::{rewrite, whole_text};
 use crate::tools::Call;
 
@@ -38,7 +38,7 @@ pub(super) async fn edit(call: &Call<'_>, ask: Edits) -> Result<CallToolResult> 
         let old = text.replace("\r\n", "\n");
         let new = edited(&old, &ask.edits)?;
         let difference = difference(&old, &new, &path);
-        Ok((line_ends::restore(text, &new), difference))
+        Ok((line_endings::restore(text, &new), difference))
     };
     let difference = match ask.dry_run {
         true => whole_text(call, &path)
@@ -46,8 +46,8 @@ pub(super) async fn edit(call: &Call<'_>, ask: Edits) -> Result<CallToolResult> 
             .and_then(|file| Ok(change(&file.text)?.1)),
         false => rewrite(call, &path, change).await,
     };
-    Ok(told(
-        difference.map_err(|error| as_node_says(error, "open", &path))?,
+    Ok(text_result(
+        difference.map_err(|error| as_nodejs_error(error, "open", &path))?,
     ))
 }
 

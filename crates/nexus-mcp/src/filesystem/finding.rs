@@ -8,8 +8,8 @@ use rmcp::model::CallToolResult;
 use serde::{Deserialize, Serialize};
 
 use super::listing::{ENTRIES_MAX, entries};
-use super::{path, told};
-use crate::place::names_git;
+use super::{path, text_result};
+use crate::paths::names_git;
 use crate::tools::Call;
 
 #[derive(Serialize)]
@@ -97,7 +97,9 @@ pub(super) async fn tree(call: &Call<'_>, ask: Tree) -> Result<CallToolResult> {
     };
     let nodes = walk.below(&root).await?;
     let json = serde_json::to_string_pretty(&nodes);
-    Ok(told(json.expect("a tree of names is always serialisable")))
+    Ok(text_result(
+        json.expect("a tree of names is always serialisable"),
+    ))
 }
 
 #[derive(Deserialize)]
@@ -125,7 +127,7 @@ pub(super) async fn search(call: &Call<'_>, ask: Search) -> Result<CallToolResul
     let mut found = Vec::new();
     let is_wanted = |path: &str| wanted.matches(relative(path, &root));
     gather(&nodes, &is_wanted, &mut found);
-    Ok(told(match found.is_empty() {
+    Ok(text_result(match found.is_empty() {
         true => "No matches found".to_owned(),
         false => found.join("\n"),
     }))

@@ -9,7 +9,7 @@ use nexus_kernel::{Error, Result, Timestamp};
 use rmcp::model::CallToolResult;
 use serde::Deserialize;
 
-use super::{OnePath, allowed_directories, as_node_says, path, told};
+use super::{OnePath, allowed_directories, as_nodejs_error, path, text_result};
 use crate::tools::Call;
 
 /// The maximum number of entries in one result.
@@ -31,7 +31,7 @@ pub(super) async fn entries(
         details: true
     });
     let found = call.files.entries(listing);
-    let mut found = found.map_err(|error| as_node_says(error, "scandir", path));
+    let mut found = found.map_err(|error| as_nodejs_error(error, "scandir", path));
     let mut entries = Vec::new();
     while let Some(entry) = found.try_next().await? {
         *left = left.checked_sub(1).ok_or_else(|| {
@@ -49,7 +49,7 @@ pub(super) async fn names(call: &Call<'_>, ask: OnePath) -> Result<CallToolResul
     let lines = entries
         .iter()
         .map(|entry| format!("{} {}", mark(entry), entry.name()));
-    Ok(told(lines.collect::<Vec<_>>().join("\n")))
+    Ok(text_result(lines.collect::<Vec<_>>().join("\n")))
 }
 
 fn mark(entry: &DirEntry) -> &'static str {
@@ -107,7 +107,7 @@ pub(super) async fn sizes(call: &Call<'_>, ask: Sizes) -> Result<CallToolResult>
     let files = entries.len() - directories;
     _ = write!(text, "\nTotal: {files} files, {directories} directories");
     _ = write!(text, "\nCombined size: {}", readable(sum));
-    Ok(told(text))
+    Ok(text_result(text))
 }
 
 /// Returns a sort key for English collation: punctuation, then digits, then letters, with lower
@@ -136,7 +136,7 @@ fn readable(size: u64) -> String {
 pub(super) async fn info(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     let stat = call.files.stat(&path).await;
-    let stat = stat.map_err(|error| as_node_says(error, "stat", &path))?;
+    let stat = stat.map_err(|error| as_nodejs_error(error, "stat", &path))?;
     let is_directory = stat.is_dir();
     let lines = [
         ("size", stat.size.to_string()),
@@ -148,7 +148,7 @@ pub(super) async fn info(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult
         ("permissions", format!("{:03o}", stat.mode & 0o777)),
     ];
     let lines = lines.map(|(name, value)| format!("{name}: {value}"));
-    Ok(told(lines.join("\n")))
+    Ok(text_result(lines.join("\n")))
 }
 
 /// Formats a time as JavaScript prints a `Date`.
@@ -163,5 +163,5 @@ pub(super) struct Allowed {}
 
 pub(super) async fn allowed(call: &Call<'_>, _: Allowed) -> Result<CallToolResult> {
     let all = allowed_directories(call).join("\n");
-    Ok(told(format!("Allowed directories:\n{all}")))
+    Ok(text_result(format!("Allowed directories:\n{all}")))
 }

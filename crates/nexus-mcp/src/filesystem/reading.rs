@@ -8,7 +8,7 @@ use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{OnePath, as_node_says, path, told};
+use super::{OnePath, as_nodejs_error, path, text_result};
 use crate::rewrite::whole;
 use crate::text_file::TextFile;
 use crate::tools::Call;
@@ -64,7 +64,7 @@ pub(super) async fn text(call: &Call<'_>, ask: Text) -> Result<CallToolResult> {
             text
         }
     };
-    Ok(told(note + &text))
+    Ok(text_result(note + &text))
 }
 
 struct Fetched {
@@ -76,7 +76,7 @@ struct Fetched {
 
 async fn fetch(call: &Call<'_>, path: &str) -> Result<Fetched> {
     let stat = call.files.stat(path).await;
-    let stat = stat.map_err(|error| as_node_says(error, "open", path))?;
+    let stat = stat.map_err(|error| as_nodejs_error(error, "open", path))?;
     if stat.is_dir() {
         let message = "EISDIR: illegal operation on a directory, read";
         return Err(Error::wrong_type(message));
@@ -145,13 +145,13 @@ pub(super) async fn several(call: &Call<'_>, ask: Several) -> Result<CallToolRes
     for (path, etag) in shown {
         call.seen.is(&path, etag);
     }
-    Ok(told(texts.join("\n---\n")))
+    Ok(text_result(texts.join("\n---\n")))
 }
 
 pub(super) async fn medium(call: &Call<'_>, ask: OnePath) -> Result<CallToolResult> {
     let path = path(call, &ask.path)?;
     let content = whole(call, &path).await;
-    let (bytes, _) = content.map_err(|error| as_node_says(error, "open", &path))?;
+    let (bytes, _) = content.map_err(|error| as_nodejs_error(error, "open", &path))?;
     let name = path.rsplit('/').next().unwrap_or_default();
     let end = name.rsplit_once('.').map(|(_, end)| end.to_lowercase());
     let mime = MEDIA

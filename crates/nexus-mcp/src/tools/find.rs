@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::Call;
 use crate::answer::{Answer, Lines};
-use crate::{lookalike, place};
+use crate::{lookalike, paths};
 
 /// The maximum number of directory entries in one result.
 const ENTRIES: usize = 1_000;
@@ -50,7 +50,7 @@ pub(crate) async fn list(call: &Call<'_>, ask: List) -> Result<Answer> {
     loop {
         let next = page(cursor.clone(), ENTRIES).await?;
         let first_left_out = next.entries.iter().position(|entry| {
-            let is_skipped = ask.recursive && place::is_in_git(&entry.path, &path);
+            let is_skipped = ask.recursive && paths::is_in_git(&entry.path, &path);
             !is_skipped && (lines.count == ENTRIES || !lines.add(&shown(entry)))
         });
         cursor = match first_left_out {
@@ -91,14 +91,14 @@ pub(crate) struct Glob {
 
 pub(crate) async fn glob(call: &Call<'_>, ask: Glob) -> Result<Answer> {
     let directory = call.optional_path(ask.path.as_deref())?;
-    let (path, pattern) = place::search_base(&call.files, directory, &ask.pattern, false);
-    let as_path = place::absolute(&pattern, &path);
-    let skips_git = !place::names_git(&as_path);
+    let (path, pattern) = paths::search_base(&call.files, directory, &ask.pattern, false);
+    let as_path = paths::absolute(&pattern, &path);
+    let skips_git = !paths::names_git(&as_path);
     let query = ask!(GlobQuery { pattern, path });
     let mut found: Vec<DirEntry> = Vec::new();
     let mut entries = call.files.stream(query).await?;
     while let Some(entry) = entries.try_next().await? {
-        if skips_git && place::names_git(&entry.path) {
+        if skips_git && paths::names_git(&entry.path) {
             continue;
         }
         if found.len() == FOUND_MAX {
@@ -156,7 +156,7 @@ pub(crate) struct Grep {
 pub(crate) async fn grep(call: &Call<'_>, ask: Grep) -> Result<Answer> {
     let directory = call.optional_path(ask.path.as_deref())?;
     let glob = ask.glob.as_deref().unwrap_or_default();
-    let (path, glob) = place::search_base(&call.files, directory, glob, !glob.contains('/'));
+    let (path, glob) = paths::search_base(&call.files, directory, glob, !glob.contains('/'));
     let query = ask!(GrepQuery {
         pattern: ask.pattern,
         path,

@@ -21,14 +21,14 @@ const QUERY_WITHIN: Duration = Duration::from_secs(5);
 type Open = dyn Fn() -> BoxFuture<'static, Result<Arc<dyn Embedder>>> + Send + Sync;
 
 /// An [`Embedder`] that is opened on first use. If opening fails, the next use tries again.
-pub struct Meanings {
+pub struct LazyEmbedder {
     open: Box<Open>,
     embedder: OnceCell<Arc<dyn Embedder>>,
     failure: Mutex<Option<(Instant, String)>>,
 }
 
 #[compile_once]
-impl Meanings {
+impl LazyEmbedder {
     /// Creates a lazy embedder, without calling `open`.
     pub fn new(
         open: impl Fn() -> BoxFuture<'static, Result<Arc<dyn Embedder>>> + Send + Sync + 'static,

@@ -6,24 +6,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use nexus_kernel::{Error, Result};
 
 /// A memory budget, which counts the bytes that are still free.
-pub(crate) struct Room(AtomicU64);
+pub(crate) struct MemoryBudget(AtomicU64);
 
 /// Bytes reserved from a budget. They are released when the reservation is dropped.
-pub(crate) struct Taken(Arc<Room>, u64);
+pub(crate) struct Reservation(Arc<MemoryBudget>, u64);
 
-impl Room {
+impl MemoryBudget {
     pub(crate) fn new(bytes: u64) -> Self {
         Self(bytes.into())
     }
 
-    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Taken> {
+    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Reservation> {
         let bytes = bytes as u64;
         match self
             .0
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| {
                 free.checked_sub(bytes)
             }) {
-            Ok(_) => Ok(Taken(Arc::clone(self), bytes)),
+            Ok(_) => Ok(Reservation(Arc::clone(self), bytes)),
             Err(_) => Err(Error::limit(
                 "the index is full; raise the setting `search.memory` or add to `search.skip`, and restart the node",
             )),
@@ -31,13 +31,13 @@ impl Room {
     }
 }
 
-impl Taken {
-    pub(crate) fn room(&self) -> &Arc<Room> {
+impl Reservation {
+    pub(crate) fn room(&self) -> &Arc<MemoryBudget> {
         &self.0
     }
 }
 
-impl Drop for Taken {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.0.0.fetch_add(self.1, Ordering::Relaxed);
     }

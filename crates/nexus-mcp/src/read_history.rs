@@ -16,7 +16,7 @@ use quick_cache::sync::Cache;
 const PATHS_MAX: usize = 10_000;
 
 /// The read history of one client: the content that it knows at each path.
-pub(crate) struct Seen {
+pub(crate) struct ReadHistory {
     paths: Cache<String, Known>,
     /// Whether the client may have received an etag without the matching content.
     distrusts_etags: AtomicBool,
@@ -55,7 +55,7 @@ impl Known {
     }
 }
 
-impl Default for Seen {
+impl Default for ReadHistory {
     fn default() -> Self {
         Self {
             paths: Cache::new(PATHS_MAX),
@@ -64,7 +64,7 @@ impl Default for Seen {
     }
 }
 
-impl Seen {
+impl ReadHistory {
     /// Returns the etag on which a write is based, or `None` if the file must be read first.
     pub(crate) fn of(&self, path: &str) -> Option<Etag> {
         self.paths

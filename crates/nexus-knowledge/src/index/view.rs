@@ -11,20 +11,20 @@ use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 use super::catalog::{Catalog, Directory, Edit, File, Files};
 use super::{Content, Index, Read};
-use crate::files::if_there;
+use crate::files::if_accessible;
 
 /// The files that one caller may read. A view holds the catalog's read lock, so the catalog cannot
 /// change while the view exists.
-pub(crate) struct Sight {
+pub(crate) struct View {
     /// Declared before `catalog`, so that it is dropped before the lock is released.
-    pub shelves: Vec<Shelf>,
+    pub directory_views: Vec<DirectoryView>,
     /// The reasons why any result from this view is incomplete.
     pub missing: Vec<String>,
     catalog: OwnedRwLockReadGuard<Catalog>,
 }
 
 /// The visible files of one directory.
-pub(crate) struct Shelf {
+pub(crate) struct DirectoryView {
     files: Arc<Files>,
     /// Whether each file is visible, or `None` if all are.
     seen: Option<Vec<bool>>,
@@ -32,19 +32,19 @@ pub(crate) struct Shelf {
 
 /// A file in a view.
 #[derive(Clone, Copy)]
-pub(crate) struct Seen<'s> {
-    pub shelf: &'s Shelf,
+pub(crate) struct VisibleFile<'s> {
+    pub directory_view: &'s DirectoryView,
     pub name: &'s str,
     pub file: &'s File,
 }
 
-impl Sight {
+impl View {
     pub(crate) fn revision(&self) -> Revision {
         self.catalog.revision
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = Seen<'_>> {
-        self.shelves.iter().flat_map(Shelf::files)
+    pub(crate) fn files(&self) -> impl Iterator<Item = VisibleFile<'_>> {
+        self.directory_views.iter().flat_map(DirectoryView::files)
     }
 
     pub(super) fn unfinished(&self, with_vectors: bool) -> Vec<Arc<Content>> {
@@ -56,7 +56,7 @@ impl Sight {
     }
 }
 
-impl Shelf {
+impl DirectoryView {
     /// Returns the directory's path, which is empty for the root.
     pub(crate) fn directory(&self) -> &str {
         &self.files.directory
@@ -67,20 +67,20 @@ impl Shelf {
         self.files.by_name.len()
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = Seen<'_>> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = VisibleFile<'_>> {
         let all = self.files.by_name.iter().enumerate();
         let seen = all.filter(|(number, _)| self.seen.as_ref().is_none_or(|seen| seen[*number]));
-        seen.map(|(_, (name, file))| Seen {
-            shelf: self,
+        seen.map(|(_, (name, file))| VisibleFile {
+            directory_view: self,
             name,
             file,
         })
     }
 }
 
-impl<'s> Seen<'s> {
+impl<'s> VisibleFile<'s> {
     pub(crate) fn path(&self) -> String {
-        format!("{}/{}", self.shelf.directory(), self.name)
+        format!("{}/{}", self.directory_view.directory(), self.name)
     }
 
     pub(crate) fn candidate(&self, read: &'s Read, weight: f32) -> Candidate<'s> {
@@ -96,10 +96,10 @@ impl<'s> Seen<'s> {
 impl Index {
     /// Returns the caller's view of the current catalog. The catalog may lag slightly, but current
     /// permissions apply. Paths that do not exist are skipped.
-    pub(super) async fn sight(&self, files: &Session, paths: &[String]) -> Result<Sight> {
+    pub(super) async fn view(&self, files: &Session, paths: &[String]) -> Result<View> {
         let mut places = Vec::new();
         for path in paths {
-            places.extend(if_there(files.locate(path, At::Latest).await)?);
+            places.extend(if_accessible(files.locate(path, At::Latest).await)?);
         }
         let catalog = Arc::clone(&self.catalog).read_owned().await;
         let mut missing = Vec::from_iter(catalog.lack.clone());
@@ -121,8 +121,8 @@ impl Index {
                     format!("{path} is excluded by the setting `search.skip`; use grep")
                 }),
         );
-        let mut sight = Sight {
-            shelves: Vec::new(),
+        let mut view = View {
+            directory_views: Vec::new(),
             missing,
             catalog,
         };
@@ -134,20 +134,27 @@ impl Index {
                 below(&path, top).is_some_and(|rest| other < number || !rest.is_empty())
             };
             if !tops.iter().enumerate().any(covers) {
-                shelve(files, &sight.catalog, &path, inodes, &mut sight.shelves).await?;
+                add_visible(
+                    files,
+                    &view.catalog,
+                    &path,
+                    inodes,
+                    &mut view.directory_views,
+                )
+                .await?;
             }
         }
-        Ok(sight)
+        Ok(view)
     }
 
     /// Returns a view of a past revision. It builds a temporary catalog from what the caller can
     /// list at that revision.
-    pub(super) async fn sight_of_the_past(
+    pub(super) async fn view_at_revision(
         &self,
         files: &Session,
         paths: &[String],
         revision: Revision,
-    ) -> Result<Sight> {
+    ) -> Result<View> {
         let (at, mut catalog) = (At::Revision(revision), Catalog::as_of(revision));
         let mut add = |path: String, stat: &Stat| -> Result<()> {
             if let Some(etag) = stat
@@ -155,7 +162,7 @@ impl Index {
                 .filter(|_| stat.kind == FileKind::File && !self.skips(&path))
             {
                 let file = self.file(
-                    &self.means.room_for_the_past,
+                    &self.dependencies.history_budget,
                     &path,
                     revision,
                     NamedFile {
@@ -192,10 +199,10 @@ impl Index {
             }
             add(path, &stat)?;
         }
-        let mut shelves = Vec::new();
-        shelve_all(&catalog.root, &mut shelves);
-        Ok(Sight {
-            shelves,
+        let mut directory_views = Vec::new();
+        add_subtree(&catalog.root, &mut directory_views);
+        Ok(View {
+            directory_views,
             missing: Vec::new(),
             catalog: Arc::new(RwLock::new(catalog)).read_owned().await,
         })
@@ -204,18 +211,18 @@ impl Index {
 
 /// Adds the visible files at or below `path`, without descending into directories that are hidden
 /// from the caller.
-async fn shelve(
+async fn add_visible(
     files: &Session,
     catalog: &Catalog,
     path: &str,
     inodes: Vec<u64>,
-    shelves: &mut Vec<Shelf>,
+    directory_views: &mut Vec<DirectoryView>,
 ) -> Result<()> {
     let is_there = |ino: u64| inodes.last() == Some(&ino);
     let Some(top) = catalog.directory(path).filter(|top| is_there(top.ino)) else {
         let (above, name) = path.rsplit_once('/').unwrap_or_default();
-        shelves.extend(catalog.directory(above).map(|above| {
-            Shelf {
+        directory_views.extend(catalog.directory(above).map(|above| {
+            DirectoryView {
                 seen: Some(
                     above
                         .files
@@ -237,7 +244,7 @@ async fn shelve(
             inodes: &inodes,
         };
         if files.sees_all_below(target).await {
-            shelve_all(directory, shelves);
+            add_subtree(directory, directory_views);
             continue;
         }
         let inner = directory
@@ -262,7 +269,7 @@ async fn shelve(
                 .rev()
                 .map(|(_, inner)| (inner, [&inodes[..], &[inner.ino]].concat())),
         );
-        shelves.push(Shelf {
+        directory_views.push(DirectoryView {
             files: Arc::clone(&directory.files),
             seen: Some(seen),
         });
@@ -270,10 +277,10 @@ async fn shelve(
     Ok(())
 }
 
-fn shelve_all(top: &Directory, shelves: &mut Vec<Shelf>) {
+fn add_subtree(top: &Directory, directory_views: &mut Vec<DirectoryView>) {
     let mut open = vec![top];
     while let Some(directory) = open.pop() {
-        shelves.push(Shelf {
+        directory_views.push(DirectoryView {
             files: Arc::clone(&directory.files),
             seen: None,
         });

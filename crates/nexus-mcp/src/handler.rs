@@ -22,26 +22,26 @@ use crate::conversations::Conversations;
 use crate::files::Files;
 use crate::operations::Operations;
 use crate::profile::Profile;
-use crate::resources::told;
-use crate::seen::Seen;
+use crate::read_history::ReadHistory;
+use crate::resources::protocol_error;
 use crate::tools::Call;
 use crate::watching::{self, WATCHED_MAX, Watched};
 use crate::{WorkflowTool, lookalike, prompts, resources, schema, skills, workflows};
 
 /// The handler of one MCP connection or, with a stateless protocol version, of one request.
-pub struct Door {
+pub struct Handler {
     dispatcher: Arc<dyn Dispatcher>,
     profile: Profile,
     operations: Option<Arc<dyn Operations>>,
-    seen: Arc<Seen>,
+    seen: Arc<ReadHistory>,
     watched: Watched,
     conversations: Arc<Conversations>,
 }
 
-impl Door {
+impl Handler {
     /// Returns a factory that creates a handler for each MCP connection, up to `sessions_max` at a
     /// time.
-    pub(crate) fn opener(
+    pub(crate) fn factory(
         dispatcher: Arc<dyn Dispatcher>,
         profile: Profile,
         operations: Option<Arc<dyn Operations>>,
@@ -70,7 +70,7 @@ impl Door {
         let seen = self
             .conversations
             .of(context, &parts.headers, self.profile, &self.seen)
-            .map_err(told)?;
+            .map_err(protocol_error)?;
         Ok(Call {
             files: self.files(request)?,
             has_session: seen.is_some(),
@@ -105,7 +105,7 @@ fn caller(request: &RequestContext<RoleServer>) -> Result<(&Parts, &Context), Er
         .ok_or_else(|| ErrorData::invalid_request("the request does not identify its caller", None))
 }
 
-impl ServerHandler for Door {
+impl ServerHandler for Handler {
     fn get_info(&self) -> ServerConfig {
         let capabilities = ServerCapabilities::builder()
             .enable_tools()
@@ -204,7 +204,7 @@ impl ServerHandler for Door {
             let message = format!("there is no prompt {}; see prompts/list", request.name);
             ErrorData::invalid_params(message, None)
         })?;
-        question.map(Into::into).map_err(told)
+        question.map(Into::into).map_err(protocol_error)
     }
 
     async fn list_resource_templates(
@@ -227,9 +227,9 @@ impl ServerHandler for Door {
             true => (skills::path(&call, uri).await, u64::MAX),
             false => (resources::path(uri), resources::BYTES_MAX),
         };
-        let path = path.map_err(told)?;
+        let path = path.map_err(protocol_error)?;
         let contents = resources::read(&call.files, uri, &path, bytes_max).await;
-        contents.map(Into::into).map_err(told)
+        contents.map(Into::into).map_err(protocol_error)
     }
 
     async fn list_skills(
@@ -239,7 +239,7 @@ impl ServerHandler for Door {
     ) -> Result<ListSkillsResult, ErrorData> {
         let after = page.and_then(|page| page.cursor).unwrap_or_default();
         let call = self.call(&context)?;
-        skills::list(&call, &after).await.map_err(told)
+        skills::list(&call, &after).await.map_err(protocol_error)
     }
 
     async fn get_skill(
@@ -248,7 +248,9 @@ impl ServerHandler for Door {
         context: RequestContext<RoleServer>,
     ) -> Result<GetSkillResult, ErrorData> {
         let call = self.call(&context)?;
-        skills::get(&call, &request.uri).await.map_err(told)
+        skills::get(&call, &request.uri)
+            .await
+            .map_err(protocol_error)
     }
 
     async fn subscribe(
@@ -258,7 +260,7 @@ impl ServerHandler for Door {
     ) -> Result<(), ErrorData> {
         let files = self.files(&context)?;
         let watched = self.watched.add(&files, request.uri, context.peer);
-        watched.await.map_err(told)
+        watched.await.map_err(protocol_error)
     }
 
     async fn unsubscribe(
@@ -282,6 +284,8 @@ impl ServerHandler for Door {
 
     async fn listen(&self, call: SubscriptionContext) -> Result<(), ErrorData> {
         let files = self.files(call.request_context())?;
-        watching::listen(&files, &call).await.map_err(told)
+        watching::listen(&files, &call)
+            .await
+            .map_err(protocol_error)
     }
 }

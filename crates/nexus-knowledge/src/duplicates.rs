@@ -11,8 +11,8 @@ const IDLE: [&str; 9] = [
 
 /// Returns a normal form that is equal for texts that differ only in white space, filler words, the
 /// case of words, and punctuation after a word.
-pub(crate) fn gist(text: &str) -> String {
-    let mut gist = String::new();
+pub(crate) fn normal_form(text: &str) -> String {
+    let mut normal_form = String::new();
     for (number, token) in text.split_whitespace().enumerate() {
         let bare = token.trim_end_matches(['.', ',', ';', '!', '。']);
         let word = if bare.ends_with(char::is_alphanumeric) {
@@ -30,11 +30,11 @@ pub(crate) fn gist(text: &str) -> String {
             word.to_owned()
         };
         if !IDLE.contains(&word.as_str()) {
-            gist += &word;
-            gist.push(' ');
+            normal_form += &word;
+            normal_form.push(' ');
         }
     }
-    gist
+    normal_form
 }
 
 /// Returns the text with single spaces between its words.
@@ -44,19 +44,19 @@ pub(crate) fn one_line(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::gist;
+    use super::normal_form;
 
     #[test]
     fn only_what_says_nothing_new_is_the_same() {
         assert_eq!(
-            gist("The user prefers tabs, always."),
-            gist("user really prefers\n TABS always!")
+            normal_form("The user prefers tabs, always."),
+            normal_form("user really prefers\n TABS always!")
         );
         let pairs = "port 8080|port 8081; Ada likes tea|Ada never likes tea; Ada owes Bob|Bob owes Ada; in C|in C++; at 5|at -5; x = 5|x != 5; \
                      use plan A|use the plan; rm -rf ./build|rm -rf /build; cd ..|cd .; Tests ✅|Tests ❌; branch -d|branch -D; read .env|read env; \
                      10 Mb|10 MB; Bob is blocking|Bob is blocked; table user|table users";
         for (one, other) in pairs.split("; ").filter_map(|pair| pair.split_once('|')) {
-            assert_ne!(gist(one), gist(other));
+            assert_ne!(normal_form(one), normal_form(other));
         }
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn owner(context: &Context) -> String {
 
 /// A map whose entries each have an owner. An entry counts as busy while a clone of its value
 /// exists.
-pub(crate) struct Shares<K, V> {
+pub(crate) struct FairMap<K, V> {
     entries: HashMap<K, Entry<V>>,
     /// A counter that orders the entries by their last use.
     uses: u64,
@@ -31,7 +31,7 @@ struct Entry<V> {
     value: Arc<V>,
 }
 
-impl<K, V> Default for Shares<K, V> {
+impl<K, V> Default for FairMap<K, V> {
     fn default() -> Self {
         Self {
             entries: HashMap::new(),
@@ -40,7 +40,7 @@ impl<K, V> Default for Shares<K, V> {
     }
 }
 
-impl<K: Clone + Eq + Hash, V: Default> Shares<K, V> {
+impl<K: Clone + Eq + Hash, V: Default> FairMap<K, V> {
     /// Returns an entry's value and marks it as used.
     pub(crate) fn get(&mut self, key: &K) -> Option<Arc<V>> {
         let entry = self.entries.get_mut(key)?;
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn the_largest_owner_loses_its_least_recently_used_idle_entry() {
-        let mut shares = Shares::<&str, ()>::default();
+        let mut shares = FairMap::<&str, ()>::default();
         shares.insert("ann's", "ann".into());
         let _busy = shares.insert("busy", "bob".into());
         for key in ["used", "abandoned", "new"] {
