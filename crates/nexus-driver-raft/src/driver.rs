@@ -17,7 +17,7 @@ use crate::following::Following;
 use crate::group::Role;
 use crate::host::Host;
 use crate::leadership::Leadership;
-use crate::peers::doors::Doors;
+use crate::peers::client_router::ClientRouter;
 use crate::peers::links::Links;
 use crate::peers::port::Port;
 use crate::peers::{Connection, Dialer, listen};
@@ -29,7 +29,7 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 #[derive(nexus_macros::SendSync)]
 pub struct Cluster {
     host: Host,
-    doors: Arc<Doors>,
+    client_router: Arc<ClientRouter>,
     tasks: Mutex<Tasks>,
 }
 
@@ -64,18 +64,18 @@ impl Cluster {
             tuning,
         )
         .await?;
-        let doors = Arc::new(Doors::new(dialer, host.root.role.clone()));
+        let client_router = Arc::new(ClientRouter::new(dialer, host.root.role.clone()));
         let port = Port {
             host: host.clone(),
             credentials,
-            doors: Arc::clone(&doors),
+            client_router: Arc::clone(&client_router),
             clock,
         };
         tasks.spawn(port.serve(listener));
         tasks.spawn(async move { Err(removal.recv().await.unwrap_or_else(stopped)) });
         Ok(Self {
             host,
-            doors,
+            client_router,
             tasks: Mutex::new(tasks),
         })
     }
@@ -142,7 +142,7 @@ impl Cluster {
     /// Returns whether this member can serve a new client as a [follower](Self::follow). If there
     /// is no leader, it waits up to `patience` for an election.
     pub async fn follows(&self, patience: Duration) -> bool {
-        if self.host.is_witness || self.doors.is_drained() {
+        if self.host.is_witness || self.client_router.is_drained() {
             return false;
         }
         let mut role = self.host.root.role.clone();
@@ -172,7 +172,7 @@ impl Cluster {
     /// stops when the stream is dropped. A leader calls this once it is ready to serve.
     #[must_use]
     pub fn clients(&self) -> BoxStream<'static, Box<dyn Connection>> {
-        let mut clients = self.doors.open();
+        let mut clients = self.client_router.open();
         stream::poll_fn(move |context| clients.poll_recv(context)).boxed()
     }
 
@@ -184,7 +184,7 @@ impl Cluster {
     /// `Unavailable`, together with the unread connection, if this member is drained or there is no
     /// leader for five seconds.
     pub async fn pass_on<C: Connection>(&self, client: C) -> Result<(), (C, Error)> {
-        self.doors.pass_on(client).await
+        self.client_router.pass_on(client).await
     }
 
     /// Waits until this member can no longer run, because a store has failed or the member was

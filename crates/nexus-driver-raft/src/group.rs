@@ -14,7 +14,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS, Tuning};
 use crate::error::unreadable;
 use crate::log::Write;
-use crate::network::{Letter, Network, SnapshotParts};
+use crate::network::{Envelope, Network, SnapshotParts};
 use crate::state::View;
 use crate::wire::{Head, Member, Membership, shown};
 
@@ -22,19 +22,19 @@ mod alignment;
 mod catching_up;
 mod checks;
 mod entries;
-mod following;
 mod leading;
 mod logger;
 mod members;
+mod non_root;
 mod reads;
 mod ready;
 
 pub(crate) use alignment::Goal;
 use catching_up::CatchingUp;
 use entries::Entries;
-pub(crate) use following::Root;
 use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
+pub(crate) use non_root::Root;
 pub(crate) use reads::{Confirmed, Proof};
 
 /// This member's view of which member is the leader.
@@ -64,7 +64,7 @@ pub(crate) enum Task {
 }
 
 /// The channels and shared handles through which a group communicates.
-pub(crate) struct Outlets {
+pub(crate) struct GroupChannels {
     pub(crate) zone: Arc<str>,
     /// The state of the root zone's group. `None` in the root zone itself.
     pub(crate) root: Option<Root>,
@@ -81,7 +81,7 @@ pub(crate) struct Outlets {
 
 pub(crate) struct Group {
     raw: RawNode<Entries>,
-    out: Outlets,
+    out: GroupChannels,
     tuning: Tuning,
     ticks: u64,
     /// The tick at which each member was last heard from.
@@ -117,7 +117,7 @@ pub(crate) struct Group {
     checked: Option<(u64, u64, Arc<dyn MetastoreSnapshot>)>,
     /// The tick at which a quarantined member stops.
     stops_at: Option<u64>,
-    rest: following::Rest,
+    rest: non_root::IdleState,
 }
 
 impl Group {
@@ -125,7 +125,7 @@ impl Group {
     pub(crate) fn new(
         (mut head, entries): (Head, Vec<Entry>),
         (applied, rows): (u64, Arc<dyn Metastore>),
-        out: Outlets,
+        out: GroupChannels,
         tuning: Tuning,
     ) -> Result<Self> {
         if applied > head.compacted_index + entries.len() as u64 {
@@ -178,7 +178,7 @@ impl Group {
             offers: 0,
             checked: None,
             stops_at: None,
-            rest: following::Rest::default(),
+            rest: non_root::IdleState::default(),
         };
         if group.out.root.is_none() && group.members().voters().eq([config.id]) {
             logger::ignored(group.raw.campaign());
@@ -220,7 +220,7 @@ impl Group {
     /// Requests a view of the local rows. A witness drops `reply`.
     pub(crate) fn view(&self, reply: oneshot::Sender<Arc<View>>) {
         if !self.is_witness() {
-            self.tell_state(Task::View(reply));
+            self.send_to_state(Task::View(reply));
         }
     }
 
@@ -233,7 +233,7 @@ impl Group {
         self.raw.raft.raft_log.applied
     }
 
-    fn tell_state(&self, task: Task) {
+    fn send_to_state(&self, task: Task) {
         // Sending fails only if the task has failed, which stops the replica.
         let _ = self.out.state.send(task);
     }
@@ -241,7 +241,7 @@ impl Group {
     pub(crate) fn tick(&mut self) {
         self.ticks += 1;
         self.resign_if_stalled();
-        self.let_checked_go();
+        self.expire_checked();
         self.rest.is_stirred = false;
         if self.is_switching() {
             return;
@@ -269,7 +269,7 @@ impl Group {
         let timeout = least + usize::from(draw.as_bytes()[0]) % ELECTION_TICKS;
         self.raw.raft.set_randomized_election_timeout(timeout);
         self.raw.tick();
-        self.see_off();
+        self.finish_removal();
         if self.declines() && self.serves() {
             // An error means that no other member can lead yet.
             drop(self.hand_over(None));
@@ -315,8 +315,8 @@ impl Group {
     ///
     /// `PermissionDenied` if the sender was removed from the cluster. The error must be returned to
     /// the sender.
-    pub(crate) fn receive(&mut self, letter: Letter, address: String) -> Result<()> {
-        let message = letter.message;
+    pub(crate) fn receive(&mut self, envelope: Envelope, address: String) -> Result<()> {
+        let message = envelope.message;
         if self.members().removed.contains(&message.from) {
             return Err(Error::denied(
                 "this node was removed from its cluster; empty its data folder before \
@@ -329,8 +329,8 @@ impl Group {
         }
         let id = message.from;
         self.heard.insert(id, self.ticks);
-        self.kept_by_all = self.kept_by_all.max(letter.kept_by_all);
-        if letter.declines {
+        self.kept_by_all = self.kept_by_all.max(envelope.kept_by_all);
+        if envelope.declines {
             self.declining.insert(id);
         } else {
             self.declining.remove(&id);
@@ -349,9 +349,11 @@ impl Group {
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
             MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
-            MessageType::MsgHup => self.stand(),
-            MessageType::MsgReadIndex => self.take_question(message),
-            MessageType::MsgReadIndexResp if message.reject => self.take_refusal(&message),
+            MessageType::MsgHup => self.campaign_if_safe(),
+            MessageType::MsgReadIndex => self.handle_read_index(message),
+            MessageType::MsgReadIndexResp if message.reject => {
+                self.handle_read_index_rejection(&message)
+            }
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
                 if self.may_have_promised(&message) => {}
             _ => logger::ignored(self.raw.step(message)),
@@ -384,7 +386,7 @@ impl Group {
         let is_awaited = log.bytes() < 4 * kept && self.has_laggard();
         if is_long && !is_awaited && !self.is_syncing {
             self.is_syncing = true;
-            self.tell_state(Task::Sync);
+            self.send_to_state(Task::Sync);
         }
     }
 

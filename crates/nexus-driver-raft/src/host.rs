@@ -16,16 +16,16 @@ use crate::error::{not_leading, stopped};
 use crate::following::Following;
 use crate::group::Role;
 use crate::leadership::Leadership;
-use crate::network::{Letter, Network, SnapshotParts};
+use crate::network::{Envelope, Network, SnapshotParts};
 use crate::replica::{Replica, Tasks};
 use crate::state::{blob_names, read_blob, revision_of};
 use crate::wire::{BlobName, Listing};
 
 mod checking;
-mod keeper;
-mod steward;
+mod reconcile;
+mod zone_worker;
 
-use keeper::Errand;
+use zone_worker::ZoneRequest;
 
 /// How many times a member tries to become a zone's leader. It waits `FIRST_TRY` for the first
 /// attempt, and half of `FIRST_TRY` longer for each further attempt.
@@ -40,7 +40,7 @@ pub(crate) struct Host {
     id: u64,
     pub(crate) is_witness: bool,
     tuning: Tuning,
-    errands: mpsc::UnboundedSender<(Arc<str>, Errand)>,
+    zone_requests: mpsc::UnboundedSender<(Arc<str>, ZoneRequest)>,
 }
 
 impl Host {
@@ -55,15 +55,15 @@ impl Host {
         let (id, is_witness) = root
             .ask(|group| Ok((group.id(), group.is_witness())))
             .await?;
-        let (errands, inbox) = mpsc::unbounded_channel();
+        let (zone_requests, inbox) = mpsc::unbounded_channel();
         let host = Self {
             root,
             id,
             is_witness,
             tuning,
-            errands,
+            zone_requests,
         };
-        tasks.spawn(keeper::keep_all(host.clone(), inbox));
+        tasks.spawn(zone_worker::dispatch_requests(host.clone(), inbox));
         tasks.spawn(host.clone().align_zones());
         tasks.spawn(host.clone().wake_uneven());
         tasks.spawn(host.clone().erase_unlisted());
@@ -92,23 +92,23 @@ impl Host {
     }
 
     /// Sends a request to a zone's task. The id is validated because it becomes a folder name.
-    fn send(&self, zone: &str, errand: Errand) -> Result<()> {
+    fn send(&self, zone: &str, zone_request: ZoneRequest) -> Result<()> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         if !(1..=ID_BYTES_MAX).contains(&zone.len()) || !zone.bytes().all(is_plain) {
             return Err(Error::invalid("invalid zone id").with("zone", zone.escape_debug()));
         }
-        self.errands
-            .send((zone.into(), errand))
+        self.zone_requests
+            .send((zone.into(), zone_request))
             .map_err(|_| stopped())
     }
 
     async fn ask<T>(
         &self,
         zone: &str,
-        errand: fn(oneshot::Sender<Result<T>>) -> Errand,
+        zone_request: fn(oneshot::Sender<Result<T>>) -> ZoneRequest,
     ) -> Result<T> {
         let (reply, answer) = oneshot::channel();
-        self.send(zone, errand(reply))?;
+        self.send(zone, zone_request(reply))?;
         answer.await.unwrap_or_else(|_| Err(stopped()))
     }
 
@@ -116,28 +116,28 @@ impl Host {
     pub(crate) async fn replica(&self, zone: &str) -> Result<Replica> {
         match zone {
             ROOT => Ok(self.root.clone()),
-            _ => self.ask(zone, Errand::Hold).await,
+            _ => self.ask(zone, ZoneRequest::Hold).await,
         }
     }
 
     /// Creates the Raft group of a zone that the root zone lists and that no member has yet.
     pub(crate) async fn found(&self, zone: &str) -> Result<()> {
-        self.ask(zone, Errand::Found).await
+        self.ask(zone, ZoneRequest::Found).await
     }
 
     /// Deletes this member's copy of a zone that the root zone no longer lists. The other members
     /// detect the removal themselves.
     pub(crate) async fn erase(&self, zone: &str) -> Result<()> {
-        self.ask(zone, Errand::Erase).await
+        self.ask(zone, ZoneRequest::Erase).await
     }
 
-    /// Makes this member the leader of `zone`. With `lends`, the result will serve clients, and
+    /// Makes this member the leader of `zone`. With `for_clients`, the result will serve clients, and
     /// gets a term in which no other caller has served them.
     pub(crate) async fn lead(
         &self,
         root: &Leadership,
         zone: &str,
-        lends: bool,
+        for_clients: bool,
     ) -> Result<Leadership> {
         if zone == ROOT {
             return Ok(root.clone());
@@ -146,7 +146,7 @@ impl Host {
             let replica = self.replica(zone).await?;
             for round in 0..TRIES_MAX {
                 let has_won = Arc::clone(&replica.has_won).notified_owned();
-                let term = replica.ask(move |group| Ok(group.seek_to_lead(round, lends)));
+                let term = replica.ask(move |group| Ok(group.seek_to_lead(round, for_clients)));
                 if let Some(term) = term.await? {
                     return Ok(Leadership { replica, term });
                 }
@@ -171,10 +171,14 @@ impl Host {
     ///
     /// `PermissionDenied` if the sender was removed from the cluster. The error must be returned to
     /// the sender.
-    pub(crate) async fn receive(&self, letter: Letter, address: String) -> Result<()> {
-        match &*letter.zone.clone() {
-            ROOT => self.root.ask(|group| group.receive(letter, address)).await,
-            zone => self.send(zone, Errand::Deliver(Box::new(letter), address)),
+    pub(crate) async fn receive(&self, envelope: Envelope, address: String) -> Result<()> {
+        match &*envelope.zone.clone() {
+            ROOT => {
+                self.root
+                    .ask(|group| group.receive(envelope, address))
+                    .await
+            }
+            zone => self.send(zone, ZoneRequest::Deliver(Box::new(envelope), address)),
         }
     }
 

@@ -16,7 +16,7 @@ pub(crate) type SnapshotParts = BoxStream<'static, Result<SnapshotPart>>;
 /// A Raft message with its zone and the sender's status. It is a
 /// [`Delivery`](crate::wire::Delivery) without the sender's address.
 #[derive(Clone)]
-pub(crate) struct Letter {
+pub(crate) struct Envelope {
     pub(crate) zone: Arc<str>,
     pub(crate) message: Message,
     pub(crate) declines: bool,
@@ -26,7 +26,7 @@ pub(crate) struct Letter {
 #[async_trait]
 pub(crate) trait Network: Send + Sync + 'static {
     /// Sends a message without blocking. The message may be lost, delayed or duplicated.
-    fn send(&self, to: &Member, letter: Letter);
+    fn send(&self, to: &Member, envelope: Envelope);
 
     async fn snapshot(&self, from: &Member, zone: &str) -> Result<SnapshotParts>;
 

@@ -18,7 +18,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::credentials::{PEERS, name_of};
 use crate::wire::zone_transport_service_client::ZoneTransportServiceClient;
 
-pub(crate) mod doors;
+pub(crate) mod client_router;
 pub(crate) mod links;
 pub(crate) mod port;
 

@@ -101,14 +101,14 @@ impl Recovery {
     /// Any error from the stores.
     pub async fn apply(self, disk: &dyn Disk) -> Result<()> {
         for zone in self.zones.iter().rev() {
-            go_on_alone(disk, &zone.id).await?;
+            force_single_member(disk, &zone.id).await?;
             disk.close(&zone.id).await?;
         }
         Ok(())
     }
 }
 
-async fn go_on_alone(disk: &dyn Disk, zone: &str) -> Result<()> {
+async fn force_single_member(disk: &dyn Disk, zone: &str) -> Result<()> {
     let (mut log, mut head, entries) = Log::open(disk.log(), zone).await?;
     let mut state = State::open(disk.open(zone).await?, &head).await?;
     for entry in entries {
@@ -120,7 +120,7 @@ async fn go_on_alone(disk: &dyn Disk, zone: &str) -> Result<()> {
                 .await?;
         }
     }
-    head.revision = state.leap(REVISIONS_LEFT_OUT).await?;
+    head.revision = state.skip_revisions(REVISIONS_LEFT_OUT).await?;
     head.generation += 1;
     head.commit = head.compacted_index;
     let (id, membership) = (head.id, head.membership.get_or_insert_default());

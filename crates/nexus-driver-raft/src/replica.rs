@@ -13,7 +13,7 @@ use tokio::time::MissedTickBehavior;
 use crate::config::{TICK, Tuning};
 use crate::disk::{Disk, ZoneDisk};
 use crate::error::stopped;
-use crate::group::{Confirmed, Group, Outlets, Role, Root, Task};
+use crate::group::{Confirmed, Group, GroupChannels, Role, Root, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
 use crate::sources::Sources;
@@ -68,7 +68,7 @@ impl Replica {
         let ((to_log, writes), (to_state, work)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (has_won, confirmed) = (Arc::new(Notify::new()), Confirmed::default());
-        let out = Outlets {
+        let out = GroupChannels {
             has_won: Arc::clone(&has_won),
             zone: Arc::clone(&zone),
             root,
@@ -95,9 +95,9 @@ impl Replica {
             network,
         };
         let mut tasks = Tasks::new();
-        tasks.spawn(loudly(decide(group, called)));
-        tasks.spawn(loudly(replica.clone().write(log, writes)));
-        tasks.spawn(loudly(replica.clone().apply(state, work)));
+        tasks.spawn(catch_panic(run_raft_loop(group, called)));
+        tasks.spawn(catch_panic(replica.clone().write(log, writes)));
+        tasks.spawn(catch_panic(replica.clone().apply(state, work)));
         Ok((replica, tasks))
     }
 
@@ -151,7 +151,7 @@ impl Replica {
 
     /// Fetches another member's copy of a blob, in order to repair a damaged local copy.
     pub(crate) async fn other_copy(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        let others = self.ask(|group| Ok(group.answering_keepers())).await?;
+        let others = self.ask(|group| Ok(group.reachable_data_members())).await?;
         let copy = self.sources(others).intact_blob(key.as_str()).await;
         Ok(copy.map(|data| Blob {
             meta: ObjectMeta {
@@ -229,7 +229,7 @@ impl Replica {
     }
 }
 
-async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> Result<()> {
+async fn run_raft_loop(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> Result<()> {
     let mut ticks = tokio::time::interval(TICK);
     // Do not replay missed ticks. After a pause, this member has missed the heartbeats; the leader
     // has not failed to send them.
@@ -250,7 +250,7 @@ async fn decide(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call>) -> R
 
 /// Converts a panic into an error that stops the member. Raft panics when one of its invariants is
 /// violated.
-async fn loudly(task: impl Future<Output = Result<()>>) -> Result<()> {
+async fn catch_panic(task: impl Future<Output = Result<()>>) -> Result<()> {
     let ended = AssertUnwindSafe(task).catch_unwind().await;
     ended.unwrap_or_else(|_| {
         Err(Error::corrupt(

@@ -24,7 +24,7 @@ pub(crate) struct Sources {
 impl Sources {
     /// Fetches a snapshot from the first member, whose list of blobs is authoritative.
     pub(crate) async fn snapshot(&self) -> Result<SnapshotParts> {
-        let first = self.members.first().ok_or_else(cut_short)?;
+        let first = self.members.first().ok_or_else(incomplete_transfer)?;
         in_time(self.network.snapshot(first, &self.zone)).await
     }
 
@@ -32,7 +32,7 @@ impl Sources {
     /// the request fails or the copy is damaged, the other members are tried. If none has an intact
     /// copy, the first member's result is returned.
     pub(crate) async fn blob(&self, key: &str) -> Result<Option<Bytes>> {
-        let (first, others) = self.members.split_first().ok_or_else(cut_short)?;
+        let (first, others) = self.members.split_first().ok_or_else(incomplete_transfer)?;
         match in_time(self.network.blob(first, &self.zone, key)).await {
             Ok(data)
                 if data
@@ -73,12 +73,12 @@ impl Sources {
 }
 
 /// A rate limiter that keeps background work from saturating the disk.
-pub(crate) struct Pace {
+pub(crate) struct RateLimiter {
     begun: Instant,
     bytes: AtomicU64,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(crate) fn new() -> Self {
         Self {
             begun: Instant::now(),
@@ -98,10 +98,10 @@ impl Pace {
 pub(crate) async fn in_time<T>(step: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(FETCH_STEP_MAX, step)
         .await
-        .unwrap_or_else(|_| Err(cut_short()))
+        .unwrap_or_else(|_| Err(incomplete_transfer()))
 }
 
-pub(crate) fn cut_short() -> Error {
+pub(crate) fn incomplete_transfer() -> Error {
     Error::unavailable(
         "a transfer from another member was incomplete or timed out; it will be retried",
     )

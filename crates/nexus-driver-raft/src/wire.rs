@@ -68,7 +68,7 @@ impl Membership {
     }
 
     /// Returns the members that store rows and blobs: all except witnesses and leaving members.
-    pub(crate) fn keepers(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn data_members(&self) -> impl Iterator<Item = &Member> {
         self.members
             .iter()
             .filter(|member| !member.is_witness && !member.is_leaving)

@@ -120,7 +120,7 @@ impl Checks {
     }
 
     /// Sets the flag in the file's header that marks the newest commit as complete.
-    fn vouch(&self) {
+    fn mark_commit_complete(&self) {
         let mut header = self.header.lock();
         if let Some(flags) = header.as_mut().and_then(Header::set_whole)
             && let Err(cause) = self.file.write(FLAGS_AT as u64, &flags)
@@ -158,7 +158,7 @@ impl StorageBackend for CheckedFile {
     fn sync_data(&self) -> io::Result<()> {
         self.0.file.sync_data()?;
         if self.0.trusted.load(Ordering::Acquire) {
-            self.0.vouch();
+            self.0.mark_commit_complete();
         }
         Ok(())
     }

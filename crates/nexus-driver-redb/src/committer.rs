@@ -197,7 +197,7 @@ impl Committer {
     /// Makes everything durable and closes the database, unless a write has failed.
     pub(crate) fn finish(mut self) {
         if self.queue.check_closed_gracefully().is_ok() {
-            if let Err(failure) = self.settle() {
+            if let Err(failure) = self.flush_for_close() {
                 self.stop(&failure.answer());
             }
             self.view.write().take();
@@ -208,7 +208,7 @@ impl Committer {
 
     /// Makes everything durable and clears the reservation, so that the next start resumes at the
     /// very next revision.
-    fn settle(&mut self) -> Result<(), Failure> {
+    fn flush_for_close(&mut self) -> Result<(), Failure> {
         if self.durable == self.visible && self.reserved <= self.visible {
             return Ok(());
         }
@@ -239,9 +239,9 @@ impl Committer {
 }
 
 /// A guard that closes the queue on a panic, so that no caller waits for ever for a dead committer.
-pub(crate) struct ClosesTheQueueInAPanic(pub(crate) Arc<Queue>);
+pub(crate) struct CloseQueueOnPanic(pub(crate) Arc<Queue>);
 
-impl Drop for ClosesTheQueueInAPanic {
+impl Drop for CloseQueueOnPanic {
     fn drop(&mut self) {
         if thread::panicking() {
             self.0.close(Closed::AfterFailure);

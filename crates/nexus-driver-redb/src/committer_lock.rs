@@ -44,7 +44,7 @@ impl CommitterLock {
     /// Runs the committer's thread. Returns once the queue is closed and drained, or a write has
     /// failed.
     pub(crate) fn serve(&self) {
-        let _panics = EndsTheCommitterInAPanic(self);
+        let _panics = DropCommitterOnPanic(self);
         while self.queue.wait_for_work() {
             let _file = self.file.lock();
             let flush = self.with_committer(|committer| {
@@ -52,7 +52,7 @@ impl CommitterLock {
                 committer.begin_flush()
             });
             if let Some(flush) = flush.flatten() {
-                self.serve_those_who_came();
+                self.serve_queued();
                 let flushed = flush.run();
                 self.with_committer(|committer| committer.end_flush(flushed));
             }
@@ -71,7 +71,7 @@ impl CommitterLock {
         }
         let verdict = committer.as_mut()?.commit_in_memory(txn, bytes);
         drop(committer);
-        self.serve_those_who_came();
+        self.serve_queued();
         verdict
     }
 
@@ -100,7 +100,7 @@ impl CommitterLock {
 
     /// Serves the requests that were queued while the lock was held, because the committer's thread
     /// may be busy with a flush.
-    fn serve_those_who_came(&self) {
+    fn serve_queued(&self) {
         if self.queue.len() > 0
             && let Some(mut committer) = self.committer.try_lock()
             && let Some(committer) = committer.as_mut()
@@ -123,9 +123,9 @@ impl CommitterLock {
 
 /// A guard that drops the committer on a panic, so that tasks waiting on it learn that it has
 /// ended.
-struct EndsTheCommitterInAPanic<'a>(&'a CommitterLock);
+struct DropCommitterOnPanic<'a>(&'a CommitterLock);
 
-impl Drop for EndsTheCommitterInAPanic<'_> {
+impl Drop for DropCommitterOnPanic<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
             self.0.end();

@@ -12,10 +12,10 @@ pub(crate) fn caught<T, E: From<StorageError>>(
     call: impl FnOnce() -> Result<T, E>,
 ) -> Result<T, E> {
     let called = catch_unwind(AssertUnwindSafe(call));
-    called.unwrap_or_else(|panic| Err(StorageError::Corrupted(words(&*panic)).into()))
+    called.unwrap_or_else(|panic| Err(StorageError::Corrupted(panic_message(&*panic)).into()))
 }
 
-fn words(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("redb panicked").to_owned()

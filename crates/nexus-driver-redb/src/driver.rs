@@ -184,7 +184,7 @@ impl RedbMetastore {
     ) -> Result<T> {
         let (answer, answered) = oneshot::channel();
         self.queue.push(request(answer), bytes).await?;
-        let wakes_the_thread = WakesTheThread(&self.queue);
+        let wakes_the_thread = WakeThreadOnDrop(&self.queue);
         if self.queue.is_quiet() && may_flush_here() {
             if durability == Durability::Sync {
                 // Yield, so that other tasks that are about to commit can queue first and share the
@@ -208,9 +208,9 @@ fn may_flush_here() -> bool {
 
 /// A guard that wakes the committer's thread for any requests still queued, even if the caller is
 /// cancelled.
-struct WakesTheThread<'a>(&'a Queue);
+struct WakeThreadOnDrop<'a>(&'a Queue);
 
-impl Drop for WakesTheThread<'_> {
+impl Drop for WakeThreadOnDrop<'_> {
     fn drop(&mut self) {
         self.0.wake();
     }

@@ -15,7 +15,7 @@ use crate::error;
 
 /// How the store last shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LastEnd {
+pub(crate) enum LastShutdown {
     /// Nothing was recorded, as after a crash.
     Stopped,
     /// The store closed cleanly, and its last flush succeeded.
@@ -32,7 +32,7 @@ pub(crate) struct Lock(File);
 
 impl Lock {
     /// Acquires the lock, and returns how the previous holder shut down.
-    pub(crate) fn take(path: &Path) -> Result<(Self, LastEnd)> {
+    pub(crate) fn take(path: &Path) -> Result<(Self, LastShutdown)> {
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(false);
         let file = options.open(path).map_err(|error| error::io(&error))?;
@@ -51,11 +51,11 @@ impl Lock {
     }
 
     /// Records how this store is shutting down.
-    pub(crate) fn end(&self, how: LastEnd) {
+    pub(crate) fn end(&self, how: LastShutdown) {
         let noted = self.begin().and_then(|()| match how {
-            LastEnd::Stopped => Ok(()),
-            LastEnd::Closed => self.0.write_all_at(CLOSED, 0),
-            LastEnd::Damaged => self
+            LastShutdown::Stopped => Ok(()),
+            LastShutdown::Closed => self.0.write_all_at(CLOSED, 0),
+            LastShutdown::Damaged => self
                 .0
                 .write_all_at(DAMAGED, 0)
                 .and_then(|()| self.0.sync_all()),
@@ -66,12 +66,12 @@ impl Lock {
     }
 }
 
-fn read(file: &File) -> io::Result<LastEnd> {
+fn read(file: &File) -> io::Result<LastShutdown> {
     let mut note = [0; DAMAGED.len()];
     let length = file.read_at(&mut note, 0)?;
     Ok(match &note[..length] {
-        CLOSED => LastEnd::Closed,
-        DAMAGED => LastEnd::Damaged,
-        _ => LastEnd::Stopped,
+        CLOSED => LastShutdown::Closed,
+        DAMAGED => LastShutdown::Damaged,
+        _ => LastShutdown::Stopped,
     })
 }

@@ -14,7 +14,7 @@ use redb::{Builder, Database, ReadableDatabase, StorageBackend};
 use crate::checked_file::{CheckedFile, Checks};
 use crate::config::RedbConfig;
 use crate::layout::{FACTS, FORMAT, FORMAT_FACT, RECENT, RESERVED_FACT, REVISION_FACT, ROWS};
-use crate::lock::{LastEnd, Lock};
+use crate::lock::{LastShutdown, Lock};
 use crate::recent::RecentTxnIds;
 use crate::{damage, error, page_cache, recovery, restore, rewrite};
 
@@ -56,7 +56,7 @@ impl Opened {
     /// Records that the file is corrupt, so that the next start checks all of it.
     pub(crate) fn note_damage(&self) {
         if !self.damaged.swap(true, Ordering::Relaxed) {
-            self.end(LastEnd::Damaged);
+            self.end(LastShutdown::Damaged);
         }
     }
 
@@ -72,12 +72,12 @@ impl Opened {
         }
         let is_well = closed.is_ok() && !self.damaged.load(Ordering::Relaxed);
         if is_well {
-            self.end(LastEnd::Closed);
+            self.end(LastShutdown::Closed);
         }
         is_well
     }
 
-    fn end(&self, how: LastEnd) {
+    fn end(&self, how: LastShutdown) {
         self.lock.lock().iter().for_each(|lock| lock.end(how));
     }
 }
@@ -99,7 +99,7 @@ pub(crate) struct Progress {
 /// Opens the file that `config` names, and creates it if it does not exist.
 pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     let at = |error: nexus_kernel::Error| error.with("file", config.path.display());
-    let (lock, last_end) = Lock::take(&with_suffix(&config.path, ".lock")).map_err(at)?;
+    let (lock, last_shutdown) = Lock::take(&with_suffix(&config.path, ".lock")).map_err(at)?;
     let exists = config.path.try_exists();
     if !exists.map_err(|error| at(error::io(&error)))? {
         create(config).map_err(at)?;
@@ -110,12 +110,12 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     if let Err(cause) = &flushed {
         tracing::warn!(%cause, "the last unacknowledged writes to the metastore could not be flushed and are lost");
     }
-    if last_end != LastEnd::Closed || flushed.is_err() {
+    if last_shutdown != LastShutdown::Closed || flushed.is_err() {
         let dropped = page_cache::drop_pages(&file, &config.path);
         dropped.map_err(|error| at(error::not_on_disk(&error)))?;
     }
     let mut builder = builder(config);
-    builder.set_check_integrity_on_open(last_end == LastEnd::Damaged);
+    builder.set_check_integrity_on_open(last_shutdown == LastShutdown::Damaged);
     recovery::follow(&mut builder, file);
     let file = open_file(&config.path).map_err(|error| at(error::io(&error)))?;
     let file = FileBackend::new(file).map_err(|error| at(error::opening(error)))?;

@@ -149,7 +149,7 @@ impl Queue {
     }
 
     /// Takes the first request, unless it is a commit that must be durable before it is visible.
-    pub(crate) fn take_unhurried(&self) -> Option<Waiting> {
+    pub(crate) fn take_deferrable(&self) -> Option<Waiting> {
         let mut state = self.state.lock();
         let must_flush = |txn: &Txn| txn.durability == Durability::Sync;
         let unhurried = |next: &mut Waiting| !next.request.txn().is_some_and(must_flush);

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::edits::statements;
 use crate::engine::Engine;
-use crate::error::{away, of_orm};
+use crate::error::{not_responding, of_orm};
 
 /// The duration of a lease, measured by the database's clock.
 const LEASE_MS: i64 = 6_000;
@@ -253,6 +253,6 @@ pub(crate) async fn row(db: &impl ConnectionTrait, sql: &str) -> Result<Option<Q
 pub(crate) async fn answered<T>(call: impl Future<Output = Result<T, DbErr>>) -> Result<T> {
     timeout(SILENCE_MAX, call)
         .await
-        .map_err(|_| away())?
+        .map_err(|_| not_responding())?
         .map_err(of_orm)
 }

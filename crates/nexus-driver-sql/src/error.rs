@@ -14,13 +14,13 @@ pub(crate) fn of_orm(error: DbErr) -> Error {
         DbErr::Conn(RuntimeErr::SqlxError(cause))
         | DbErr::Exec(RuntimeErr::SqlxError(cause))
         | DbErr::Query(RuntimeErr::SqlxError(cause)) => of_sqlx(cause),
-        _ => away().with("cause", error),
+        _ => not_responding().with("cause", error),
     }
 }
 
 pub(crate) fn of_sqlx(error: &sqlx::Error) -> Error {
     let sqlx::Error::Database(said) = error else {
-        return away().with("cause", error);
+        return not_responding().with("cause", error);
     };
     let code = said.code().unwrap_or_default();
     let error = match said.try_downcast_ref::<sqlx::sqlite::SqliteError>() {
@@ -40,7 +40,7 @@ pub(crate) fn of_sqlite(extended_code: i32) -> Error {
              delete the file, and it will be rebuilt",
         ),
         ffi::SQLITE_ERROR => other_tables(),
-        _ => away(),
+        _ => not_responding(),
     }
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn refused() -> Error {
     )
 }
 
-pub(crate) fn away() -> Error {
+pub(crate) fn not_responding() -> Error {
     Error::unavailable(
         "the record store's database is not responding; check that it is running and that \
          its URL is correct",

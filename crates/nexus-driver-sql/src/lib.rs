@@ -13,7 +13,6 @@
 //! PostgreSQL, for deployments with one active node and standby nodes.
 #![deny(missing_docs)]
 
-mod answer;
 mod config;
 mod derived;
 mod driver;
@@ -22,6 +21,7 @@ mod engine;
 mod error;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod result_set;
 mod sqlite;
 #[cfg(feature = "postgres")]
 mod zones;

@@ -10,11 +10,11 @@ use crate::config::PostgresConfig;
 use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
 use crate::error::{no_rights, of_orm, of_sqlx, read_only};
-use question::Reader;
 use session::{Settings, parsed};
+use user_query::Reader;
 
-mod question;
 pub(crate) mod session;
+mod user_query;
 
 const DIALECT: Dialect = Dialect {
     name: "postgresql",
@@ -142,6 +142,6 @@ impl Engine for Postgres {
                  `record_reader` to its URL",
             )
         })?;
-        reader.answer(sql, limits).await
+        reader.run_query(sql, limits).await
     }
 }

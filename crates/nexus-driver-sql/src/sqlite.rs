@@ -12,7 +12,7 @@ use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
 use crate::error::{cannot_open, full};
 
-mod question;
+mod user_query;
 
 const DIALECT: Dialect = Dialect {
     name: "sqlite",
@@ -115,6 +115,6 @@ impl Engine for SqliteConfig {
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
-        question::answer(self.file.clone(), sql.to_owned(), limits).await
+        user_query::run_query(self.file.clone(), sql.to_owned(), limits).await
     }
 }

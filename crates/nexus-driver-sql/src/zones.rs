@@ -79,7 +79,7 @@ impl ZoneDatabase {
             drop(session.close().await);
             return Ok(None);
         }
-        lay_out(&mut session).await?;
+        create_tables(&mut session).await?;
         Ok(Some(Self {
             writer: Writer::start(session),
             readers: Arc::new(Readers::new(address)),
@@ -212,7 +212,7 @@ async fn connect(address: &PgConnectOptions) -> Result<PgConnection> {
     Ok(session)
 }
 
-async fn lay_out(session: &mut PgConnection) -> Result<()> {
+async fn create_tables(session: &mut PgConnection) -> Result<()> {
     let is_new = query_scalar::<_, bool>("SELECT to_regclass('nexus_store') IS NULL");
     if is_new.fetch_one(&mut *session).await.map_err(failed)? {
         // Statements sent in one message run as one transaction.

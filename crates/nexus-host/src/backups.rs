@@ -181,7 +181,7 @@ impl NodeBackups {
                 Box::pin(own.prune(keep, &listed, self.origin)).await?
             }
             None => {
-                destination.check_is_no_nodes().await?;
+                destination.check_holds_no_contents().await?;
                 Box::pin(destination.repository.prune(keep)).await?
             }
         };
@@ -199,7 +199,7 @@ impl Backups for NodeBackups {
             return made;
         }
         let destination = self.destination(named).await?;
-        destination.check_is_no_nodes().await?;
+        destination.check_holds_no_contents().await?;
         let (repository, source) = (destination.repository, NodeSource::new(self, zones, None));
         let _writing = self.writing.lock().await;
         let made = repository.info(&repository.back_up(&source, self.now(), None).await?);

@@ -8,8 +8,8 @@ use nexus_server::{Services, SystemFiles};
 use nexus_service_api::{Entropy, IdentityProvider, Rate};
 use nexus_services::vault::MasterKeys;
 
+use crate::attached_stores::Opener;
 use crate::backups::BackupSettings;
-use crate::mounts::Opener;
 use crate::storage::Storage;
 
 /// The root zone's caches may be this many times as large as those of any other zone.

@@ -109,7 +109,7 @@ impl ArchiveFile {
     ) -> Result<Imported> {
         let open = match self.zone.as_str() {
             ROOT_ZONE => storage.open(None).await?,
-            name => storage.stage(&*place_of(storage, name).await?).await?,
+            name => storage.stage(&*list_entry_of(storage, name).await?).await?,
         };
         let stores = &open.stores;
         let imported = async {
@@ -130,7 +130,7 @@ impl ArchiveFile {
 /// Returns a zone's entry in the root zone's list. If the zone has no local stores yet, its entry
 /// is changed to this node's bucket, or to none, because the listed bucket may still belong to
 /// another node.
-async fn place_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>> {
+async fn list_entry_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>> {
     let root = storage.open(None).await?;
     let rows = nexus_fs::stored_service_rows(&*root.stores.metastore, SERVICE).await;
     let rows = root.close_after(rows).await?;

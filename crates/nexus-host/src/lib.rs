@@ -5,12 +5,12 @@
 //! an [`Environment`] with its [`Drivers`].
 #![deny(missing_docs)]
 
+mod attached_stores;
 mod backups;
 mod cluster;
 mod environment;
 mod import;
 mod metrics;
-mod mounts;
 mod open_node;
 mod open_zone;
 mod restore;
@@ -18,11 +18,11 @@ mod shared_zones;
 mod storage;
 mod zones;
 
+pub use attached_stores::Opener;
 pub use backups::{BackupSettings, OwnBucket};
 pub use cluster::{Cluster, Member, Term, for_the_leader};
 pub use environment::{CACHE_SHARE, Environment};
 pub use import::ArchiveFile;
-pub use mounts::Opener;
 pub use open_node::OpenNode;
 pub use restore::{Restore, check_backup, list_backups};
 pub use shared_zones::{ReadBarrier, SharedZone, SharedZones};

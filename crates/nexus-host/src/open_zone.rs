@@ -21,9 +21,9 @@ use nexus_services::vault::Vault;
 use nexus_services::zones::ListedZone;
 use tokio_util::sync::CancellationToken;
 
+use crate::attached_stores::AttachedStores;
 use crate::environment::{CACHE_SHARE, Environment};
 use crate::metrics::{AutomationCounts, DriverGauges};
-use crate::mounts::Mounts;
 use crate::storage::OpenStores;
 
 /// An open zone. The fields are dropped in the order in which they are declared.
@@ -82,14 +82,14 @@ impl OpenZone {
             entropy: Arc::clone(&environment.entropy),
         };
         let vault = Arc::new(Vault::open(parts.clone(), environment.masters.clone()).await?);
-        let mounts = Mounts {
+        let attached_stores = AttachedStores {
             allowed: environment.mountable.clone(),
             openers: environment.openers,
             vault: Arc::downgrade(&vault),
             is_root: name == ROOT_ZONE,
         };
         if is_writable {
-            zone.serve_external(Arc::new(mounts)).await?;
+            zone.serve_external(Arc::new(attached_stores)).await?;
         }
         let keys = Keys::open(parts.clone()).await?.limited_by(rates);
         let clock = Arc::clone(&parts.clock);

@@ -51,7 +51,7 @@ impl Group {
             leader = shown(from.id),
             "fetching a snapshot"
         );
-        self.tell_state(Task::Fetch(self.sources(&from)));
+        self.send_to_state(Task::Fetch(self.sources(&from)));
         self.offers += 1;
     }
 
@@ -60,7 +60,7 @@ impl Group {
     fn sources(&self, leader: &Member) -> Vec<Member> {
         let cluster = self.cluster();
         let others = cluster
-            .keepers()
+            .data_members()
             .filter(|member| ![self.id(), leader.id].contains(&member.id));
         let mut sources: Vec<_> = others.cloned().collect();
         let has_nothing = cluster
@@ -95,7 +95,7 @@ impl Group {
                 return;
             }
         }
-        self.tell_state(Task::DiscardFetched);
+        self.send_to_state(Task::DiscardFetched);
     }
 
     /// Updates the log head so that the fetched snapshot becomes the current state.
@@ -118,7 +118,7 @@ impl Group {
         tracing::info!(zone = &*self.out.zone, index, "installed a snapshot");
         self.catching_up = None;
         self.raw.advance_apply_to(index);
-        self.tell_state(Task::Switch(index));
+        self.send_to_state(Task::Switch(index));
     }
 
     /// Requests a snapshot that covers the entries sent to the state machine task so far.
@@ -129,7 +129,7 @@ impl Group {
         let membership = self.members().clone();
         let is_settled = self.catching_up.is_none() && membership.index.max(1) <= self.handed();
         match self.raw.raft.raft_log.term(self.handed()) {
-            Ok(term) if is_settled => self.tell_state(Task::Snapshot {
+            Ok(term) if is_settled => self.send_to_state(Task::Snapshot {
                 term,
                 membership,
                 reply,

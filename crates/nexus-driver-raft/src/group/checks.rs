@@ -16,7 +16,7 @@ impl Group {
         self.checked = Some((index, self.ticks, rows));
     }
 
-    pub(super) fn let_checked_go(&mut self) {
+    pub(super) fn expire_checked(&mut self) {
         self.checked
             .take_if(|(_, since, _)| self.ticks - *since > CHECKED_TICKS);
     }

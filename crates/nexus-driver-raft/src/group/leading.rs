@@ -43,9 +43,9 @@ pub(super) struct Leading {
     /// the lease is void.
     pub(super) has_chosen_successor: bool,
     /// Non-root zones only: the root zone's term in which this term began, if this member led the
-    /// root zone. `is_lent` records whether a `Leadership` serves clients in this term.
+    /// root zone. `serves_clients` records whether a `Leadership` serves clients in this term.
     pub(super) root_term: Option<u64>,
-    pub(super) is_lent: bool,
+    pub(super) serves_clients: bool,
     /// Non-root zones only: the members that may become voters here before they vote in the root
     /// zone.
     pub(super) may_vote: Vec<u64>,
@@ -81,7 +81,7 @@ impl Group {
                 began: Instant::now(),
                 has_chosen_successor: false,
                 root_term: self.root_term(),
-                is_lent: false,
+                serves_clients: false,
                 may_vote: Vec::new(),
                 alignment: Alignment::default(),
                 first: raft.raft_log.last_index(),

@@ -53,15 +53,19 @@ impl Group {
     }
 
     /// Returns the other members that store blobs and have been heard from recently.
-    pub(crate) fn answering_keepers(&self) -> Vec<Member> {
+    pub(crate) fn reachable_data_members(&self) -> Vec<Member> {
         let is_there = |member: &&Member| member.id != self.id() && self.answers(member.id);
-        self.members().keepers().filter(is_there).cloned().collect()
+        self.members()
+            .data_members()
+            .filter(is_there)
+            .cloned()
+            .collect()
     }
 
     /// Returns a voter that stores blobs and does not yet have entry `index`.
-    pub(crate) fn keeper_without(&self, index: u64) -> Option<Member> {
-        let mut keepers = self.members().keepers();
-        keepers
+    pub(crate) fn data_member_without(&self, index: u64) -> Option<Member> {
+        let mut data_members = self.members().data_members();
+        data_members
             .find(|member| member.votes && self.matched(member.id) < index)
             .cloned()
     }
@@ -176,8 +180,8 @@ impl Group {
             next.voters().count(),
             next.voters().filter(|id| self.answers(*id)).count(),
         );
-        let has_keeper = next
-            .keepers()
+        let has_data_member = next
+            .data_members()
             .any(|member| member.votes && self.answers(member.id));
         // A new leader has not yet heard from every reachable member, and removing a leader always
         // produces a new one.
@@ -185,7 +189,7 @@ impl Group {
             .leading
             .as_ref()
             .is_some_and(|leading| self.ticks - leading.since <= 2 * ELECTION_TICKS as u64);
-        if is_new && (answering <= voters / 2 || !has_keeper) {
+        if is_new && (answering <= voters / 2 || !has_data_member) {
             return Ok(false);
         }
         if answering <= voters / 2 {
@@ -195,7 +199,7 @@ impl Group {
                 .with("voters left", voters)
                 .with("answering", answering));
         }
-        if !has_keeper {
+        if !has_data_member {
             return Err(Error::conflict(
                 "removing this node would leave only witnesses reachable, and witnesses \
                  store no files; add another node first",
@@ -212,7 +216,7 @@ impl Group {
     }
 
     /// Removes a leaving member from the root zone once the other zones have removed it.
-    pub(super) fn see_off(&mut self) {
+    pub(super) fn finish_removal(&mut self) {
         let Some(id) = self.members().leaving().next().filter(|_| self.serves()) else {
             return;
         };

@@ -58,7 +58,7 @@ pub(crate) enum Proof {
 
 /// A caller that waits for a read index. If a local caller's entry is dropped, its confirmation
 /// fails.
-enum Asker {
+enum ReadWaiter {
     Here(oneshot::Sender<()>),
     Follower(Box<Message>),
 }
@@ -66,7 +66,7 @@ enum Asker {
 struct Round {
     context: Vec<u8>,
     began: Instant,
-    askers: Vec<Asker>,
+    waiters: Vec<ReadWaiter>,
 }
 
 /// A read index that the state machine has not reached yet.
@@ -80,7 +80,7 @@ struct Awaited {
 pub(super) struct Reads {
     /// The term and the leader to which the other fields belong.
     under: (u64, u64),
-    gathered: Vec<Asker>,
+    gathered: Vec<ReadWaiter>,
     round: Option<Round>,
     awaited: VecDeque<Awaited>,
 }
@@ -101,7 +101,9 @@ impl Group {
         match proof {
             Proof::Later => {}
             Proof::Lease if self.holds_lease() => {}
-            Proof::Lease | Proof::Quorum => return self.reads.gathered.push(Asker::Here(reply)),
+            Proof::Lease | Proof::Quorum => {
+                return self.reads.gathered.push(ReadWaiter::Here(reply));
+            }
         }
         // Wait for the commit index, because a follower may already have served the committed
         // entries to a client.
@@ -112,7 +114,7 @@ impl Group {
     /// Otherwise `reply` is dropped.
     pub(crate) fn confirm_as_follower(&mut self, reply: oneshot::Sender<()>) {
         if self.leading.is_none() && self.raw.raft.leader_id != raft::INVALID_ID {
-            self.reads.gathered.push(Asker::Here(reply));
+            self.reads.gathered.push(ReadWaiter::Here(reply));
         }
     }
 
@@ -134,12 +136,12 @@ impl Group {
     /// Queues a follower's read-index request. Raft could handle the request itself, but if it
     /// arrived twice, Raft would count a late heartbeat response for it as confirming other
     /// requests.
-    pub(super) fn take_question(&mut self, question: Message) {
+    pub(super) fn handle_read_index(&mut self, question: Message) {
         match self.serves() && self.reads.gathered.len() < QUESTIONS_MAX {
             true => self
                 .reads
                 .gathered
-                .push(Asker::Follower(Box::new(question))),
+                .push(ReadWaiter::Follower(Box::new(question))),
             false => self.answer(question, None),
         }
     }
@@ -156,12 +158,12 @@ impl Group {
             ..Message::default()
         };
         if let Some(member) = self.member(answer.to) {
-            self.out.network.send(member, self.letter(answer));
+            self.out.network.send(member, self.envelope(answer));
         }
     }
 
     /// Abandons the current round, because the member that was queried is not the leader.
-    pub(super) fn take_refusal(&mut self, refusal: &Message) {
+    pub(super) fn handle_read_index_rejection(&mut self, refusal: &Message) {
         let context = refusal.entries.first().map(|entry| &entry.data[..]);
         self.reads
             .round
@@ -182,15 +184,15 @@ impl Group {
         if self.reads.gathered.is_empty() {
             return;
         }
-        let mut askers = match self.reads.round.take() {
+        let mut waiters = match self.reads.round.take() {
             Some(lost) if self.leading.is_none() && lost.began.elapsed() > LOST_AFTER => {
-                lost.askers
+                lost.waiters
             }
             Some(round) => return self.reads.round = Some(round),
             None => Vec::new(),
         };
-        askers.retain(|asker| !matches!(asker, Asker::Here(reply) if reply.is_closed()));
-        askers.append(&mut self.reads.gathered);
+        waiters.retain(|waiter| !matches!(waiter, ReadWaiter::Here(reply) if reply.is_closed()));
+        waiters.append(&mut self.reads.gathered);
         let context = [self.tuning.seed, ROUNDS.fetch_add(1, Ordering::Relaxed)]
             .map(u64::to_be_bytes)
             .concat();
@@ -199,7 +201,7 @@ impl Group {
         self.reads.round = Some(Round {
             context,
             began,
-            askers,
+            waiters,
         });
     }
 
@@ -212,11 +214,11 @@ impl Group {
             else {
                 continue;
             };
-            let mut replies = Vec::with_capacity(round.askers.len());
-            for asker in round.askers {
-                match asker {
-                    Asker::Here(reply) => replies.push(reply),
-                    Asker::Follower(question) => self.answer(*question, Some(read.index)),
+            let mut replies = Vec::with_capacity(round.waiters.len());
+            for waiter in round.waiters {
+                match waiter {
+                    ReadWaiter::Here(reply) => replies.push(reply),
+                    ReadWaiter::Follower(question) => self.answer(*question, Some(read.index)),
                 }
             }
             self.await_state(read.index, Some(round.began), replies);

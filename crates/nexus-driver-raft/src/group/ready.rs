@@ -6,7 +6,7 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Ready, StateRole};
 
 use super::{Group, Task};
-use crate::network::Letter;
+use crate::network::Envelope;
 
 /// A `Ready` batch that is waiting for its log writes to become durable.
 pub(super) struct Unwritten {
@@ -117,13 +117,13 @@ impl Group {
                 _ => false,
             };
             if let Some(member) = self.member(message.to).filter(|_| !is_kept_back) {
-                self.out.network.send(member, self.letter(message));
+                self.out.network.send(member, self.envelope(message));
             }
         }
     }
 
-    pub(super) fn letter(&self, message: Message) -> Letter {
-        Letter {
+    pub(super) fn envelope(&self, message: Message) -> Envelope {
+        Envelope {
             zone: self.out.zone.clone(),
             message,
             declines: self.declines(),
@@ -136,7 +136,7 @@ impl Group {
     fn least_kept(&self) -> u64 {
         let (raft, voters) = (
             &self.raw.raft,
-            self.members().keepers().filter(|member| member.votes),
+            self.members().data_members().filter(|member| member.votes),
         );
         let least = voters.map(|member| self.matched(member.id)).min();
         let least = least.filter(|_| raft.state == StateRole::Leader);
@@ -164,7 +164,7 @@ impl Group {
             let command = Some(entry.data).filter(|data| is_command && !data.is_empty());
             work.push((entry.index, command, self.proposal_of(entry.index)));
         }
-        self.tell_state(Task::Apply(work));
+        self.send_to_state(Task::Apply(work));
         self.raw.advance_apply_to(last);
         Ok(())
     }

@@ -15,7 +15,7 @@ use super::Host;
 use crate::disk::ROOT;
 use crate::error::not_leading;
 use crate::replica::Replica;
-use crate::sources::{Pace, Sources, in_time};
+use crate::sources::{RateLimiter, Sources, in_time};
 use crate::state::{Outcome, RowPages, blob_names, read_blob};
 use crate::wire::command::What;
 use crate::wire::{Check, Finding, Member};
@@ -50,8 +50,8 @@ impl Host {
         let Outcome::Check(index) = led.propose(What::Check(Check {})).await? else {
             unreachable!("a check entry always has a check outcome");
         };
-        let keepers: Vec<_> = self.root.members.borrow().keepers().cloned().collect();
-        let examining = keepers.into_iter().map(async |member| {
+        let data_members: Vec<_> = self.root.members.borrow().data_members().cloned().collect();
+        let examining = data_members.into_iter().map(async |member| {
             let found = self.root.network.examine(&member, zone, index).await;
             let found = found.unwrap_or_else(|error| Finding {
                 failure: Some(error.to_string()),
@@ -93,7 +93,7 @@ impl Host {
     }
 
     pub(crate) async fn examine(&self, zone: &str, index: u64) -> Result<Finding> {
-        let (replica, pace) = (self.replica(zone).await?, Pace::new());
+        let (replica, pace) = (self.replica(zone).await?, RateLimiter::new());
         replica
             .until(move |group| Ok(group.has_applied(index)))
             .await?;
@@ -103,7 +103,7 @@ impl Host {
             .root
             .members
             .borrow()
-            .keepers()
+            .data_members()
             .filter(|member| member.id != self.id)
             .cloned()
             .collect();
@@ -139,7 +139,7 @@ impl Host {
     }
 }
 
-async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &Pace) -> Result<Bytes> {
+async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &RateLimiter) -> Result<Bytes> {
     let (mut pages, mut hasher) = (RowPages::of(rows), blake3::Hasher::new());
     while let Some(page) = pages.next().await? {
         // Pages encode as their rows concatenated, so the hash does not depend on page boundaries.
@@ -160,7 +160,7 @@ struct Scrub {
 }
 
 impl Scrub {
-    async fn read_own(&mut self, pace: &Pace) -> Result<()> {
+    async fn read_own(&mut self, pace: &RateLimiter) -> Result<()> {
         let objects = self.replica.stores.objects();
         let mut names = blob_names(&*objects, "").await?;
         while let Some(last) = names.last() {
@@ -170,7 +170,7 @@ impl Scrub {
                 let read = read_blob(&*objects, &name.key).await;
                 let is_intact = |data: Bytes| self.replica.disk.is_intact(&name.key, &data);
                 if !read.is_ok_and(|data| data.is_none_or(is_intact))
-                    && !self.mend(&name.key, PutMode::Overwrite).await?
+                    && !self.repair(&name.key, PutMode::Overwrite).await?
                 {
                     tracing::error!(
                         zone = &*self.replica.zone,
@@ -197,7 +197,7 @@ impl Scrub {
             for name in &names {
                 let own = objects.head(&ObjectKey::new(&*name.key)?).await;
                 if own.is_err_and(|error| error.kind() == Kind::NotFound) {
-                    self.mend(&name.key, PutMode::IfAbsent).await?;
+                    self.repair(&name.key, PutMode::IfAbsent).await?;
                 }
             }
             let Some(last) = names.last() else {
@@ -208,7 +208,7 @@ impl Scrub {
     }
 
     /// Replaces a blob with another member's copy. Returns whether an intact copy was found.
-    async fn mend(&mut self, key: &str, mode: PutMode) -> Result<bool> {
+    async fn repair(&mut self, key: &str, mode: PutMode) -> Result<bool> {
         let Some(data) = self.sources.intact_blob(key).await else {
             return Ok(false);
         };

@@ -45,7 +45,7 @@ impl Replicated {
         let index = replica.ask(|group| Ok(group.committed())).await?;
         while let Some(late) = self.leader.lasting(
             replica
-                .ask(move |group| Ok(group.keeper_without(index)))
+                .ask(move |group| Ok(group.data_member_without(index)))
                 .await,
         )? {
             if begun.elapsed() > ON_ALL_WITHIN {

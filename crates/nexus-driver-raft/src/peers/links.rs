@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Dialer, Peer};
 use crate::error::{answer, from_status};
-use crate::network::{Letter, Network, SnapshotParts};
+use crate::network::{Envelope, Network, SnapshotParts};
 use crate::wire::{
     BlobName, BlobOfZone, Delivery, Examination, Finding, Listing, LogEnds, Member, Nothing, ZoneId,
 };
@@ -138,8 +138,8 @@ fn call<'a>(
 
 #[async_trait]
 impl Network for Links {
-    fn send(&self, to: &Member, letter: Letter) {
-        let message = letter.message;
+    fn send(&self, to: &Member, envelope: Envelope) {
+        let message = envelope.message;
         self.with(to, |link| {
             let (queue, bytes) = match message.get_msg_type() {
                 MessageType::MsgAppend => {
@@ -159,9 +159,9 @@ impl Network for Links {
                     Delivery {
                         message,
                         address: self.own_address.clone(),
-                        zone: letter.zone.to_string(),
-                        declines: letter.declines,
-                        kept_by_all: letter.kept_by_all,
+                        zone: envelope.zone.to_string(),
+                        declines: envelope.declines,
+                        kept_by_all: envelope.kept_by_all,
                     },
                     room,
                 ));

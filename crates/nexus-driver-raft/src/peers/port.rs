@@ -23,13 +23,13 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Streaming};
 
-use super::doors::Doors;
+use super::client_router::ClientRouter;
 use super::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES};
 use crate::credentials::{Credentials, TUNNEL};
 use crate::error::to_status;
 use crate::founding::id_of;
 use crate::host::Host;
-use crate::network::Letter;
+use crate::network::Envelope;
 use crate::wire::joining_service_server::{JoiningService, JoiningServiceServer};
 use crate::wire::zone_transport_service_server::{
     ZoneTransportService, ZoneTransportServiceServer,
@@ -41,8 +41,8 @@ use crate::wire::{
 
 /// The maximum number of concurrent connections that have presented no certificate. The next
 /// constant limits how long each may last.
-const STRANGERS_MAX: usize = 256;
-const STRANGER_FOR: Duration = Duration::from_secs(10);
+const UNAUTHENTICATED_MAX: usize = 256;
+const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(10);
 const JOIN_BYTES_MAX: usize = 1024;
 
 type Reply<T> = Result<Response<T>, tonic::Status>;
@@ -51,7 +51,7 @@ type Reply<T> = Result<Response<T>, tonic::Status>;
 pub(crate) struct Port {
     pub(crate) host: Host,
     pub(crate) credentials: Credentials,
-    pub(crate) doors: Arc<Doors>,
+    pub(crate) client_router: Arc<ClientRouter>,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -65,11 +65,11 @@ impl Port {
                 Ok((stream, from)) => {
                     // Evict the oldest unauthenticated connection, so that idle connections cannot
                     // lock members out.
-                    let stranger = CancellationToken::new();
-                    newest.push_front(stranger.clone().drop_guard());
-                    newest.truncate(STRANGERS_MAX);
+                    let eviction = CancellationToken::new();
+                    newest.push_front(eviction.clone().drop_guard());
+                    newest.truncate(UNAUTHENTICATED_MAX);
                     let answering =
-                        Box::pin(self.clone().answer(acceptor.clone(), stream, stranger));
+                        Box::pin(self.clone().answer(acceptor.clone(), stream, eviction));
                     connections.spawn(async move {
                         match answering.await {
                             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -93,10 +93,10 @@ impl Port {
         self,
         acceptor: TlsAcceptor,
         stream: TcpStream,
-        stranger: CancellationToken,
+        eviction: CancellationToken,
     ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let Some(stream) = stranger
+        let Some(stream) = eviction
             .run_until_cancelled(timeout(CONNECT_TIMEOUT, acceptor.accept(stream)))
             .await
         else {
@@ -121,11 +121,15 @@ impl Port {
             );
             let serving =
                 builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
-            let served = timeout(STRANGER_FOR, stranger.run_until_cancelled(serving)).await?;
+            let served = timeout(
+                UNAUTHENTICATED_TIMEOUT,
+                eviction.run_until_cancelled(serving),
+            )
+            .await?;
             return served.unwrap_or(Ok(())).map_err(io::Error::other);
         }
         if is_tunnel {
-            return self.doors.take_tunnel(stream).await;
+            return self.client_router.take_tunnel(stream).await;
         }
         builder
             .http2()
@@ -198,14 +202,14 @@ impl ZoneTransportService for Port {
             let message = Message::parse_from_carllerche_bytes(&delivery.message);
             let message =
                 message.map_err(|why| Error::invalid("invalid Raft message").because(why));
-            let letter = Letter {
+            let envelope = Envelope {
                 zone: delivery.zone.into(),
                 message: message.map_err(to_status)?,
                 declines: delivery.declines,
                 kept_by_all: delivery.kept_by_all,
             };
             self.host
-                .receive(letter, delivery.address)
+                .receive(envelope, delivery.address)
                 .await
                 .map_err(to_status)?;
         }
@@ -265,7 +269,7 @@ impl ZoneTransportService for Port {
 
     async fn drain(&self, _: Request<Nothing>) -> Reply<Nothing> {
         let drained = self.host.root.until(|group| Ok(group.drain())).await;
-        self.doors.drain();
+        self.client_router.drain();
         reply(drained.map(|()| Nothing {}))
     }
 

@@ -17,7 +17,7 @@ use prost::Message;
 
 use super::{POSITION, State, open_rows};
 use crate::network::SnapshotParts;
-use crate::sources::{Pace, Sources, cut_short, in_time};
+use crate::sources::{RateLimiter, Sources, in_time, incomplete_transfer};
 use crate::wire::snapshot_part::What;
 use crate::wire::{
     BlobName, BlobNames, Membership, Nothing, Position, Row, Rows, SnapshotHead, SnapshotPart,
@@ -115,15 +115,16 @@ impl State {
     /// Fetches another member's rows into the next generation of the metastore and its blobs into
     /// the local object store, and makes both durable.
     pub(crate) async fn fetch(&self, sources: &Sources) -> Result<SnapshotHead> {
-        let (mut parts, pace) = (sources.snapshot().await?, Pace::new());
+        let (mut parts, pace) = (sources.snapshot().await?, RateLimiter::new());
         let mut next = async || {
             let part = in_time(parts.try_next()).await?;
-            part.and_then(|part| part.what).ok_or_else(cut_short)
+            part.and_then(|part| part.what)
+                .ok_or_else(incomplete_transfer)
         };
         let What::Head(mut head) = next().await? else {
-            return Err(cut_short());
+            return Err(incomplete_transfer());
         };
-        let position = head.position.as_mut().ok_or_else(cut_short)?;
+        let position = head.position.as_mut().ok_or_else(incomplete_transfer)?;
         if self.is_witness {
             *position = Position {
                 index: position.index,
@@ -149,7 +150,7 @@ impl State {
                         .await?;
                 }
                 What::End(_) => break,
-                What::Head(_) => return Err(cut_short()),
+                What::Head(_) => return Err(incomplete_transfer()),
             }
         }
         self.blobs.flush().await?;
@@ -157,7 +158,12 @@ impl State {
         Ok(head)
     }
 
-    async fn fetch_blob(&self, sources: &Sources, pace: &Pace, name: BlobName) -> Result<()> {
+    async fn fetch_blob(
+        &self,
+        sources: &Sources,
+        pace: &RateLimiter,
+        name: BlobName,
+    ) -> Result<()> {
         // The only blob that changes under the same key is a part of an upload, and it only grows.
         let own = self.blobs.store.head(&ObjectKey::new(&*name.key)?).await;
         if own.is_ok_and(|own| own.size >= name.size) {
@@ -173,7 +179,7 @@ impl State {
 
     /// Copies the rows into the next generation, whose revision is higher by `revisions`. Returns
     /// the new revision.
-    pub(crate) async fn leap(&self, revisions: u64) -> Result<u64> {
+    pub(crate) async fn skip_revisions(&self, revisions: u64) -> Result<u64> {
         let revision = self.sync().await? + revisions;
         let staged = self
             .stage(Position {

@@ -58,8 +58,8 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
         }
         // Also one that is cut off, and does not know.
         let (node, root) = leaders.swap_remove(world.chance.below(leaders.len()));
-        let (host, lends) = (world.host(node).unwrap(), world.chance.one_in(20));
-        let Ok(leader) = host.lead(&root, zone, lends).await else {
+        let (host, for_clients) = (world.host(node).unwrap(), world.chance.one_in(20));
+        let Ok(leader) = host.lead(&root, zone, for_clients).await else {
             continue;
         };
         let first = *history
@@ -303,7 +303,7 @@ async fn check(world: &Arc<World>, history: &Shared, zone: &str) {
             let ids: Vec<_> = world
                 .ids()
                 .into_iter()
-                .filter(|id| members.keepers().any(|member| member.id == *id))
+                .filter(|id| members.data_members().any(|member| member.id == *id))
                 .collect();
             for id in &ids {
                 is_same &= match world

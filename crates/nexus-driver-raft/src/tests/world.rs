@@ -19,7 +19,7 @@ use crate::Leadership;
 use crate::config::{TICK, Tuning};
 use crate::founding::{begin_as_first, begin_as_learner};
 use crate::host::Host;
-use crate::network::{Letter, Network, SnapshotParts};
+use crate::network::{Envelope, Network, SnapshotParts};
 use crate::replica::Tasks;
 use crate::wire::{BlobName, Finding, Listing, LogEnds, Member};
 
@@ -295,25 +295,25 @@ impl Wire {
 
 #[async_trait]
 impl Network for Wire {
-    fn send(&self, to: &Member, letter: Letter) {
+    fn send(&self, to: &Member, envelope: Envelope) {
         let Some(world) = self.world.upgrade() else {
             return;
         };
         world
             .letters
-            .fetch_add(usize::from(!letter.zone.is_empty()), Ordering::Relaxed);
+            .fetch_add(usize::from(!envelope.zone.is_empty()), Ordering::Relaxed);
         let losses = world.weather.lock().losses;
         let copies = losses.map_or(1, |one_in| {
             [0, 2].get(world.chance.below(one_in)).copied().unwrap_or(1)
         });
-        for letter in std::iter::repeat_n(letter, copies) {
+        for envelope in std::iter::repeat_n(envelope, copies) {
             let (chance, world, from, to) =
                 (world.chance.clone(), self.world.clone(), self.id, to.id);
             tokio::spawn(async move {
                 chance.delay().await;
                 reach(&world, from, to)?
                     .1
-                    .receive(letter, from.to_string())
+                    .receive(envelope, from.to_string())
                     .await
             });
         }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use nexus_kernel::{Commit, Durability, Revision, Txn, TxnId};
 use redb::StorageError;
 
-use super::{ClosesTheQueueInAPanic, Committer, RunsIn};
+use super::{CloseQueueOnPanic, Committer, RunsIn};
 use crate::batch::{Batch, Failure, Reserved};
 use crate::evaluate::{Evaluated, Verdict, evaluate};
 use crate::layers::{FileRows, FrozenLayers, Layers};
@@ -31,7 +31,7 @@ struct Group {
 impl Committer {
     /// Commits a group and responds to its requests. An I/O error closes the queue.
     pub(super) fn serve(&mut self, group: Vec<Waiting>, place: RunsIn) {
-        let _panics = ClosesTheQueueInAPanic(self.queue.clone());
+        let _panics = CloseQueueOnPanic(self.queue.clone());
         match self.commit(&group, place) {
             Ok(verdicts) => self.answer(group, verdicts),
             Err(failure) => {

@@ -6,7 +6,7 @@ use std::time::Instant;
 use nexus_kernel::{Commit, Restoring, Revision, Txn, TxnId};
 use redb::StorageError;
 
-use super::{ClosesTheQueueInAPanic, Committer};
+use super::{CloseQueueOnPanic, Committer};
 use crate::batch::Failure;
 use crate::evaluate::{Evaluated, Verdict, evaluate};
 use crate::layers::{FrozenLayers, Layers, Sealed};
@@ -17,7 +17,7 @@ impl Committer {
     /// Commits a relaxed transaction of about `bytes` bytes. Returns `None` if that would require a
     /// flush.
     pub(crate) fn commit_in_memory(&mut self, txn: &Txn, bytes: usize) -> Option<Verdict> {
-        let _panics = ClosesTheQueueInAPanic(self.queue.clone());
+        let _panics = CloseQueueOnPanic(self.queue.clone());
         match self.try_in_memory(txn, bytes) {
             Ok(verdict) => verdict,
             Err(error) => {
@@ -31,7 +31,7 @@ impl Committer {
     /// Commits the relaxed transactions at the head of the queue and responds to them. Any `sync`
     /// requests among them wait for the next flush.
     pub(crate) fn serve_in_memory(&mut self) {
-        while let Some(waiting) = self.queue.take_unhurried() {
+        while let Some(waiting) = self.queue.take_deferrable() {
             let Some(txn) = waiting.request.txn() else {
                 self.wait_for_flush(waiting);
                 continue;

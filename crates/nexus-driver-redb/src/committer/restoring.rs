@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use nexus_kernel::{Limits, RestoreStep, Restoring, Revision};
 
-use super::{ClosesTheQueueInAPanic, Committer};
+use super::{CloseQueueOnPanic, Committer};
 use crate::error;
 use crate::layers::{FileRows, FrozenLayers};
 use crate::restore;
@@ -14,7 +14,7 @@ use crate::restore;
 impl Committer {
     /// Performs one step of a restore. An I/O error closes the queue.
     pub(crate) fn restore(&mut self, step: &RestoreStep) -> nexus_kernel::Result<()> {
-        let _panics = ClosesTheQueueInAPanic(self.queue.clone());
+        let _panics = CloseQueueOnPanic(self.queue.clone());
         self.queue.check_closed_gracefully()?;
         let begun = self.view().restoring.clone();
         Limits::STANDARD.check_restore(step, self.visible, begun.as_ref())?;
@@ -42,12 +42,12 @@ impl Committer {
         view.restoring = restoring;
         drop(view);
         if let (RestoreStep::Finish, Some(begun)) = (step, begun) {
-            self.go_on_from(begun.revision);
+            self.resume_from(begun.revision);
         }
         Ok(())
     }
 
-    fn go_on_from(&mut self, revision: Revision) {
+    fn resume_from(&mut self, revision: Revision) {
         self.view_mut().revision = revision;
         self.visible = revision;
         self.durable = revision;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use nexus_kernel::{Error, Result, Revision};
 
-use super::{ClosesTheQueueInAPanic, Committer};
+use super::{CloseQueueOnPanic, Committer};
 use crate::batch::{Failure, Reserved};
 use crate::config::RedbConfig;
 use crate::layers::{FileRows, FrozenLayers};
@@ -17,7 +17,7 @@ impl Committer {
     /// Rewrites the file. No flush may be in progress. If the copy fails, the store continues with
     /// the old file.
     pub(crate) fn rewrite(&mut self, config: &RedbConfig) -> Result<()> {
-        let _panics = ClosesTheQueueInAPanic(self.queue.clone());
+        let _panics = CloseQueueOnPanic(self.queue.clone());
         self.queue.check_closed_gracefully()?;
         self.empty_memtables().map_err(|failure| {
             if !failure.may_be_tried_again() {

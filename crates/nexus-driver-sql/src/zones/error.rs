@@ -8,7 +8,7 @@ use crate::error::{no_rights, of_postgres, refused};
 #[expect(clippy::needless_pass_by_value, reason = "it is given to `map_err`")]
 pub(super) fn failed(error: sqlx::Error) -> Error {
     let sqlx::Error::Database(said) = &error else {
-        return away().with("cause", &error);
+        return not_responding().with("cause", &error);
     };
     match &*said.code().unwrap_or_default() {
         "53100" => Error::limit("the database's disk is full; free some space on its server"),
@@ -26,7 +26,7 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
     .with("cause", said.message())
 }
 
-pub(super) fn away() -> Error {
+pub(super) fn not_responding() -> Error {
     Error::unavailable(
         "the database that stores the zones is not responding; check that it is running \
          and that its URL is correct",

@@ -8,7 +8,7 @@ use nexus_kernel::{
 use sqlx::{PgConnection, query_as};
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
-use super::error::{away, other_tables};
+use super::error::{not_responding, other_tables};
 use super::readers::{Read, Readers, fetch};
 
 /// Builds the scan query. It fetches one extra row to show whether the range continues. Rows beyond
@@ -119,7 +119,7 @@ impl MetastoreSnapshot for Snapshot {
 
     async fn scan(&self, asked: Scan) -> Result<Page> {
         let (read, mut held) = (scan(self.zone, &asked)?, self.session.lock().await);
-        let found = fetch(held.as_mut().ok_or_else(away)?, read).await;
+        let found = fetch(held.as_mut().ok_or_else(not_responding)?, read).await;
         Ok(page(found.inspect_err(|_| *held = None)?, &asked))
     }
 }

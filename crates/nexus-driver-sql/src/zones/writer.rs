@@ -24,14 +24,14 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 
 /// The first row that a statement returned, once the statement is durable.
 type Answer = Result<Option<PgRow>>;
-type Tell = Box<dyn FnOnce(Answer) + Send>;
+type Callback = Box<dyn FnOnce(Answer) + Send>;
 
 /// The start time of the last successful round trip. The connection held the lock at that time.
 type Confirmed = watch::Sender<Option<Instant>>;
 
 struct Job {
     statement: Statement,
-    tell: Tell,
+    callback: Callback,
     superseded: CancellationToken,
 }
 
@@ -85,11 +85,11 @@ impl Writer {
         then: impl FnOnce(Option<PgRow>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let (reply, answer) = oneshot::channel();
-        let tell = Box::new(move |row: Answer| drop(reply.send(row.and_then(then))));
+        let callback = Box::new(move |row: Answer| drop(reply.send(row.and_then(then))));
         self.jobs
             .send(Job {
                 statement,
-                tell,
+                callback,
                 superseded: self.superseded.clone(),
             })
             .await
@@ -131,7 +131,8 @@ async fn write(
     confirmed: &Confirmed,
 ) -> Result<()> {
     loop {
-        let (mut jobs, mut statements, mut tells) = (Vec::new(), Vec::new(), Vec::<Tell>::new());
+        let (mut jobs, mut statements, mut callbacks) =
+            (Vec::new(), Vec::new(), Vec::<Callback>::new());
         match timeout(PING_EVERY, waiting.recv_many(&mut jobs, AT_ONCE)).await {
             Ok(0) => return Ok(()),
             Ok(_) => {}
@@ -139,12 +140,12 @@ async fn write(
         }
         for job in jobs {
             if job.superseded.is_cancelled() {
-                (job.tell)(Err(Error::unavailable(
+                (job.callback)(Err(Error::unavailable(
                     "the zone was closed or reopened during the request; retry the request",
                 )));
             } else {
                 statements.push(job.statement);
-                tells.push(job.tell);
+                callbacks.push(job.callback);
             }
         }
         // With nothing to send, there is no round trip that could confirm the lock.
@@ -152,13 +153,13 @@ async fn write(
             continue;
         }
         let began = Instant::now();
-        match together(&mut session, statements, confirmed).await {
+        match run_batch(&mut session, statements, confirmed).await {
             Ok(rows) => {
                 confirmed.send_replace(Some(began));
-                tells
+                callbacks
                     .into_iter()
                     .zip(rows)
-                    .for_each(|(tell, row)| tell(Ok(row)));
+                    .for_each(|(callback, row)| callback(Ok(row)));
             }
             Err(Failure::Refused(error)) => {
                 // If the connection still responds, the whole transaction has been rolled back.
@@ -170,7 +171,9 @@ async fn write(
                     Error::new(error.kind(), error.message().to_owned())
                         .with("cause", error.fact("cause").unwrap_or_default())
                 };
-                tells.into_iter().for_each(|tell| tell(Err(same())));
+                callbacks
+                    .into_iter()
+                    .for_each(|callback| callback(Err(same())));
             }
             Err(Failure::Broken(error)) => return Err(error),
         }
@@ -191,7 +194,7 @@ async fn in_time<T>(call: impl Future<Output = sqlx::Result<T>>) -> Result<T, Fa
     }
 }
 
-async fn together(
+async fn run_batch(
     session: &mut PgConnection,
     statements: Vec<Statement>,
     confirmed: &Confirmed,

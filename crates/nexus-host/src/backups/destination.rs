@@ -97,7 +97,7 @@ impl Destination {
 
     /// Returns an error if a node stores its file contents under this prefix. Only that node may
     /// change the backups there.
-    pub(super) async fn check_is_no_nodes(&self) -> Result<()> {
+    pub(super) async fn check_holds_no_contents(&self) -> Result<()> {
         let Some((uri, store)) = &self.bucket else {
             return Ok(());
         };

@@ -32,14 +32,14 @@ pub struct OwnBucket {
     /// Incremented at the start and end of each change to the backups, so it is odd during a
     /// change.
     version: AtomicU64,
-    known: tokio::sync::Mutex<Known>,
+    known: tokio::sync::Mutex<ManifestCache>,
     /// The zones with unused blobs that garbage collection kept because a backup needed them.
     withheld: Mutex<BTreeSet<String>>,
 }
 
 /// A cache of the backups' manifests and of the blobs that they refer to.
 #[derive(Default)]
-struct Known {
+struct ManifestCache {
     version: Option<u64>,
     manifests: Vec<Manifest>,
     /// The referenced blobs, by zone name.
@@ -138,12 +138,12 @@ impl OwnBucket {
         std::mem::take(&mut *self.withheld.lock())
     }
 
-    async fn known(&self) -> Result<tokio::sync::MutexGuard<'_, Known>> {
+    async fn known(&self) -> Result<tokio::sync::MutexGuard<'_, ManifestCache>> {
         let mut known = self.known.lock().await;
         let version = Some(self.version.load(Ordering::SeqCst));
         if known.version != version {
             let repository = &self.destination().await?.repository;
-            *known = Known {
+            *known = ManifestCache {
                 version,
                 manifests: repository.manifests().await?,
                 blobs: HashMap::new(),

@@ -17,10 +17,10 @@ const LAST: &str = "last";
 const RECORD_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Default)]
-pub(crate) struct Status(Mutex<Noted>);
+pub(crate) struct Status(Mutex<StatusData>);
 
 #[derive(Default)]
-struct Noted {
+struct StatusData {
     last: Option<BackupInfo>,
     last_complete: Timestamp,
     error: Option<String>,

@@ -27,7 +27,7 @@ pub struct Opener {
 type Opening = BoxFuture<'static, Result<Arc<dyn ExternalStore>>>;
 
 /// Opens external stores whose URL starts with one of the `allowed` prefixes.
-pub(crate) struct Mounts {
+pub(crate) struct AttachedStores {
     pub(crate) allowed: Vec<String>,
     pub(crate) openers: &'static [Opener],
     /// A weak reference avoids a cycle, because the vault holds the zone and the zone holds this
@@ -37,7 +37,7 @@ pub(crate) struct Mounts {
     pub(crate) is_root: bool,
 }
 
-impl Mounts {
+impl AttachedStores {
     /// Validates a URL. Returns the URL for the driver, the name of its credential and its opener.
     fn find<'a>(&self, address: &'a str) -> Result<(StoreUri, Option<&'a str>, &'static Opener)> {
         let of_a_bucket = address
@@ -100,7 +100,7 @@ impl Mounts {
 }
 
 #[async_trait]
-impl OpenExternal for Mounts {
+impl OpenExternal for AttachedStores {
     fn check(&self, address: &str) -> Result<()> {
         self.find(address).map(drop)
     }

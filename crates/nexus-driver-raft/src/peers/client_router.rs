@@ -31,14 +31,14 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 type Queue = mpsc::Sender<Box<dyn Connection>>;
 
-pub(crate) struct Doors {
+pub(crate) struct ClientRouter {
     dialer: Dialer,
     role: watch::Receiver<Role>,
     own: parking_lot::Mutex<Option<Queue>>,
     is_drained: AtomicBool,
 }
 
-impl Doors {
+impl ClientRouter {
     pub(crate) fn new(dialer: Dialer, role: watch::Receiver<Role>) -> Self {
         Self {
             dialer,
@@ -150,10 +150,10 @@ impl Doors {
 async fn join(client: impl Connection, tunnel: impl Connection) {
     let ((mut asks, hears), (answers, takes)) = (split(client), split(tunnel));
     let mut up = pin!(async {
-        pour(&mut asks, takes).await;
+        copy_then_shutdown(&mut asks, takes).await;
         drop(copy(&mut asks, &mut sink()).await);
     });
-    let mut down = pin!(pour(answers, hears));
+    let mut down = pin!(copy_then_shutdown(answers, hears));
     tokio::select! {
         () = &mut up => down.await,
         () = &mut down => drop(timeout(GRACE, up).await),
@@ -162,7 +162,7 @@ async fn join(client: impl Connection, tunnel: impl Connection) {
 
 /// Copies `from` to `to`, then shuts `to` down. An error is treated as the end of the stream, and
 /// the other side sees it as such.
-async fn pour(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
+async fn copy_then_shutdown(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
     let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
     while let Ok(piece @ [_, ..]) = from.fill_buf().await {
         let bytes = piece.len();

@@ -15,8 +15,8 @@ use sqlx::{AssertSqlSafe, Column, Executor, Postgres, Row, SqlSafeStr, Statement
 use tokio::runtime::Handle;
 
 use super::session::{self, Settings};
-use crate::answer::Answer;
-use crate::error::{away, does_more_than_read, of_sqlx, too_slow, wrong_sql};
+use crate::error::{does_more_than_read, not_responding, of_sqlx, too_slow, wrong_sql};
+use crate::result_set::ResultSet;
 
 /// How long to wait for the server beyond the query's own timeout.
 const GRACE: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ const SETTINGS: Settings = &[
 
 /// Returns whether the role could change the tables or access the server's files, and the id of its
 /// backend process.
-const WHO_ASKS: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_files'), 'INSERT, UPDATE, DELETE'), false) \
+const ROLE_CHECK: &str = "SELECT coalesce(has_table_privilege(to_regclass('nexus_files'), 'INSERT, UPDATE, DELETE'), false) \
     OR EXISTS (SELECT FROM pg_roles WHERE pg_has_role(oid, 'MEMBER') AND (rolsuper OR rolname LIKE 'pg\\_%\\_server\\_%')), \
     pg_backend_pid()";
 
@@ -72,9 +72,9 @@ impl Reader {
     async fn connection(&self) -> Result<(PoolConnection<Postgres>, i32)> {
         let failed = |error| of_sqlx(&error).with("role", self.role());
         let mut connection = self.0.acquire().await.map_err(failed)?;
-        let who = connection.fetch_one(WHO_ASKS).await.map_err(failed)?;
-        let is_mighty: bool = who.try_get(0).map_err(failed)?;
-        if is_mighty {
+        let who = connection.fetch_one(ROLE_CHECK).await.map_err(failed)?;
+        let is_privileged: bool = who.try_get(0).map_err(failed)?;
+        if is_privileged {
             return Err(Error::denied(
                 "the role in `record_reader` has more than read access; use a role without \
                  privileges: CREATE ROLE nexus_reader LOGIN",
@@ -85,7 +85,7 @@ impl Reader {
     }
 
     /// Runs a query. Dropping the future stops the query.
-    pub(super) async fn answer(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
+    pub(super) async fn run_query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         let asked = async {
             let (connection, process) = self.connection().await?;
             let mut running = Running {
@@ -96,11 +96,11 @@ impl Reader {
             };
             let found = rows(running.connection.insert(connection), sql, limits).await;
             running.connection = None;
-            found.map_err(|error| told(&error, limits))?
+            found.map_err(|error| convert_error(&error, limits))?
         };
         tokio::time::timeout(limits.time + GRACE, asked)
             .await
-            .map_err(|_| away())?
+            .map_err(|_| not_responding())?
     }
 }
 
@@ -162,7 +162,7 @@ async fn rows(
         .columns()
         .iter()
         .map(|column| column.name().to_owned());
-    let mut answer = Answer::new(columns.collect(), limits);
+    let mut result_set = ResultSet::new(columns.collect(), limits);
     let declare = format!("DECLARE question NO SCROLL CURSOR FOR {sql}");
     match connection
         .execute(sqlx::query(AssertSqlSafe(declare)))
@@ -183,11 +183,11 @@ async fn rows(
         limits.rows + 1
     )));
     while let Some(row) = rows.try_next().await? {
-        if !answer.takes(cells(&row)?) {
+        if !result_set.try_push(cells(&row)?) {
             break;
         }
     }
-    Ok(Ok(answer.found))
+    Ok(Ok(result_set.found))
 }
 
 fn cells(row: &PgRow) -> sqlx::Result<Vec<Cell>> {
@@ -216,7 +216,7 @@ fn typed(kind: &str, text: &str) -> Option<Cell> {
     }
 }
 
-fn told(error: &sqlx::Error, limits: QueryLimits) -> Error {
+fn convert_error(error: &sqlx::Error, limits: QueryLimits) -> Error {
     let sqlx::Error::Database(said) = error else {
         return of_sqlx(error);
     };

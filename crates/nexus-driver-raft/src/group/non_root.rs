@@ -25,7 +25,7 @@ pub(crate) struct Root {
 
 /// The state that decides whether an idle group keeps ticking.
 #[derive(Default)]
-pub(super) struct Rest {
+pub(super) struct IdleState {
     /// Whether the group has received a call since the last tick.
     pub(super) is_stirred: bool,
     /// Whether a leader has been heard from since this member last tried to lead.
@@ -71,7 +71,7 @@ impl Group {
 
     /// Starts an election if that is safe. Raft would let a non-voter or a member with unpersisted
     /// entries campaign, and would panic if it won.
-    pub(super) fn stand(&mut self) {
+    pub(super) fn campaign_if_safe(&mut self) {
         let raft = &self.raw.raft;
         let is_stored = raft.raft_log.persisted == raft.raft_log.last_index();
         if self.out.root.is_some() && self.is_fit() && raft.promotable() && is_stored {
@@ -80,10 +80,15 @@ impl Group {
     }
 
     /// Makes one attempt to become the leader, and returns the term once this member leads. Each
-    /// term has at most one `Leadership` that serves clients (`lends`), so no earlier proposal is
+    /// term has at most one `Leadership` that serves clients (`for_clients`), so no earlier proposal is
     /// in flight.
-    pub(crate) fn seek_to_lead(&mut self, round: usize, lends: bool) -> Option<Term> {
-        if lends && self.leading.as_ref().is_some_and(|leading| leading.is_lent) {
+    pub(crate) fn seek_to_lead(&mut self, round: usize, for_clients: bool) -> Option<Term> {
+        if for_clients
+            && self
+                .leading
+                .as_ref()
+                .is_some_and(|leading| leading.serves_clients)
+        {
             self.resign();
         }
         self.note_role();
@@ -91,7 +96,7 @@ impl Group {
             let Role::Leads(term) = &*self.out.role.borrow() else {
                 return None;
             };
-            leading.is_lent |= lends;
+            leading.serves_clients |= for_clients;
             return Some(term.clone());
         }
         if std::mem::take(&mut self.rest.has_heard_leader) && round > 0 {
@@ -103,20 +108,20 @@ impl Group {
         let is_voter = self.raw.raft.promotable();
         let turn = if is_voter { round / 2 } else { round };
         match turn.checked_rem(others.len()).map(|at| &others[at]) {
-            Some(other) if !is_voter || round % 2 == 1 => self.ask_to_stand(other),
-            _ => self.stand(),
+            Some(other) if !is_voter || round % 2 == 1 => self.request_campaign(other),
+            _ => self.campaign_if_safe(),
         }
         None
     }
 
-    fn ask_to_stand(&self, other: &Member) {
+    fn request_campaign(&self, other: &Member) {
         let message = Message {
             msg_type: MessageType::MsgHup,
             from: self.id(),
             to: other.id,
             ..Message::default()
         };
-        self.out.network.send(other, self.letter(message));
+        self.out.network.send(other, self.envelope(message));
     }
 
     /// Returns whether the leader has nothing to send to member `id`.
@@ -160,7 +165,7 @@ impl Group {
     }
 
     /// Stops ticking if no disk write is pending. Returns true if the replica may now be stopped.
-    pub(crate) fn come_to_rest(&mut self) -> bool {
+    pub(crate) fn try_quiesce(&mut self) -> bool {
         self.rest.is_final = !self.has_work() && !self.raw.has_ready();
         self.rest.is_final
     }

@@ -5,13 +5,13 @@ use nexus_store_api::{Cell, QueryLimits, Rows};
 /// The most bytes that a value takes on the wire in addition to its text.
 const CELL_BYTES: usize = 13;
 
-pub(crate) struct Answer {
+pub(crate) struct ResultSet {
     pub found: Rows,
     limits: QueryLimits,
     bytes: usize,
 }
 
-impl Answer {
+impl ResultSet {
     pub(crate) fn new(columns: Vec<String>, limits: QueryLimits) -> Self {
         Self {
             found: Rows {
@@ -24,7 +24,7 @@ impl Answer {
     }
 
     /// Adds a row if it fits within the limits, and returns whether it did.
-    pub(crate) fn takes(&mut self, row: Vec<Cell>) -> bool {
+    pub(crate) fn try_push(&mut self, row: Vec<Cell>) -> bool {
         let bytes = row.iter().map(|cell| match cell {
             Cell::Text(text) => CELL_BYTES + text.len(),
             _ => CELL_BYTES,

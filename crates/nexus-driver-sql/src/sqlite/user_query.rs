@@ -13,8 +13,8 @@ use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OpenFlags, ffi};
 
-use crate::answer::Answer;
-use crate::error::{away, does_more_than_read, of_sqlite, too_slow, wrong_sql};
+use crate::error::{does_more_than_read, not_responding, of_sqlite, too_slow, wrong_sql};
+use crate::result_set::ResultSet;
 
 /// The number of virtual machine instructions between two checks of the deadline.
 const STEPS: i32 = 1_000;
@@ -52,13 +52,15 @@ const FORMULAS: [(&str, Formula); 5] = [
 ];
 
 /// Runs a query. Dropping the future stops the query.
-pub(super) async fn answer(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
+pub(super) async fn run_query(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
     let wanted = Arc::new(());
     let (asker, until) = (Arc::downgrade(&wanted), Instant::now() + limits.time);
     let stops = move || asker.strong_count() == 0 || Instant::now() >= until;
     let work = tokio::task::spawn_blocking(move || rows(&confined(&file, stops)?, &sql, limits));
-    let found = work.await.map_err(|stopped| away().because(stopped))?;
-    found.map_err(|error| told(error, limits))
+    let found = work
+        .await
+        .map_err(|stopped| not_responding().because(stopped))?;
+    found.map_err(|error| convert_error(error, limits))
 }
 
 fn confined(
@@ -146,15 +148,15 @@ fn rows(connection: &Connection, sql: &str, limits: QueryLimits) -> rusqlite::Re
         return Err(rusqlite::Error::InvalidQuery);
     }
     let columns = statement.column_names().map(str::to_owned);
-    let mut answer = Answer::new(columns.collect(), limits);
+    let mut result_set = ResultSet::new(columns.collect(), limits);
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {
         let cells = (0..width).map(|column| row.get_ref(column).map(cell));
-        if !answer.takes(cells.collect::<rusqlite::Result<_>>()?) {
+        if !result_set.try_push(cells.collect::<rusqlite::Result<_>>()?) {
             break;
         }
     }
-    Ok(answer.found)
+    Ok(result_set.found)
 }
 
 fn cell(value: ValueRef<'_>) -> Cell {
@@ -167,7 +169,7 @@ fn cell(value: ValueRef<'_>) -> Cell {
     }
 }
 
-fn told(error: rusqlite::Error, limits: QueryLimits) -> Error {
+fn convert_error(error: rusqlite::Error, limits: QueryLimits) -> Error {
     use rusqlite::Error::{InvalidQuery, MultipleStatement, SqliteFailure};
     match &error {
         InvalidQuery | MultipleStatement => does_more_than_read(error),

@@ -17,59 +17,59 @@ use crate::error::stopped;
 use crate::founding::{begin, begin_empty};
 use crate::group::Root;
 use crate::log::Log;
-use crate::network::Letter;
+use crate::network::Envelope;
 use crate::replica::{Replica, Tasks};
 use crate::wire::{Head, Membership};
 
 /// After a zone fails to open, Raft messages for it are dropped for this long.
-const DEAF_FOR: Duration = Duration::from_millis(100);
+const DROP_MESSAGES_FOR: Duration = Duration::from_millis(100);
 
-pub(super) enum Errand {
-    Deliver(Box<Letter>, String),
+pub(super) enum ZoneRequest {
+    Deliver(Box<Envelope>, String),
     /// The root zone's leader or membership has changed.
-    Stir,
+    RootChanged,
     Hold(oneshot::Sender<Result<Replica>>),
     Found(oneshot::Sender<Result<()>>),
     Erase(oneshot::Sender<Result<()>>),
 }
 
 /// Dispatches requests to the task of each zone. Returns only when a zone fails.
-pub(super) async fn keep_all(
+pub(super) async fn dispatch_requests(
     host: Host,
-    mut errands: UnboundedReceiver<(Arc<str>, Errand)>,
+    mut zone_requests: UnboundedReceiver<(Arc<str>, ZoneRequest)>,
 ) -> Result<()> {
-    let mut inboxes = BTreeMap::<Arc<str>, UnboundedSender<Errand>>::new();
-    let mut keepers = JoinSet::<Result<Keeper>>::new();
+    let mut inboxes = BTreeMap::<Arc<str>, UnboundedSender<ZoneRequest>>::new();
+    let mut workers = JoinSet::<Result<ZoneWorker>>::new();
     let (mut role, mut members) = (host.root.role.clone(), host.root.members.clone());
-    let stir = |inbox: &UnboundedSender<Errand>| drop(inbox.send(Errand::Stir));
+    let stir = |inbox: &UnboundedSender<ZoneRequest>| drop(inbox.send(ZoneRequest::RootChanged));
     loop {
         tokio::select! {
             biased;
             Ok(()) = role.changed() => inboxes.values().for_each(stir),
             Ok(()) = members.changed() => inboxes.values().for_each(stir),
-            Some(ended) = keepers.join_next() => match ended.map_err(|why| stopped().because(why))?? {
-                keeper if keeper.inbox.is_empty() => drop(inboxes.remove(&keeper.zone)),
-                keeper => drop(keepers.spawn(keeper.run())),
+            Some(ended) = workers.join_next() => match ended.map_err(|why| stopped().because(why))?? {
+                worker if worker.inbox.is_empty() => drop(inboxes.remove(&worker.zone)),
+                worker => drop(workers.spawn(worker.run())),
             },
-            Some((zone, errand)) = errands.recv() => match inboxes.get(&zone) {
-                Some(inbox) => drop(inbox.send(errand)),
+            Some((zone, zone_request)) = zone_requests.recv() => match inboxes.get(&zone) {
+                Some(inbox) => drop(inbox.send(zone_request)),
                 None => {
                     let (sender, inbox) = mpsc::unbounded_channel();
-                    drop(sender.send(errand));
+                    drop(sender.send(zone_request));
                     inboxes.insert(Arc::clone(&zone), sender);
-                    keepers.spawn(Keeper { host: host.clone(), zone, inbox, open: None, deaf_until: Instant::now() }.run());
+                    workers.spawn(ZoneWorker { host: host.clone(), zone, inbox, open: None, drop_messages_until: Instant::now() }.run());
                 }
             },
         }
     }
 }
 
-struct Keeper {
+struct ZoneWorker {
     host: Host,
     zone: Arc<str>,
-    inbox: UnboundedReceiver<Errand>,
+    inbox: UnboundedReceiver<ZoneRequest>,
     open: Option<Open>,
-    deaf_until: Instant,
+    drop_messages_until: Instant,
 }
 
 struct Open {
@@ -78,29 +78,31 @@ struct Open {
     holds: Arc<()>,
 }
 
-impl Keeper {
+impl ZoneWorker {
     async fn run(mut self) -> Result<Self> {
-        while let Some(errand) = self
+        while let Some(zone_request) = self
             .next()
             .await
             .map_err(|error| error.with("zone", &self.zone))?
         {
-            match errand {
-                Errand::Deliver(letter, address) => self.deliver(*letter, address).await,
-                Errand::Stir => self.open.iter().for_each(|open| open.replica.tell(|_| {})),
-                Errand::Hold(reply) => {
+            match zone_request {
+                ZoneRequest::Deliver(envelope, address) => self.deliver(*envelope, address).await,
+                ZoneRequest::RootChanged => {
+                    self.open.iter().for_each(|open| open.replica.tell(|_| {}))
+                }
+                ZoneRequest::Hold(reply) => {
                     let held = |open: &Open| open.replica.holding(&open.holds);
                     drop(reply.send(self.opened().await.map(held)));
                 }
-                Errand::Found(reply) => drop(reply.send(self.found().await)),
-                Errand::Erase(reply) => drop(reply.send(self.erase().await)),
+                ZoneRequest::Found(reply) => drop(reply.send(self.found().await)),
+                ZoneRequest::Erase(reply) => drop(reply.send(self.erase().await)),
             }
         }
         Ok(self)
     }
 
     /// Returns the next request, or `None` once the zone is closed and no request is waiting.
-    async fn next(&mut self) -> Result<Option<Errand>> {
+    async fn next(&mut self) -> Result<Option<ZoneRequest>> {
         while let Some(Open {
             replica,
             tasks,
@@ -110,9 +112,9 @@ impl Keeper {
             tokio::select! {
                 biased;
                 ended = tasks.join_next() => return Err(ended.and_then(|ended| ended.ok()?.err()).unwrap_or_else(stopped)),
-                errand = self.inbox.recv() => return Ok(errand),
+                zone_request = self.inbox.recv() => return Ok(zone_request),
                 () = sleep(IDLE) => {
-                    if Arc::strong_count(holds) == 1 && replica.ask(|group| Ok(group.come_to_rest())).await? {
+                    if Arc::strong_count(holds) == 1 && replica.ask(|group| Ok(group.try_quiesce())).await? {
                         self.stop().await;
                         self.host.root.disk.close(&self.zone).await?;
                     }
@@ -120,7 +122,7 @@ impl Keeper {
             }
         }
         // `timeout_at` polls the inbox before it checks the deadline.
-        Ok(timeout_at(self.deaf_until, self.inbox.recv())
+        Ok(timeout_at(self.drop_messages_until, self.inbox.recv())
             .await
             .ok()
             .flatten())
@@ -132,22 +134,22 @@ impl Keeper {
         }
     }
 
-    async fn deliver(&mut self, letter: Letter, address: String) {
-        if self.open.is_none() && Instant::now() < self.deaf_until {
+    async fn deliver(&mut self, envelope: Envelope, address: String) {
+        if self.open.is_none() && Instant::now() < self.drop_messages_until {
             return;
         }
         match self.opened().await {
             // The error is ignored, because the root zone notifies a sender that was removed.
             Ok(open) => open
                 .replica
-                .tell(|group| drop(group.receive(letter, address))),
+                .tell(|group| drop(group.receive(envelope, address))),
             Err(error) => {
                 tracing::warn!(
                     ?error,
                     from = address,
                     "dropped a Raft message because its zone could not be opened"
                 );
-                self.deaf_until = Instant::now() + DEAF_FOR;
+                self.drop_messages_until = Instant::now() + DROP_MESSAGES_FOR;
             }
         }
     }
