@@ -1,4 +1,4 @@
-//! One request, tried until it is answered or its time is over.
+//! Retries of a request to Azure Blob Storage, with exponential backoff, until a deadline.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// Asks again after trouble that may pass, and after silence for a quarter of the time.
+    /// Sends a request. Retries after a transient failure, and after a quarter of the deadline
+    /// passes without progress.
     pub(crate) async fn ask<T, F>(&self, call: impl Fn() -> F) -> Result<T, Trouble>
     where
         F: Future<Output = azure_core::Result<T>>,
@@ -25,7 +26,8 @@ impl Calls {
         self.ask_for(self.deadline / 4, call).await
     }
 
-    /// The same, for an upload, whose last bytes leave the send buffer unobserved.
+    /// Sends an upload, with retries. It may go without progress for half of the deadline, because
+    /// the progress of the last bytes in the socket's send buffer cannot be observed.
     pub(crate) async fn send<T, F>(&self, call: impl Fn() -> F) -> Result<T, Trouble>
     where
         F: Future<Output = azure_core::Result<T>>,
@@ -40,7 +42,7 @@ impl Calls {
         let mut attempts = Attempts::new(self.deadline, silence);
         let mut pause_max = self.first_pause;
         loop {
-            // In a box, for the client's futures are large.
+            // The future is boxed because the SDK's futures are large.
             let trouble = match attempts.run(Box::pin(call())).await {
                 Some(Ok(answer)) => return Ok(answer),
                 Some(Err(error)) => Trouble::from(error),

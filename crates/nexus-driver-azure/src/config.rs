@@ -1,9 +1,9 @@
-//! Where the container is, and who asks for it.
+//! The configuration of the Azure driver: the container's location, credentials and timeouts.
 
 use std::fmt;
 use std::time::Duration;
 
-/// A container of a storage account, or what is below a prefix of it.
+/// The settings for connecting to a container of a storage account, or to a prefix in it.
 ///
 /// ```
 /// use nexus_driver_azure::{AzureConfig, AzureCredentials};
@@ -24,27 +24,29 @@ pub struct AzureConfig {
     pub(crate) first_pause: Duration,
 }
 
-/// Who asks.
+/// How requests to Azure Blob Storage are authenticated.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AzureCredentials {
-    /// An identity of Microsoft Entra: the service principal of `AZURE_TENANT_ID`, `AZURE_CLIENT_ID` and
-    /// `AZURE_CLIENT_SECRET`, else the workload of `AZURE_FEDERATED_TOKEN_FILE`, else who has logged in with
-    /// `az login`. Never the machine's metadata server.
+    /// A Microsoft Entra identity. The driver uses the first of these that is configured: the
+    /// service principal in `AZURE_TENANT_ID`, `AZURE_CLIENT_ID` and `AZURE_CLIENT_SECRET`; the
+    /// workload identity in `AZURE_FEDERATED_TOKEN_FILE`; the user who logged in with `az login`.
+    /// It never contacts the machine's metadata server.
     #[default]
     Usual,
-    /// A key of the storage account.
+    /// An access key of the storage account.
     Key(String),
-    /// A shared access signature: what an address that somebody handed out has after its `?`.
+    /// A shared access signature (SAS): the query string of a SAS URL, which follows the `?`.
     Signature(String),
     /// The managed identity of the machine, from its metadata server.
     ManagedIdentity,
-    /// Nobody: for public containers.
+    /// No credentials, for public containers.
     Anonymous,
 }
 
 impl AzureConfig {
-    /// The whole container, on Azure's servers, with the usual credentials.
+    /// Creates a configuration for the whole container, with Azure's public endpoint and
+    /// [`AzureCredentials::Usual`].
     #[must_use]
     pub fn new(account: impl Into<String>, container: impl Into<String>) -> Self {
         Self {
@@ -58,36 +60,38 @@ impl AzureConfig {
         }
     }
 
-    /// Only what is below this folder of the container.
+    /// Restricts the store to the objects below this prefix of the container.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
     }
 
-    /// The address of the account where that is not Azure's: `http://127.0.0.1:10000/account`.
+    /// Sets the URL of the account, if it is not at Azure's public endpoint. An example is
+    /// `http://127.0.0.1:10000/account`.
     #[must_use]
     pub fn endpoint(mut self, endpoint: impl Into<String>) -> Self {
         self.endpoint = Some(endpoint.into());
         self
     }
 
-    /// Who asks.
+    /// Sets the credentials with which requests are authenticated.
     #[must_use]
     pub fn credentials(mut self, credentials: AzureCredentials) -> Self {
         self.credentials = credentials;
         self
     }
 
-    /// How long one request is tried without progress, retries included. Time during which bytes move does not
-    /// count.
+    /// Sets how long a request may go without progress, including its retries. Time during which
+    /// bytes are transferred does not count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// The longest pause before a request is first repeated. It doubles with each repetition.
+    /// Sets the longest pause before the first retry of a request. The limit doubles with each
+    /// retry.
     #[must_use]
     pub fn first_pause(mut self, pause: Duration) -> Self {
         self.first_pause = pause;
@@ -95,7 +99,7 @@ impl AzureConfig {
     }
 }
 
-/// Without the endpoint, into which people write signatures.
+/// Omits the endpoint, because users sometimes put a signature in it.
 impl fmt::Debug for AzureConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AzureConfig")

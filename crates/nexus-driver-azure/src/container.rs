@@ -1,5 +1,5 @@
-//! The connection, and the small requests that both contracts are made of, by the names that objects have
-//! in the container.
+//! The connection to an Azure container, and the basic requests on which both `AzureStore` and
+//! `AzureContainer` are built. Object names in this module include the store's prefix.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,28 +25,30 @@ use crate::error::{Asked, Refusal, Trouble};
 use crate::transport::transport;
 use crate::{AzureConfig, AzureCredentials};
 
-/// Whoever starts a node with a wrong address wants to know soon.
+/// The deadline for opening a store. It is short, so that a wrong URL is reported soon after the
+/// node starts.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
-/// Under this name an object says which put made it.
+/// The metadata field that identifies the put that stored an object.
 const MADE_BY: &str = "nexus_put";
-/// The metadata by which blobfuse, Hadoop and Data Lake Storage mark an empty blob as a folder.
+/// The metadata field with which blobfuse, Hadoop and Data Lake Storage mark an empty blob as a
+/// folder.
 pub(crate) const IS_FOLDER: &str = "hdi_isfolder";
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Container {
     pub(crate) client: BlobContainerClient,
-    /// For lists, of which the client has only those without folders.
+    /// Used for list requests, because the SDK's client offers only flat listings.
     pub(crate) pipeline: Pipeline,
     pub(crate) version: String,
-    /// `az://account/container/prefix`, for people.
+    /// `az://account/container/prefix`, for messages.
     pub(crate) address: String,
-    /// What the names of all objects here begin with: empty, or a folder with its `/`.
+    /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) calls: Calls,
     turns: Turns,
 }
 
-/// What is known of an object.
+/// The name and properties of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) name: String,
@@ -57,7 +59,7 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// Whether this is the marker of a folder.
+    /// Returns whether this object is a folder marker.
     pub(crate) fn is_folder(&self) -> bool {
         let says_so = |(name, value): (&String, &String)| {
             name.eq_ignore_ascii_case(IS_FOLDER) && value.eq_ignore_ascii_case("true")
@@ -66,11 +68,13 @@ impl Found {
     }
 }
 
-/// What came of a change: what it made, or what is there instead of what was expected.
+/// The result of a conditional write: the stored object or, if the condition failed, the object
+/// that currently has the name.
 pub(crate) type Change = Result<Found, Option<Found>>;
 
 impl Container {
-    /// Sees whether the container can be listed, and if `to_write` stores a small object and removes it.
+    /// Connects and checks that the container can be listed. If `to_write` is set, also stores and
+    /// deletes a small object.
     pub(crate) async fn open(config: &AzureConfig, to_write: bool) -> Result<Arc<Self>> {
         let mut container = Self::connect(config)?;
         container.calls.deadline = config.deadline.min(OPEN_WITHIN);
@@ -84,7 +88,7 @@ impl Container {
         let address = format!("az://{}/{}/{prefix}", config.account, config.container);
         let mut url = endpoint(config)?;
         let mut options = ClientOptions {
-            // `Calls` tries again: it knows how much time is left.
+            // `Calls` handles retries, because it knows the deadline.
             retry: RetryOptions::none(),
             transport: Some(transport(&url)?),
             ..ClientOptions::default()
@@ -117,9 +121,9 @@ impl Container {
             ..BlobContainerClientOptions::default()
         };
         let version = options.version.clone();
-        // What it says of an address that it does not take has the signature in it.
+        // The SDK's error is dropped, because it quotes the URL with its signature.
         let client = BlobContainerClient::new(url, token, Some(options)).map_err(|_| {
-            Error::invalid("the client for Azure Blob Storage can't be set up; check the endpoint")
+            Error::invalid("cannot create the Azure Blob Storage client; check the endpoint")
                 .with("store", &address)
         })?;
         Ok(Self {
@@ -139,7 +143,7 @@ impl Container {
     async fn probe(&self, to_write: bool) -> Result<()> {
         self.page(crate::listing::Page::default()).await?;
         if to_write {
-            // No blob has a `~` in its key, so no list of blobs shows it.
+            // Blob keys never contain `~`, so the probe never appears in a listing of blobs.
             let name = format!("{}.nexus~probe-{}", self.prefix, mark());
             let text = b"Nexus tries whether it can write here.".as_slice();
             let stored = self
@@ -190,13 +194,13 @@ impl Container {
         let found = self.look(name).await;
         let found = found.map_err(|trouble| self.failed(trouble, Asked::ToRead))?;
         found.ok_or_else(|| {
-            Error::not_found("there is no such object; check its name")
+            Error::not_found("the object does not exist; check its name")
                 .with("store", &self.address)
                 .with("object", name.escape_debug())
         })
     }
 
-    /// Removes an object if the condition holds; says whether there was one.
+    /// Deletes an object if the condition holds, and returns whether the object existed.
     pub(crate) async fn remove(
         self: &Arc<Self>,
         name: String,
@@ -215,12 +219,12 @@ impl Container {
         name: &str,
         condition: &Condition,
     ) -> Result<Result<bool, Option<Found>>, Trouble> {
-        // The etag of the last delete, and why the service refused it.
+        // The etag sent with the previous delete, and the service's reason for rejecting it.
         let mut refused: Option<(String, Trouble)> = None;
         loop {
             let there = self.look(name).await?;
             if refused.is_some() && there.is_none() {
-                // Who removed it may be a first request whose answer was lost.
+                // An earlier attempt whose response was lost may have deleted the object.
                 return Ok(Ok(true));
             }
             if !holds(condition, there.as_ref()) {
@@ -265,7 +269,8 @@ impl Container {
         };
         match self.change(to, copy).await {
             Ok(change) => Ok(change),
-            // The service reads the origin with the credentials of the request, where it can.
+            // The service could not read the source with the request's credentials, so the copy
+            // goes through this process.
             Err(trouble) if trouble.refusal == Refusal::Source => {
                 let origin = self.open_object(from, None, None).await?;
                 self.put(to, origin.body, condition).await
@@ -310,8 +315,8 @@ impl Container {
         }
     }
 
-    /// Finds out what became of a change that was refused, perhaps because it had been made by an attempt
-    /// whose answer was lost.
+    /// Determines the outcome of a write that the service rejected. The cause may be that an
+    /// earlier attempt succeeded and its response was lost.
     pub(crate) async fn settle(
         &self,
         name: &str,
@@ -322,7 +327,7 @@ impl Container {
         let is_guarded = matches!(condition, Condition::Etag(_));
         match trouble.refusal {
             Refusal::Precondition | Refusal::Overtaken | Refusal::Leased => {}
-            // `If-Match` where there is no object.
+            // The request had `If-Match`, and the object does not exist.
             Refusal::Missing if is_guarded => {}
             _ => return Err(trouble),
         }
@@ -332,13 +337,14 @@ impl Container {
             }
             there if !holds(condition, there.as_ref()) => Ok(Err(there)),
             _ if trouble.refusal != Refusal::Precondition => Err(trouble),
-            // The object that was in the way has been removed since.
+            // The conflicting object has since been deleted.
             None if *condition == Condition::Absent => Ok(Err(None)),
             _ => Err(trouble.although_unchanged()),
         }
     }
 
-    /// Makes a change that ends by itself when the caller gives up, before the next one of the same name.
+    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
+    /// same name starts.
     pub(crate) async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         name: &str,
@@ -347,7 +353,7 @@ impl Container {
         self.turns.run(name, change(self.clone())).await
     }
 
-    /// An object as its users know it: below the prefix.
+    /// Converts an object to its public form, whose key is relative to the prefix.
     pub(crate) fn external(&self, object: Found) -> ExternalObject {
         let key = object.name.strip_prefix(&self.prefix);
         ExternalObject {
@@ -367,7 +373,7 @@ pub(crate) fn holds(condition: &Condition, there: Option<&Found>) -> bool {
     condition.holds(there.map(|there| &*there.etag))
 }
 
-/// `If-Match` and `If-None-Match`.
+/// Returns the values of `If-Match` and `If-None-Match` for a condition.
 pub(crate) fn etags(condition: &Condition) -> (Option<Etag>, Option<Etag>) {
     match condition {
         Condition::None => (None, None),
@@ -376,7 +382,7 @@ pub(crate) fn etags(condition: &Condition) -> (Option<Etag>, Option<Etag>) {
     }
 }
 
-/// A number that marks what one put stores.
+/// Returns a random token that identifies one put.
 pub(crate) fn mark() -> String {
     format!("{:032x}", SystemEntropy.id())
 }
@@ -390,7 +396,7 @@ pub(crate) fn timestamp(time: Option<azure_core::time::OffsetDateTime>) -> Times
     Timestamp(seconds.saturating_mul(1_000_000_000))
 }
 
-/// Where the container is. Not quoted when it is refused: it may have a signature in it.
+/// Returns the container's URL. Errors do not quote the endpoint, which may contain a signature.
 fn endpoint(config: &AzureConfig) -> Result<Url> {
     let legal = |name: &str| {
         let letters = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
@@ -398,8 +404,8 @@ fn endpoint(config: &AzureConfig) -> Result<Url> {
     };
     if !legal(&config.account) || !legal(&config.container) {
         return Err(Error::invalid(
-            "the names of an account and a container have 3 to 63 lowercase letters, digits and -; \
-             correct them",
+            "invalid account or container name; use 3 to 63 lowercase letters, digits and \
+             hyphens",
         )
         .with("account", config.account.escape_debug())
         .with("container", config.container.escape_debug()));
@@ -412,15 +418,15 @@ fn endpoint(config: &AzureConfig) -> Result<Url> {
     };
     let mut url = url.filter(is_plain).ok_or_else(|| {
         Error::invalid(
-            "the endpoint for Azure Blob Storage is not of the form https://host:port/account, without \
-             a password or signature; correct it, and configure those by themselves",
+            "invalid Azure Blob Storage endpoint; use the form https://host:port/account, \
+             and configure any key or signature separately",
         )
     })?;
-    // A signature in the address lets whoever sees it do the same.
+    // The signature is part of the URL, so anyone who sees a request could reuse it.
     let shows_secrets = matches!(config.credentials, AzureCredentials::Signature(_));
     if shows_secrets && url.scheme() == "http" && !url.host_str().is_some_and(is_loopback) {
         return Err(Error::invalid(
-            "a signature does not go to an endpoint without TLS; use https",
+            "a shared access signature cannot be sent to an endpoint without TLS; use https",
         ));
     }
     if let Ok(mut path) = url.path_segments_mut() {

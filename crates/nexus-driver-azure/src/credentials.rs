@@ -1,4 +1,4 @@
-//! How a request proves who asks.
+//! Selection of the method that authenticates requests to Azure Blob Storage.
 
 use std::sync::Arc;
 
@@ -13,20 +13,21 @@ use nexus_kernel::{Error, Result};
 use crate::shared_key::SharedKey;
 use crate::{AzureConfig, AzureCredentials};
 
-/// What becomes of credentials in a request.
+/// The form in which a request carries its credentials.
 pub(crate) enum Proof {
-    /// A token of Microsoft Entra.
+    /// A Microsoft Entra token.
     Token(Arc<dyn TokenCredential>),
-    /// A signature over each request.
+    /// A shared-key signature of each request.
     Signed(Arc<dyn Policy>),
-    /// Something in its address.
+    /// A shared access signature in the URL's query string.
     Query(String),
-    /// Nothing.
+    /// The request is anonymous.
     None,
 }
 
 impl Proof {
-    /// Of all that `azure_identity` has, only `ManagedIdentityCredential` asks a metadata server.
+    /// Selects the method for a configuration. Of the credentials in `azure_identity`, only
+    /// `ManagedIdentityCredential` contacts a metadata server.
     pub(crate) fn find(
         config: &AzureConfig,
         variable: impl Fn(&str) -> Option<String>,
@@ -47,8 +48,9 @@ impl Proof {
         };
         token.map(Self::Token).map_err(|error| {
             Error::unauthenticated(
-                "there are no credentials for Azure Blob Storage; set AZURE_TENANT_ID, AZURE_CLIENT_ID \
-                 and AZURE_CLIENT_SECRET, or log in with `az login`, or configure a key or a signature",
+                "no credentials found for Azure Blob Storage; set AZURE_TENANT_ID, \
+                 AZURE_CLIENT_ID and AZURE_CLIENT_SECRET, log in with `az login`, or \
+                 configure a key or a signature",
             )
             .because(error)
         })

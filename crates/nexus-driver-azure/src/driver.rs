@@ -1,4 +1,4 @@
-//! [`ObjectStore`] in a container.
+//! The implementation of [`ObjectStore`] that stores blobs in an Azure container.
 
 use std::fs::File;
 use std::ops::Range;
@@ -16,35 +16,38 @@ use crate::container::Container;
 use crate::listing::Page;
 use crate::writing::OBJECT_BYTES_MAX;
 
-/// Most names that the service puts on one page.
+/// The maximum number of names that the service returns in one page.
 const PAGE_MAX: usize = 5000;
 
-/// Blobs in a container, or below a prefix of one, which nobody else writes to.
+/// An object store in an Azure container, or below a prefix in one. No other program may write
+/// there.
 ///
-/// All that was answered is durable, so both durabilities mean the same. A change that is dropped while
-/// its last request is on the way may still be made, whole, but not after a later one of the same key.
+/// Every acknowledged write is durable, so both durability levels behave alike. A write that is
+/// cancelled while its last request is in flight may still be applied. It is then applied
+/// completely, and never after a later write to the same key.
 pub struct AzureStore {
     container: Arc<Container>,
 }
 
 #[nexus_macros::compile_once]
 impl AzureStore {
-    /// Connects, and tries whether blobs can be stored.
+    /// Connects to the container and checks that blobs can be stored.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a configuration that can't work, `Unauthenticated` without credentials,
-    /// `PermissionDenied` where they are refused, `NotFound` for a missing container, `Unavailable` for a
-    /// server that does not answer.
+    /// Returns `InvalidArgument` if the configuration is invalid, `Unauthenticated` if there are no
+    /// credentials, `PermissionDenied` if the credentials are rejected, `NotFound` if the container
+    /// does not exist, and `Unavailable` if the server does not respond.
     pub async fn open(config: AzureConfig) -> Result<Self> {
         Self::connect(config, true).await
     }
 
-    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    /// Connects to the container and checks only that blobs can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: AzureConfig) -> Result<Self> {
         Self::connect(config, false).await
     }

@@ -1,47 +1,47 @@
-//! From what the service and the way to it say to the kernel's errors, in one place.
+//! Conversion of Azure Blob Storage errors and network errors to Nexus errors.
 
 use azure_core::error::ErrorKind;
 use azure_core::http::StatusCode;
 use nexus_kernel::{Error, Kind};
 
-/// A request that was not answered with yes.
+/// A failed request.
 #[derive(Debug)]
 pub(crate) struct Trouble {
     pub(crate) refusal: Refusal,
-    /// For logs.
+    /// The underlying error, for logs.
     cause: String,
-    /// How long the service asks to wait.
+    /// The delay that the service requested before a retry, in seconds.
     pub(crate) retry_after: Option<u64>,
 }
 
-/// Why.
+/// The reason that a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// There is no such object.
+    /// The object does not exist.
     Missing,
-    /// There is no such container.
+    /// The container does not exist.
     MissingContainer,
-    /// The etag is another.
+    /// The object's etag or existence does not match the request's condition.
     Precondition,
     /// Another program holds a lease on the object.
     Leased,
     /// A legal hold, an immutability policy or another rule of the service protects the object.
     Protected,
-    /// Somebody else has finished an upload of the same object, which ends all others.
+    /// Another writer committed an upload of the same object, which aborts all other uploads of it.
     Overtaken,
-    /// A range without a byte in it.
+    /// The requested range contains no bytes.
     Range,
-    /// The service may not read what is to be copied.
+    /// The service is not allowed to read the source of a copy.
     Source,
-    /// They may not, or the service doesn't know them.
+    /// The credentials are unknown or lack permission.
     Forbidden,
-    /// The request makes no sense to the service.
+    /// The service rejected the request as invalid.
     Invalid,
-    /// Trouble that may pass.
+    /// The failure is transient, so a retry may succeed.
     Passing,
 }
 
-/// Whether a request changes anything.
+/// Whether a request reads or writes. The outcome of a failed write may be unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     ToRead,
@@ -93,19 +93,19 @@ impl Refusal {
 
     fn told(self) -> (Kind, &'static str) {
         match self {
-            Self::Missing => (Kind::NotFound, "there is no such object; check its name"),
+            Self::Missing => (Kind::NotFound, "the object does not exist; check its name"),
             Self::MissingContainer => (
                 Kind::NotFound,
-                "there is no such container in the account; check its name, or create it",
+                "the container does not exist in this account; check its name or create it",
             ),
             Self::Precondition => (
                 Kind::Conflict,
-                "the object was changed by somebody else; read it again",
+                "the object was changed by another writer; read it again",
             ),
             Self::Leased => (
                 Kind::Conflict,
-                "another program holds a lease on the object; wait until it ends, or break it with \
-                 `az storage blob lease break`",
+                "another program holds a lease on the object; wait for the lease to end, \
+                 or break it with `az storage blob lease break`",
             ),
             Self::Protected => (
                 Kind::PermissionDenied,
@@ -114,22 +114,23 @@ impl Refusal {
             ),
             Self::Overtaken => (
                 Kind::Conflict,
-                "somebody else stored the same object meanwhile; look at theirs, and store it again",
+                "another writer stored the same object during the upload; check the \
+                 current object, then upload again",
             ),
             Self::Forbidden | Self::Source => (
                 Kind::PermissionDenied,
-                "Azure Blob Storage does not accept the credentials for this; check the key or the \
-                 signature and its end, the role Storage Blob Data Contributor, and the clock of this \
-                 machine",
+                "Azure Blob Storage rejected the credentials for this request; check the \
+                 key, the signature and its expiry, the Storage Blob Data Contributor \
+                 role, and this machine's clock",
             ),
             Self::Invalid | Self::Range => (
                 Kind::InvalidArgument,
-                "Azure Blob Storage refuses the request; the log has its reason",
+                "Azure Blob Storage rejected the request; see the log for the reason",
             ),
             Self::Passing => (
                 Kind::Unavailable,
-                "Azure Blob Storage can't be reached or is overloaded; check the network and the \
-                 endpoint, and try again",
+                "Azure Blob Storage is unreachable or overloaded; check the network and \
+                 the endpoint, then try again",
             ),
         }
     }
@@ -139,12 +140,13 @@ impl Trouble {
     pub(crate) fn silence() -> Self {
         Self {
             refusal: Refusal::Passing,
-            cause: "no answer came in time".to_owned(),
+            cause: "the request timed out".to_owned(),
             retry_after: None,
         }
     }
 
-    /// The object is as the request expected, so another writer is not what the service objects to.
+    /// Reclassifies a failed precondition as a protected object. The object is in the state that
+    /// the request expected, so a concurrent write cannot be the cause.
     pub(crate) fn although_unchanged(self) -> Self {
         Self {
             refusal: Refusal::Protected,
@@ -165,7 +167,7 @@ impl Trouble {
     }
 }
 
-/// The client's errors have addresses in them, and those may have a signature.
+/// Removes query strings from an SDK error message, because the URLs in it may contain a signature.
 fn without_queries(text: &str) -> String {
     let mut parts = text.split('?');
     let first = parts.next().unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! [`ExternalStore`]: a container as its owners see it.
+//! The implementation of [`ExternalStore`] for an Azure container that other programs also use.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,42 +16,44 @@ use crate::error::Asked;
 use crate::listing::Page;
 use crate::writing::OBJECT_BYTES_MAX;
 
-/// A container, or a folder of one, that others use, too.
+/// An Azure container, or a prefix in one, that other programs also use.
 ///
-/// What is put under a condition or in blocks, and copies, carry the metadata `nexus_put`, by which a put
-/// whose answer was lost knows its object again.
+/// Conditional puts, block uploads and copies set the metadata field `nexus_put`. If a response is
+/// lost, the driver uses this field to recognise the object that it stored.
 pub struct AzureContainer {
     container: Arc<Container>,
 }
 
 #[nexus_macros::compile_once]
 impl AzureContainer {
-    /// Connects, and tries whether objects can be stored.
+    /// Connects to the container and checks that objects can be stored.
     ///
     /// # Errors
     ///
-    /// As [`AzureStore::open`](crate::AzureStore::open).
+    /// Returns the same errors as [`AzureStore::open`](crate::AzureStore::open).
     pub async fn open(config: AzureConfig) -> Result<Self> {
         let container = Container::open(&config, true).await?;
         Ok(Self { container })
     }
 
-    /// Connects, and tries only whether the container can be listed: for credentials that may only read.
+    /// Connects to the container and checks only that it can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: AzureConfig) -> Result<Self> {
         let container = Container::open(&config, false).await?;
         Ok(Self { container })
     }
 
-    /// The name in the container:
+    /// Returns the object name for a key, after checking it against Azure's rules:
     /// <https://learn.microsoft.com/rest/api/storageservices/naming-and-referencing-containers--blobs--and-metadata>.
     fn name(&self, key: &str) -> Result<String> {
         check_key(key)?;
         let name = format!("{}{key}", self.container.prefix);
-        // An address ends its folders at both slashes, and answers in XML have no control characters.
+        // URLs treat both `/` and `\` as separators, and XML responses cannot carry control
+        // characters.
         let changes_on_its_way = name
             .contains(|c: char| c.is_control() || c == '\\' || c == '\u{fffd}')
             || name.trim() != name
@@ -60,8 +62,9 @@ impl AzureContainer {
                 .any(|part| part.is_empty() || part.ends_with('.'));
         if name.len() > KEY_BYTES_MAX || changes_on_its_way {
             return Err(Error::invalid(
-                "Azure Blob Storage does not keep every name as it is: use up to 1,024 bytes with the \
-                 prefix, no control characters and \\, no empty folders, and no dot at the end of one",
+                "invalid name for Azure Blob Storage; use at most 1,024 bytes including \
+                 the prefix, with no control characters, no \\, no empty path components \
+                 and no component that ends with a dot",
             )
             .with("store", &self.container.address)
             .with("key", key.escape_debug()));
@@ -166,7 +169,7 @@ impl ExternalStore for AzureContainer {
 
     async fn has_folder(&self, key: &str) -> Result<bool> {
         let mut marker = None;
-        // A page may be empty although more follows.
+        // A page may be empty even though more pages follow.
         loop {
             let page = Page {
                 prefix: format!("{key}/"),

@@ -1,20 +1,20 @@
-//! Blobs in a container of Azure Blob Storage, and containers in their own layout.
-//! This crate is meant for users who embed Nexus.
+//! The Azure Blob Storage driver. This crate is meant for users who embed Nexus.
 //!
-//! [`AzureStore`] keeps the blobs of a zone in a container of its own; [`AzureContainer`] is a container that
-//! its owners go on using, mounted in its own layout. Both stand on the same inside:
+//! [`AzureStore`] stores the blobs of a zone in a dedicated container. [`AzureContainer`] gives
+//! access to an existing container that other programs also use, so that it can be attached to a
+//! zone with its layout unchanged. Both are built on the same modules:
 //!
-//! | file | what |
+//! | module | contents |
 //! | --- | --- |
-//! | `config` | where the container is, and who asks |
-//! | `credentials`, `shared_key` | how they prove who they are |
-//! | `driver` | [`AzureStore`], the kernel's `ObjectStore` |
-//! | `external` | [`AzureContainer`], the `ExternalStore` |
-//! | `container` | the connection, and the small requests |
-//! | `calls` | one request, tried until it is answered or its time is over |
-//! | `transport` | HTTP, which reports the progress of bodies |
-//! | `reading`, `writing`, `listing` | the other requests |
-//! | `error` | from the service's answers to the kernel's errors |
+//! | `config` | the container's location and credentials |
+//! | `credentials`, `shared_key` | authentication of requests |
+//! | `driver` | [`AzureStore`], which implements `ObjectStore` |
+//! | `external` | [`AzureContainer`], which implements `ExternalStore` |
+//! | `container` | the connection and the basic requests |
+//! | `calls` | retries and deadlines |
+//! | `transport` | an HTTP client that reports transfer progress |
+//! | `reading`, `writing`, `listing` | downloads, uploads and listings |
+//! | `error` | conversion of the service's errors to Nexus errors |
 #![deny(missing_docs)]
 
 mod calls;

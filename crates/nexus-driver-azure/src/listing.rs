@@ -1,4 +1,5 @@
-//! Lists, with folders: <https://learn.microsoft.com/rest/api/storageservices/list-blobs>.
+//! Flat and hierarchical listings of an Azure container:
+//! <https://learn.microsoft.com/rest/api/storageservices/list-blobs>.
 
 use azure_core::http::{Context, Method, Request};
 use azure_core::xml::from_xml;
@@ -9,24 +10,25 @@ use serde::Deserialize;
 use crate::container::{Container, Found, timestamp};
 use crate::error::Asked;
 
-/// Which page of which list.
+/// The parameters of a request for one page of a listing.
 #[derive(Default)]
 pub(crate) struct Page {
-    /// Below the prefix of the store.
+    /// The prefix to list, relative to the store's prefix.
     pub(crate) prefix: String,
-    /// The first name that may be on it. Servers that don't know this begin at the first of all.
+    /// The name at which the page starts. Servers that do not support this parameter start at the
+    /// first name.
     pub(crate) from: Option<String>,
-    /// Names folders instead of what is in them.
+    /// Whether to return subfolders instead of their contents.
     pub(crate) by_folder: bool,
     pub(crate) marker: Option<String>,
-    /// 0 is as many as the service gives.
+    /// The maximum number of names, or 0 for the service's default.
     pub(crate) limit: usize,
 }
 
 #[derive(Default)]
 pub(crate) struct Listed {
     pub(crate) objects: Vec<Found>,
-    /// Whole names.
+    /// Folder names, including the store's prefix.
     pub(crate) folders: Vec<String>,
     pub(crate) next: Option<String>,
 }
@@ -68,7 +70,7 @@ impl Container {
                 Some(prefix.as_str()).filter(|prefix| !prefix.is_empty()),
             ),
             ("delimiter", page.by_folder.then_some("/")),
-            // The metadata says which empty blobs are folders.
+            // The metadata shows which empty blobs are folder markers.
             ("include", page.by_folder.then_some("metadata")),
             ("marker", page.marker.as_deref()),
             ("startFrom", page.from.as_deref()),
@@ -122,7 +124,7 @@ impl From<BlobItem> for Found {
             name: blob.name.unwrap_or_default(),
             size: known.content_length.unwrap_or_default(),
             modified: timestamp(known.last_modified),
-            // Lists leave out the quotes, which conditions need.
+            // Listings omit the quotes, but conditional requests need them.
             etag: format!("\"{}\"", etag.trim_matches('"')),
             metadata: blob.metadata.and_then(|all| all.values).unwrap_or_default(),
         }

@@ -1,4 +1,4 @@
-//! Bodies that go on after a cut.
+//! Downloads from Azure Blob Storage, which resume if the connection is interrupted.
 
 use std::num::NonZero;
 use std::ops::Range;
@@ -17,7 +17,7 @@ use crate::error::{Asked, Refusal, Trouble};
 use crate::writing::OBJECT_BYTES_MAX;
 
 impl Container {
-    /// Opens an object, or a range of it. With an etag, only that content.
+    /// Opens an object, or a range of it. If `etag` is given, the object must have that etag.
     pub(crate) async fn open_object(
         self: &Arc<Self>,
         name: &str,
@@ -36,10 +36,11 @@ impl Container {
                     }
                 }
             }
-            // There is no byte in the range, so there is no answer that tells what is known of the object.
+            // The range is empty, so no download returned the object's properties. Fetch them
+            // separately.
             let object = self.find(name).await?;
             if etag.is_some_and(|etag| etag != object.etag) {
-                let other = "the object was changed by somebody else; read it again";
+                let other = "the object was changed by another writer; read it again";
                 return Err(Error::conflict(other).with("object", name.escape_debug()));
             }
             let range = self.external(object.clone()).select(range.clone())?;
@@ -68,7 +69,7 @@ impl Container {
             blob.download(Some(BlobClientDownloadOptions {
                 if_match: etag.map(Into::into),
                 range: range.clone(),
-                // One answer with all of it, which is streamed.
+                // Request everything in a single streamed response.
                 partition_size: Some(NonZero::<usize>::MAX),
                 ..BlobClientDownloadOptions::default()
             }))
@@ -146,7 +147,7 @@ impl Body {
     }
 
     fn failed(&self, mut trouble: Trouble) -> Error {
-        // What is open was there, so it has been removed.
+        // The object existed when it was opened, so it was deleted during the read.
         if trouble.refusal == Refusal::Missing {
             trouble.refusal = Refusal::Precondition;
         }

@@ -1,4 +1,4 @@
-//! Requests signed with a key of the storage account, which the client has no credential for:
+//! Signing of requests with a storage account key, which the Azure SDK does not support:
 //! <https://learn.microsoft.com/rest/api/storageservices/authorize-with-shared-key>.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,8 @@ use azure_core::http::{Context, Request};
 use azure_core::time::{OffsetDateTime, to_rfc7231};
 use nexus_kernel::{Error, Result};
 
-/// Headers that are signed by their place and not by their name. `Date` is empty, for `x-ms-date` is there.
+/// The headers whose values are signed in this order, without their names. `Date` is empty because
+/// requests carry `x-ms-date`.
 const BY_PLACE: [&str; 11] = [
     "content-encoding",
     "content-language",
@@ -36,9 +37,9 @@ pub(crate) struct SharedKey {
 
 impl SharedKey {
     pub(crate) fn new(account: &str, key: Secret) -> Result<Self> {
-        // What a decoder says may quote the key.
+        // The decoder's error is dropped, because it may quote the key.
         hmac_sha256("", &key).map_err(|_| {
-            Error::unauthenticated("the key of the storage account is not Base64; copy it anew")
+            Error::unauthenticated("the storage account key is not valid Base64; copy it again")
         })?;
         Ok(Self {
             account: account.to_owned(),
@@ -61,9 +62,10 @@ impl SharedKey {
             text.extend([value, "\n"]);
         }
         for (name, value) in headers.iter().filter(|(name, _)| name.starts_with("x-ms-")) {
-            writeln!(text, "{name}:{}", value.trim()).expect("text grows");
+            writeln!(text, "{name}:{}", value.trim()).expect("writing to a String cannot fail");
         }
-        write!(text, "/{}{}", self.account, request.url().path()).expect("text grows");
+        write!(text, "/{}{}", self.account, request.url().path())
+            .expect("writing to a String cannot fail");
         let mut query = BTreeMap::<String, Vec<String>>::new();
         for (name, value) in request.url().query_pairs() {
             query
@@ -73,7 +75,7 @@ impl SharedKey {
         }
         for (name, mut values) in query {
             values.sort();
-            write!(text, "\n{name}:{}", values.join(",")).expect("text grows");
+            write!(text, "\n{name}:{}", values.join(",")).expect("writing to a String cannot fail");
         }
         text
     }
@@ -81,7 +83,7 @@ impl SharedKey {
 
 #[expect(
     elided_lifetimes_in_paths,
-    reason = "async_trait needs it as the trait has it"
+    reason = "async_trait requires the signature to match the trait's"
 )]
 #[async_trait]
 impl Policy for SharedKey {
@@ -93,7 +95,7 @@ impl Policy for SharedKey {
     ) -> PolicyResult {
         #[expect(
             clippy::disallowed_methods,
-            reason = "the service compares it with its own clock"
+            reason = "the service compares this time with its own clock"
         )]
         let now = OffsetDateTime::from(std::time::SystemTime::now());
         request.insert_header("x-ms-date", to_rfc7231(&now));

@@ -1,4 +1,5 @@
-//! The HTTP client below the SDK. Unlike the SDK's own, it reports the progress of bodies.
+//! The HTTP client that the Azure SDK is given. Unlike the SDK's default client, it reports the
+//! progress of uploads and downloads.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ pub(crate) fn transport(url: &Url) -> Result<Transport> {
     install_tls();
     let mut http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
     if url.scheme() == "http" {
-        // Certificates are of no use, and reading those of the machine takes longer than a request.
+        // Plain HTTP needs no certificates, and loading the system's takes longer than a request.
         http = http.tls_certs_only([]);
     }
     let http = http.build().map_err(|error| {
-        Error::unavailable("HTTP can't be set up; check the certificates of this machine")
+        Error::unavailable("cannot create the HTTP client; check this machine's TLS certificates")
             .because(error)
     })?;
     Ok(Transport::new(Arc::new(Reporting(http))))
@@ -40,7 +41,8 @@ impl HttpClient for Reporting {
                 outgoing = outgoing.header(name.as_str(), value.as_str());
             }
         }
-        // Azure answers 411 to a PUT without a length, such as a copy, and hyper adds none to an empty body.
+        // Azure returns 411 for a PUT without `Content-Length`, such as a copy, and hyper does not
+        // add the header to an empty body.
         if !body.is_empty() || matches!(request.method(), Method::Put | Method::Post) {
             outgoing = outgoing.header("content-length", body.len());
         }
@@ -66,12 +68,12 @@ fn failed(error: impl std::error::Error + Send + Sync + 'static) -> azure_core::
     azure_core::Error::new(ErrorKind::Io, error)
 }
 
-/// The client takes the provider that the process has.
+/// Installs the process-wide TLS provider, which the HTTP client uses.
 #[expect(
     deprecated,
-    reason = "ring is the one provider here, and has no post-quantum algorithms"
+    reason = "ring is the only provider in this build, and has no post-quantum algorithms"
 )]
 fn install_tls() {
-    // Refused when there is one, which is as good.
+    // This fails if a provider is already installed, which works equally well.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

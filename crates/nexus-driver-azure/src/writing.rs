@@ -1,4 +1,5 @@
-//! Small bodies in one request, and large ones in blocks that the last request makes an object of.
+//! Uploads to Azure Blob Storage. A small body is sent in one request. A large body is sent as
+//! blocks, which a final request commits as an object.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -14,23 +15,23 @@ use nexus_store_api::Condition;
 use crate::container::{Change, Container, Found, IS_FOLDER, etags, mark, marked, timestamp};
 use crate::error::{Asked, Refusal, Trouble};
 
-/// Bytes in a block, and in the largest body that is sent in one request.
+/// The size of a block, which is also the largest body that is sent in one request.
 const BLOCK_BYTES: usize = 8 << 20;
 
 /// An object has at most 50,000 blocks:
 /// <https://learn.microsoft.com/azure/storage/blobs/scalability-targets>.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 50_000 * BLOCK_BYTES as u64;
 
-/// A body in blocks.
+/// Splits a body into blocks.
 struct Blocks {
     body: ByteStream,
-    /// What came with the last block and belongs to the next.
+    /// Bytes that were read with the previous block and belong to the next one.
     left: Bytes,
     ended: bool,
 }
 
 impl Blocks {
-    /// The next block, full unless it is the last, and whether it is.
+    /// Returns the next block and whether it is the last. Every other block is full.
     async fn next(&mut self) -> Result<(Bytes, bool)> {
         let mut block = BytesMut::from(std::mem::take(&mut self.left));
         while !self.ended && block.len() <= BLOCK_BYTES {
@@ -106,7 +107,7 @@ impl Container {
         }
     }
 
-    /// Stores the marker of a folder, unless an object has that name.
+    /// Stores a folder marker, unless an object with that name exists.
     pub(crate) async fn mark_folder(self: &Arc<Self>, name: &str) -> Result<()> {
         let blob = self.blob(name).block_blob_client();
         let mark = |container: Arc<Self>| async move {
@@ -128,7 +129,7 @@ impl Container {
         }
     }
 
-    /// Sends the blocks of a body. What is not made an object of is forgotten after a week.
+    /// Uploads the blocks of a body. The service discards uncommitted blocks after a week.
     async fn stage(
         &self,
         name: &str,
@@ -139,11 +140,12 @@ impl Container {
         let blob = self.blob(name).block_blob_client();
         let (mut ids, mut block, mut is_last) = (Vec::new(), first, false);
         loop {
-            // All ids of an object have one length; the mark keeps those of two uploads apart.
+            // All block ids of an object must have the same length. The token distinguishes
+            // concurrent uploads.
             let id = format!("{mark}-{:05}", ids.len()).into_bytes();
             let stage = || blob.stage_block(&id, block.len() as u64, block.clone().into(), None);
             let staged = self.calls.send(stage).await;
-            // Nothing is there yet that anybody could see.
+            // Uncommitted blocks are invisible, so this failure is known to have changed nothing.
             staged.map_err(|trouble| self.failed(trouble, Asked::ToRead))?;
             ids.push(id);
             if is_last {
@@ -179,7 +181,8 @@ impl Container {
         if let Err(trouble) = self.calls.ask(commit).await {
             return self.settle(name, mark, condition, trouble).await;
         }
-        // The answer does not tell the size, and a look costs little beside the upload.
+        // The response does not include the size, and one more request is cheap compared with the
+        // upload.
         self.look(name).await?.map(Ok).ok_or_else(Trouble::silence)
     }
 }

@@ -1,17 +1,20 @@
-//! What a file keeps when its content is replaced.
+//! Preservation of a file's owner, permissions and extended attributes when it is replaced.
 
 use std::fs::File;
 
 use rustix::fs::{Gid, Mode, Uid};
 use rustix::io::{Errno, Result};
 
-/// Attributes that speak of the content, which is another then. A write takes them away, too.
+/// Attributes that describe the old content and are therefore not copied. An ordinary write
+/// invalidates them too.
 const OF_CONTENT: [&[u8]; 3] = [b"security.capability", b"security.ima", b"security.evm"];
 
-/// What of a mode goes on to a new content. Not that a program runs as its owner: a write ends that, too.
+/// The mode bits that are copied to the new file. Setuid and setgid are not, because an ordinary
+/// write clears them too.
 pub(crate) const PERMISSIONS: Mode = Mode::from_raw_mode(0o777);
 
-/// Gives `new` the owner, the extended attributes with the access list, and the permissions of `old`.
+/// Copies the owner, the extended attributes (including the ACL) and the permissions from `old` to
+/// `new`.
 pub(crate) fn keep(old: &File, new: &File) -> Result<()> {
     let (was, is) = (rustix::fs::fstat(old)?, rustix::fs::fstat(new)?);
     if (was.st_uid, was.st_gid) != (is.st_uid, is.st_gid) {
@@ -23,16 +26,17 @@ pub(crate) fn keep(old: &File, new: &File) -> Result<()> {
             continue;
         }
         let value = value(old, name)?;
-        // The system labels new files by itself, and need not let anybody else do it.
+        // The system may already have set the same security label, and may forbid setting it
+        // explicitly.
         if self::value(new, name).ok() != Some(value.clone()) {
             rustix::fs::fsetxattr(new, name, &value, rustix::fs::XattrFlags::empty())?;
         }
     }
-    // Last: a change of the owner or of the access list changes the mode.
+    // The mode is set last, because changing the owner or the ACL changes it.
     rustix::fs::fchmod(new, Mode::from_raw_mode(was.st_mode) & PERMISSIONS)
 }
 
-/// The names of all extended attributes, each with a zero byte behind it.
+/// Returns the names of all extended attributes, each followed by a zero byte.
 fn names(file: &File) -> Result<Vec<u8>> {
     match grown(|buffer| rustix::fs::flistxattr(file, buffer)) {
         Err(Errno::OPNOTSUPP) => Ok(Vec::new()),
@@ -44,8 +48,8 @@ fn value(file: &File, name: &[u8]) -> Result<Vec<u8>> {
     grown(|buffer| rustix::fs::fgetxattr(file, name, buffer))
 }
 
-/// What `read` puts into a buffer that is large enough. Linux lets names and values have 64 KiB each
-/// (`XATTR_LIST_MAX` and `XATTR_SIZE_MAX`).
+/// Calls `read` with a large enough buffer and returns the bytes. Linux limits the list of names
+/// and each value to 64 KiB (`XATTR_LIST_MAX` and `XATTR_SIZE_MAX`).
 fn grown(read: impl Fn(&mut [u8]) -> Result<usize>) -> Result<Vec<u8>> {
     let mut buffer = vec![0; 1 << 10];
     let length = match read(&mut buffer) {

@@ -1,8 +1,8 @@
-//! Which folder, and how it is used.
+//! The configuration of the folder driver.
 
 use std::path::PathBuf;
 
-/// A folder of this machine. What is not set is usual.
+/// The settings for serving a local folder. Settings that are not given have default values.
 ///
 /// ```
 /// use nexus_driver_folder::FolderConfig;
@@ -17,7 +17,8 @@ pub struct FolderConfig {
 }
 
 impl FolderConfig {
-    /// The folder at this path, which has to exist. Symbolic links in the path itself are followed.
+    /// Creates a configuration for the folder at `path`, which must exist. Symbolic links in `path`
+    /// itself are followed.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
@@ -26,8 +27,8 @@ impl FolderConfig {
         }
     }
 
-    /// How many names of one directory a list has in memory: 65,536 unless set otherwise, and at least one.
-    /// A directory with more is read again for each further so many.
+    /// Sets how many names of one directory a listing holds in memory. The default is 65,536 and
+    /// the minimum is one. A larger directory is read again for each batch of this size.
     #[must_use]
     pub fn names_at_once(mut self, names: usize) -> Self {
         self.names_at_once = names.max(1);

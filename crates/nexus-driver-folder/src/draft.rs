@@ -1,4 +1,4 @@
-//! A file that is not there yet: written, flushed, put in its place.
+//! Atomic file writes: a temporary file (a draft) is written, flushed and renamed into place.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -16,32 +16,34 @@ use crate::error::{failed, is_folder};
 use crate::facts::{Facts, Seen, refuses};
 use crate::folder::{DRAFT_PREFIX, Folder, Place, enter, flush};
 
-/// What new files and directories may have; the process's umask takes from it.
+/// The mode of new files, before the process's umask is applied.
 pub(crate) const FILE_MODE: Mode = Mode::from_raw_mode(0o666);
 const DIR_MODE: Mode = Mode::from_raw_mode(0o777);
-/// Age at which a draft that nobody holds has been left: long after the moment between its creation and its lock.
+/// The age at which an unlocked draft counts as abandoned. It is far longer than the gap between
+/// creating a draft and locking it.
 const LEFT_NANOS: i64 = 3_600_000_000_000;
 
-/// It stands under a hidden name, in the directory of its key or, while there is none, in the nearest above.
-/// If it is dropped before it is published, nothing is left of it.
+/// A temporary file with a hidden name. It is in the key's directory or, if that directory does not
+/// exist yet, in the nearest existing ancestor. Dropping an unpublished draft deletes it.
 pub(crate) struct Draft {
     folder: Arc<Folder>,
     key: String,
     directory: OwnedFd,
     name: String,
     file: File,
-    /// The file at the key when this one was begun.
+    /// The file that was at the key when the draft was created.
     replaced: Option<File>,
     is_published: bool,
 }
 
 impl Draft {
-    /// Begins a file for `key` that will have `mode`, unless it replaces another. `id` is nobody else's.
+    /// Creates a draft for `key`. The file gets `mode`, unless it replaces another file. `id` must
+    /// be unique.
     pub(crate) fn begin(folder: &Arc<Folder>, key: &str, mode: Mode, id: u128) -> Result<Self> {
         let place = Place::of(key)?;
         let directory = nearest(folder, place.folder).map_err(failed)?;
         let replaced = replaced(folder, place)?;
-        // Nobody reads in the draft what they could not read in the file.
+        // The draft must not be readable by anyone who cannot read the file that it replaces.
         let mode = match replaced {
             Some(_) => Mode::RUSR | Mode::WUSR,
             None => mode,
@@ -58,9 +60,10 @@ impl Draft {
             replaced,
             is_published: false,
         };
-        // Tells `clear_left` that somebody is at work. On a filesystem without locks that removes nothing.
+        // The lock shows the cleanup of abandoned drafts that this one is in use. On a filesystem
+        // without locks, the cleanup removes nothing.
         if let Err(cause) = draft.file.try_lock() {
-            tracing::debug!(%cause, "a file that is being written could not be locked");
+            tracing::debug!(%cause, "could not lock a temporary file");
         }
         Ok(draft)
     }
@@ -74,12 +77,13 @@ impl Draft {
         write().map_err(failed)
     }
 
-    /// Takes at most `most` bytes from where `from` stands, inside the kernel where it can; says how many.
+    /// Copies at most `most` bytes from the current position of `from`, inside the kernel if
+    /// possible, and returns the number copied.
     pub(crate) fn write_from(&mut self, from: &File, most: u64) -> Result<u64> {
         std::io::copy(&mut from.take(most), &mut self.file).map_err(failed)
     }
 
-    /// Makes the file durable, with all that it keeps of the one that it replaces.
+    /// Copies the attributes of the file that is being replaced, and makes the draft durable.
     pub(crate) fn complete(&mut self) -> Result<Facts> {
         let place = Place::of(&self.key)?;
         if let Some(old) = replaced(&self.folder, place)?.or(self.replaced.take()) {
@@ -89,15 +93,15 @@ impl Draft {
         Facts::of_open(&self.file)
     }
 
-    /// Gives the file its name, if `condition` holds. `written` are the facts that [`complete`](Self::complete)
-    /// told, and have settled.
+    /// Renames the draft to its key if `condition` holds. `written` is the metadata that
+    /// [`complete`](Self::complete) returned, and its clock tick must have ended.
     pub(crate) fn publish(
         mut self,
         written: &Facts,
         condition: &Condition,
     ) -> Result<Changed<ExternalObject>> {
         let place = Place::of(&self.key)?;
-        // Nothing has an etag where there is no directory, so that is refused below.
+        // An etag condition fails below if the directory is missing, so do not create it.
         if !matches!(condition, Condition::Etag(_)) {
             make_directories(&self.folder, place.folder).map_err(failed)?;
         }
@@ -118,8 +122,8 @@ impl Draft {
         self.is_published = true;
         drop(changing);
         flush(&directory).map_err(|errno| failed(errno).outcome_unknown())?;
-        // The new name changed its times. But if somebody has written to it already, the etag is the one it had
-        // before, which nothing has any more.
+        // The rename changed the file's timestamps. If another program has already written to the
+        // file, return the etag from before the rename, which no longer matches any file.
         let facts = Facts::of_open(&self.file).map_err(nexus_kernel::Error::outcome_unknown)?;
         let ours = if facts.has_content_of(written) {
             &facts
@@ -135,13 +139,13 @@ impl Draft {
             return rustix::fs::renameat(from, draft, to, name);
         }
         match rustix::fs::renameat_with(from, draft, to, name, RenameFlags::NOREPLACE) {
-            // Not every filesystem has such a rename: NFS has none.
+            // Some filesystems, such as NFS, do not support `RENAME_NOREPLACE`.
             Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => self.link(to, name),
             renamed => renamed,
         }
     }
 
-    /// The other way to take a name only if it is free.
+    /// Gives the draft its name with a hard link, which also fails if the name is taken.
     fn link(&self, to: &OwnedFd, name: &str) -> rustix::io::Result<()> {
         rustix::fs::linkat(&self.directory, &self.name, to, name, AtFlags::empty())?;
         rustix::fs::unlinkat(&self.directory, &self.name, AtFlags::empty())
@@ -154,12 +158,12 @@ impl Drop for Draft {
             return;
         }
         if let Err(cause) = rustix::fs::unlinkat(&self.directory, &self.name, AtFlags::empty()) {
-            tracing::warn!(name = self.name, %cause, "a file that was given up could not be removed; remove it");
+            tracing::warn!(name = self.name, %cause, "could not remove an unfinished temporary file; remove it manually");
         }
     }
 }
 
-/// Removes a draft whose process was killed.
+/// Removes a draft if it was abandoned by a process that was killed.
 pub(crate) fn clear_left(directory: impl AsFd, name: &str) -> Result<()> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let opened = rustix::fs::openat(&directory, name, flags, Mode::empty());
@@ -167,11 +171,12 @@ pub(crate) fn clear_left(directory: impl AsFd, name: &str) -> Result<()> {
     if Facts::of_open(&file)?.age_nanos() < LEFT_NANOS || file.try_lock().is_err() {
         return Ok(());
     }
-    tracing::info!(name, "removing what a killed process left of a file");
+    tracing::info!(name, "removing a temporary file left by a killed process");
     rustix::fs::unlinkat(directory, name, AtFlags::empty()).map_err(failed)
 }
 
-/// The file that a put at this place replaces, if the process may write to it.
+/// Opens the file that a put at `place` would replace. Fails if the process may not write to that
+/// file.
 fn replaced(folder: &Folder, place: Place<'_>) -> Result<Option<File>> {
     if file_or_nothing(folder.see(place)?)?.is_none() {
         return Ok(None);
@@ -179,7 +184,8 @@ fn replaced(folder: &Folder, place: Place<'_>) -> Result<Option<File>> {
     let directory = folder.directory(place.folder).map_err(failed)?;
     match rustix::fs::accessat(directory, place.name, Access::WRITE_OK, AtFlags::empty()) {
         Err(Errno::NOENT) => return Ok(None),
-        // A rename asks only whether the directory may be changed; whoever protects a file means more.
+        // A rename needs only write access to the directory, but a read-only file must not be
+        // replaced.
         allowed => allowed.map_err(failed)?,
     }
     Ok(folder.read(place)?.map(|(file, _)| file))
@@ -192,7 +198,7 @@ fn file_or_nothing(seen: Seen) -> Result<Option<Facts>> {
     }
 }
 
-/// The deepest directory of `path` that is there.
+/// Opens the deepest directory of `path` that exists.
 fn nearest(folder: &Folder, mut path: &str) -> rustix::io::Result<OwnedFd> {
     loop {
         match folder.directory(path) {
@@ -204,7 +210,7 @@ fn nearest(folder: &Folder, mut path: &str) -> rustix::io::Result<OwnedFd> {
     }
 }
 
-/// Makes the directories of `path` that are missing, each durable in the one above.
+/// Creates the missing directories of `path`, and flushes the parent of each.
 pub(crate) fn make_directories(folder: &Folder, path: &str) -> rustix::io::Result<()> {
     let _making = folder.making.lock();
     if path.is_empty() || !matches!(folder.directory(path), Err(Errno::NOENT)) {

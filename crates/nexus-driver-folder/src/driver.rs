@@ -1,4 +1,4 @@
-//! [`ExternalStore`]: a local folder as its owners see it.
+//! The implementation of [`ExternalStore`] for a local folder that other programs also use.
 
 use std::fs::File;
 use std::ops::Range;
@@ -24,28 +24,33 @@ use crate::folder::{Folder, Place, flush};
 use crate::listing::Walks;
 use crate::reading::{body, check_unchanged};
 
-/// Most pieces of a body that are written at once.
+/// The maximum number of chunks of a body that are written in one blocking call.
 const PIECES_MAX: usize = 16;
-/// Bytes that a copy makes in one go; it can be given up in between.
+/// The number of bytes that a copy transfers in one step. It can be cancelled between steps.
 const COPY_BYTES: u64 = 64 << 20;
-/// How often a file that is written to all the time is looked at for a moment of rest before it is read. If it has
-/// none, the reader hears of the change at the end.
+/// How many times a read checks for a pause in the writes to a busy file before it starts anyway.
+/// The reader then gets a `Conflict` at the end if the file changed.
 const LOOKS_MAX: usize = 3;
 
-/// A plain folder that other programs go on using.
+/// A store backed by an ordinary local folder that other programs also use.
 ///
-/// * Only regular files are objects. Symbolic links, devices, pipes and sockets are not listed and not
-///   followed, and a key that leads to or through one is `InvalidArgument`. What is mounted inside belongs to it.
-/// * Directories are folders, also empty ones. A put makes those that it needs, and no delete removes one.
-/// * A put replaces a file by a new one, which keeps its permissions, owner and extended attributes; other hard
-///   links go on having the old content. It stands beside it as `.nexus-put-…` until it is complete. What a killed
-///   process leaves so is removed when the directory is listed, an hour later.
-/// * `Condition::Absent` holds at the moment of the change, against everybody. So does `Condition::Etag`
-///   among all who write through this value; another program can get in between the look and the change.
-/// * A file that is written to while it is read ends the body with a `Conflict`.
-/// * A list reads a directory once for each [`names_at_once`](FolderConfig::names_at_once) names, and looks at no
-///   file before its page. A name that comes while a list is read may be missing from it. A recursive list ends
-///   with `PermissionDenied` at a directory that the process may not read.
+/// * Only regular files are objects. Symbolic links, devices, pipes and sockets are neither listed
+///   nor followed, and a key that leads to or through one fails with `InvalidArgument`. Filesystems
+///   mounted inside the folder are part of the store.
+/// * Every directory is a folder of the store, even if it is empty. A put creates the directories
+///   that it needs, and a delete never removes one.
+/// * A put replaces a file with a new one that has the same permissions, owner and extended
+///   attributes. Other hard links keep the old content. Until it is complete, the new file is named
+///   `.nexus-put-…`. If the process is killed, the first listing of the directory after an hour
+///   removes that temporary file.
+/// * `Condition::Absent` is atomic with respect to all programs. `Condition::Etag` is atomic only
+///   among writers that use the same `FolderStore`; another program can write between the check and
+///   the change.
+/// * If a file is modified while it is being read, the body ends with a `Conflict`.
+/// * A listing reads a directory once for every [`names_at_once`](FolderConfig::names_at_once)
+///   names, and does not stat files that precede the requested page. It may miss a name that is
+///   added during the listing. A recursive listing fails with `PermissionDenied` at a directory
+///   that the process may not read.
 pub struct FolderStore {
     address: String,
     names_at_once: usize,
@@ -55,12 +60,12 @@ pub struct FolderStore {
 }
 
 impl FolderStore {
-    /// Opens a folder that is there.
+    /// Opens an existing folder.
     ///
     /// # Errors
     ///
-    /// `NotFound` when it is not, `InvalidArgument` when it is no folder, `PermissionDenied` when the process may not
-    /// look into it.
+    /// Returns `NotFound` if the path does not exist, `InvalidArgument` if it is not a folder, and
+    /// `PermissionDenied` if the process may not access it.
     pub async fn open(config: FolderConfig, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let path = std::path::absolute(&config.path).map_err(failed)?;
         let address = format!("file://{}", path.display());
@@ -74,7 +79,7 @@ impl FolderStore {
         })
     }
 
-    /// As where the kernel has no `openat2`.
+    /// Makes the store behave as it does on a kernel without `openat2`.
     #[cfg(test)]
     pub(crate) fn step_by_step(self) -> Self {
         let folder = Arc::into_inner(self.folder).expect("the store was just opened");
@@ -84,7 +89,7 @@ impl FolderStore {
         }
     }
 
-    /// Does `work` where it may wait for the disk, and says in an error what it was about.
+    /// Runs `work` on the blocking thread pool, and adds the store and key to any error.
     async fn run<T: Send + 'static>(
         &self,
         key: &str,
@@ -100,7 +105,8 @@ impl FolderStore {
         error.with("key", key.escape_debug())
     }
 
-    /// Opens a file that nobody has just written to, and does `begin` with it.
+    /// Opens a file, preferably one that was not modified in the current clock tick, and calls
+    /// `begin` with it.
     async fn open_file<T: Send + 'static>(
         &self,
         key: &str,
@@ -188,7 +194,7 @@ impl ExternalStore for FolderStore {
         let open = self.open_file(key, move |file, facts| {
             let object = facts.object(&name);
             if etag.as_ref().is_some_and(|etag| *etag != object.etag) {
-                let message = "the file has changed since it was looked at; look at it again";
+                let message = "the file has changed since its etag was read; read it again";
                 return Err(Error::conflict(message));
             }
             let range = object.select(range.clone())?;
@@ -291,7 +297,7 @@ fn remove_directory(folder: &Arc<Folder>, key: &str) -> Result<()> {
     match rustix::fs::unlinkat(&above, place.name, AtFlags::REMOVEDIR) {
         Err(Errno::NOENT) => Ok(()),
         Err(Errno::NOTEMPTY | Errno::EXIST) => Err(Error::not_empty(
-            "others have put something into this folder; look at it again",
+            "the folder is not empty because another program added to it; list it again",
         )),
         Err(cause) => Err(failed(cause)),
         Ok(()) => flush(&above).map_err(|errno| failed(errno).outcome_unknown()),
@@ -318,7 +324,7 @@ fn remove(folder: &Folder, key: &str, condition: &Condition) -> Result<Changed<b
     Ok(Changed::Made(true))
 }
 
-/// Does what may wait for the disk on a thread that may wait.
+/// Runs a closure on the blocking thread pool.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
@@ -326,9 +332,10 @@ pub(crate) async fn blocking<T: Send + 'static>(
         Ok(done) => done,
         Err(ended) => match ended.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            Err(_) => {
-                Err(Error::unavailable("the process is ending; start it again").outcome_unknown())
-            }
+            Err(_) => Err(Error::unavailable(
+                "the process is shutting down; try again after it restarts",
+            )
+            .outcome_unknown()),
         },
     }
 }

@@ -1,57 +1,58 @@
-//! From the system's errors to the kernel's.
+//! Conversion of operating system errors to Nexus errors.
 
 use std::io;
 
 use nexus_kernel::{Error, Kind};
 use rustix::io::Errno;
 
-/// What a failed system call means to whoever asked.
+/// Converts the error of a failed system call.
 pub(crate) fn failed(cause: impl Into<io::Error>) -> Error {
     let cause = cause.into();
     let (kind, message) = explain(&cause);
     Error::new(kind, message).because(cause)
 }
 
-/// Nothing is at a key that is to be read.
+/// Returns the error for reading a key that does not exist.
 pub(crate) fn missing() -> Error {
-    Error::not_found("no such file; list the folder to see what is there")
+    Error::not_found("no such file; list the folder to see its contents")
 }
 
-/// A directory is at a key that is to be stored.
+/// Returns the error for writing to a key that names a directory.
 pub(crate) fn is_folder() -> Error {
-    Error::invalid("a folder has this name; choose another, or remove the folder first")
+    Error::invalid("a folder with this name exists; choose another name or remove the folder first")
 }
 
 fn explain(cause: &io::Error) -> (Kind, &'static str) {
     match Errno::from_io_error(cause) {
         Some(Errno::NOENT) => (
             Kind::NotFound,
-            "no such file or folder; list the folder above to see what is there",
+            "no such file or folder; list the parent folder to see its contents",
         ),
         Some(Errno::LOOP | Errno::XDEV) => (
             Kind::InvalidArgument,
-            "a symbolic link is at this name or above it, and links are not followed here; name what it \
-             points to",
+            "the path contains a symbolic link, which this store does not follow; use the \
+             link's target instead",
         ),
         Some(Errno::NOTDIR) => (
             Kind::InvalidArgument,
-            "a file has the name of a folder above this; choose another name",
+            "a parent in this path is a file, not a folder; choose another path",
         ),
         Some(Errno::ISDIR) => (
             Kind::InvalidArgument,
-            "a folder has this name; choose another, or remove the folder first",
+            "a folder with this name exists; choose another name or remove the folder first",
         ),
         Some(Errno::NAMETOOLONG | Errno::ILSEQ | Errno::INVAL) => (
             Kind::InvalidArgument,
-            "the folder's filesystem can't hold a file of this name; choose another",
+            "the folder's filesystem does not support this file name; choose another name",
         ),
         Some(Errno::ACCESS | Errno::PERM) => (
             Kind::PermissionDenied,
-            "the folder does not let this process do that; correct the owner or the mode of what is there",
+            "this process lacks permission in the folder; check the owner and mode of the \
+             file and its parent folders",
         ),
         Some(Errno::ROFS) => (
             Kind::PermissionDenied,
-            "the folder's filesystem is read-only; mount it writable to change something",
+            "the folder's filesystem is read-only; remount it read-write to make changes",
         ),
         Some(Errno::NOSPC | Errno::DQUOT | Errno::FBIG) => (
             Kind::LimitExceeded,
@@ -63,7 +64,7 @@ fn explain(cause: &io::Error) -> (Kind, &'static str) {
         ),
         _ => (
             Kind::Unavailable,
-            "the folder's disk failed; check it, then try again",
+            "I/O error on the folder's disk; check the disk, then try again",
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! What is known of a file, and the etag made of it.
+//! File metadata from `stat`, and the etag that is derived from it.
 
 use std::os::fd::AsFd;
 use std::time::Duration;
@@ -11,33 +11,33 @@ use rustix::time::{ClockId, Timespec, clock_gettime};
 use crate::error::failed;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
-/// Longest tick of a Linux kernel: that of one built with `CONFIG_HZ=100`.
+/// The longest clock tick of a Linux kernel, which occurs with `CONFIG_HZ=100`.
 const TICK_NANOS_MAX: i64 = 10_000_000;
 
-/// The facts of a file that tell one content of it from another.
+/// The metadata that distinguishes one content of a file from another.
 ///
-/// A change moves `modified`, and nobody can set `changed` back. The number of the device is not among
-/// them: it may be another after a restart.
+/// A write updates `modified`, and no program can set `changed` back. The device number is not
+/// included, because it may differ after a reboot.
 ///
-/// The kernel takes both times from a clock that moves once in a tick, of 1 to 10 ms
-/// (`current_time` in Linux's fs/inode.c; since 6.13 some filesystems do better). So two changes within one
-/// tick look the same if they leave the same size. git, which has the same trouble, calls such a file "racy"
-/// and compares its content again (its Documentation/technical/racy-git). Here content and etag are brought
-/// together only once the tick is over in which the file was changed ([`Facts::settled`]): each later
-/// change then has a later time. Writes through a shared memory map are seen when the kernel writes them
-/// back, or at `msync`.
+/// The kernel takes both times from a clock that advances once per tick of 1 to 10 ms
+/// (`current_time` in Linux's fs/inode.c; since 6.13 some filesystems are more precise). Two writes
+/// within one tick are therefore indistinguishable if they leave the same size. git has the same
+/// problem: it calls such a file "racy" and compares its content again (see its
+/// Documentation/technical/racy-git). This driver pairs content with an etag only after the tick of
+/// the last write has ended ([`Facts::settled`]), so every later write has a later time. Writes
+/// through a shared memory map are detected when the kernel writes them back, or at `msync`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Facts {
     inode: u64,
     pub(crate) size: u64,
-    /// In nanoseconds, as is `changed`.
+    /// The modification time. Both it and `changed` are in nanoseconds.
     modified: i64,
     changed: i64,
-    /// Who may do what with it.
+    /// The file's permissions.
     pub(crate) mode: Mode,
 }
 
-/// What is at a name.
+/// The kind of entry that a name refers to.
 pub(crate) enum Seen {
     Nothing,
     Folder,
@@ -45,15 +45,15 @@ pub(crate) enum Seen {
 }
 
 impl Seen {
-    /// Refuses what is neither a file nor a folder.
+    /// Classifies a `stat` result. Fails for anything other than a regular file or a folder.
     pub(crate) fn of(stat: &Stat) -> Result<Self> {
         Ok(match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => Self::File(Facts::of(stat)),
             FileType::Directory => Self::Folder,
             FileType::Symlink => return Err(failed(rustix::io::Errno::LOOP)),
             _ => {
-                let message = "a device, a pipe or a socket has this name, and only files are served; \
-                               choose another name";
+                let message = "this name is a device, pipe or socket, and only regular files are \
+                     supported; choose another name";
                 return Err(Error::invalid(message));
             }
         })
@@ -78,7 +78,7 @@ impl Facts {
         }
     }
 
-    /// Those of an open file.
+    /// Returns the metadata of an open file.
     pub(crate) fn of_open(file: impl AsFd) -> Result<Self> {
         let stat = rustix::fs::fstat(file).map_err(failed)?;
         Seen::of(&stat)?.file().ok_or_else(crate::error::missing)
@@ -104,24 +104,25 @@ impl Facts {
         format!("{inode:x}-{size:x}-{modified:x}-{changed:x}")
     }
 
-    /// Whether nobody has written to the file since. Names, owner and mode may have changed.
+    /// Returns whether the content is unchanged since `earlier`. The file's names, owner and mode
+    /// may have changed.
     pub(crate) fn has_content_of(&self, earlier: &Self) -> bool {
         (self.size, self.modified) == (earlier.size, earlier.modified)
     }
 
-    /// Whether the tick is over in which the file was written.
+    /// Returns whether the clock tick of the last write has ended.
     pub(crate) fn is_settled(&self) -> bool {
-        // A time further ahead was set by somebody, and no wait would help.
+        // A time further in the future was set explicitly, so waiting would not help.
         !(-TICK_NANOS_MAX..=0).contains(&self.age_nanos())
     }
 
-    /// How long ago the file was written, by the clock that its times are from.
+    /// Returns the time since the last write, measured by the clock that sets file times.
     pub(crate) fn age_nanos(&self) -> i64 {
         let Timespec { tv_sec, tv_nsec } = clock_gettime(ClockId::RealtimeCoarse);
         nanos(tv_sec, tv_nsec).saturating_sub(self.modified)
     }
 
-    /// Returns once the tick is over in which the file was written.
+    /// Waits until the clock tick of the last write has ended.
     pub(crate) async fn settled(&self) {
         while !self.is_settled() {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -129,7 +130,7 @@ impl Facts {
     }
 }
 
-/// Whether `condition` forbids a change of what is there.
+/// Returns whether `condition` fails for the current file, or for its absence.
 pub(crate) fn refuses(condition: &Condition, there: Option<&Facts>) -> bool {
     !condition.holds(there.map(Facts::etag).as_deref())
 }

@@ -1,4 +1,4 @@
-//! The open folder, which no key leaves.
+//! The open root folder, and path resolution that cannot escape from it.
 
 use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -20,18 +20,19 @@ const DIR_FLAGS: OFlags = OFlags::PATH
 const INSIDE: ResolveFlags = ResolveFlags::BENEATH
     .union(ResolveFlags::NO_SYMLINKS)
     .union(ResolveFlags::NO_MAGICLINKS);
-/// Longest name on Linux (`NAME_MAX`).
+/// The maximum length of a file name on Linux (`NAME_MAX`).
 const NAME_BYTES_MAX: usize = 255;
-/// Begins the names of files that are still being written. Lists hide them, and no key has one.
+/// The name prefix of files that are still being written. Listings hide these files, and keys may
+/// not use the prefix.
 pub(crate) const DRAFT_PREFIX: &str = ".nexus-put-";
 
-/// How a path is followed without ever leaving the folder or taking a symbolic link.
+/// The method for resolving a path without leaving the folder or following a symbolic link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Steps {
-    /// The kernel sees to it.
+    /// The kernel enforces the restrictions in one `openat2` call.
     AtOnce,
-    /// Directory by directory, where the kernel has no `openat2`: gVisor, and seccomp profiles that
-    /// are older than the call.
+    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as in
+    /// gVisor and under older seccomp profiles.
     OneByOne,
 }
 
@@ -39,23 +40,24 @@ enum Steps {
 pub(crate) struct Folder {
     fd: OwnedFd,
     steps: Steps,
-    /// Held from the look at what is there to the change of it, so that of two who write here under a
-    /// condition one sees the other.
+    /// Held from checking a condition until the change is applied, so that conditional writes
+    /// through this store are serialised.
     pub(crate) changing: Mutex<()>,
-    /// Held while directories are made, so that nobody counts on one that is not durable yet.
+    /// Held while directories are created, so that no writer relies on a directory that is not yet
+    /// durable.
     pub(crate) making: Mutex<()>,
 }
 
-/// A key by its parts.
+/// A key split into its parent folder and its file name.
 #[derive(Clone, Copy)]
 pub(crate) struct Place<'a> {
-    /// Without a slash at its end; empty for the folder itself.
+    /// The parent folder, without a trailing slash. It is empty for the root.
     pub(crate) folder: &'a str,
     pub(crate) name: &'a str,
 }
 
 impl<'a> Place<'a> {
-    /// Refuses what no file can be called.
+    /// Splits a key. Fails if the key is not a valid file path.
     pub(crate) fn of(key: &'a str) -> Result<Self> {
         check_key(key)?;
         check_names(key)?;
@@ -64,18 +66,21 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Refuses a path with a part that no file or directory can be called.
+/// Checks that every component of a path is a valid file name.
 pub(crate) fn check_names(path: &str) -> Result<()> {
     let wrong = path.split('/').find_map(|name| match name {
-        "" => Some("a name in a folder is not empty; leave out the slash that is too much"),
-        "." | ".." => Some("`.` and `..` are no names of files; write the path without them"),
+        "" => Some("the path has an empty component; remove the extra slash"),
+        "." | ".." => Some("`.` and `..` are not allowed in a path; write the path without them"),
         name if name.len() > NAME_BYTES_MAX => {
-            Some("a name in a folder has at most 255 bytes; choose a shorter one")
+            Some("a file name can have at most 255 bytes; choose a shorter name")
         }
-        name if name.contains('\0') => Some("a name in a folder has no zero byte; choose another"),
-        name if name.starts_with(DRAFT_PREFIX) => {
-            Some("names that begin so are kept for files that are being written; choose another")
+        name if name.contains('\0') => {
+            Some("a file name cannot contain a zero byte; choose another name")
         }
+        name if name.starts_with(DRAFT_PREFIX) => Some(
+            "names that begin with `.nexus-put-` are reserved for temporary files; choose \
+                 another name",
+        ),
         _ => None,
     });
     match wrong {
@@ -89,8 +94,12 @@ impl Folder {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(CWD, path, flags, Mode::empty());
         let fd = opened.map_err(|errno| match errno {
-            Errno::NOENT => Error::not_found("no such folder; create it, or correct its path"),
-            Errno::NOTDIR => Error::invalid("this is no folder; name the one that it is in"),
+            Errno::NOENT => {
+                Error::not_found("the folder does not exist; create it or correct the path")
+            }
+            Errno::NOTDIR => {
+                Error::invalid("the path is not a folder; give the folder that contains the file")
+            }
             errno => failed(errno),
         })?;
         reopen(&fd).map_err(failed)?;
@@ -106,20 +115,20 @@ impl Folder {
         })
     }
 
-    /// As where the kernel has no `openat2`.
+    /// Makes the folder behave as it does on a kernel without `openat2`.
     #[cfg(test)]
     pub(crate) fn step_by_step(self) -> Self {
         let steps = Steps::OneByOne;
         Self { steps, ..self }
     }
 
-    /// The directory at `path`, to look names up in; the empty path is the folder itself.
+    /// Opens the directory at `path` for name lookups. The empty path is the root.
     pub(crate) fn directory(&self, path: &str) -> rustix::io::Result<OwnedFd> {
         if path.is_empty() {
             return rustix::fs::openat(&self.fd, ".", DIR_FLAGS, Mode::empty());
         }
         if self.steps == Steps::AtOnce {
-            // Without NOFOLLOW, by which a link at the end would be told as a file.
+            // With `NOFOLLOW`, a symbolic link in the last component would be reported as a file.
             let flags = DIR_FLAGS.difference(OFlags::NOFOLLOW);
             return rustix::fs::openat2(&self.fd, path, flags, Mode::empty(), INSIDE);
         }
@@ -128,7 +137,7 @@ impl Folder {
         names.try_fold(enter(&self.fd, first)?, enter)
     }
 
-    /// What is at this place.
+    /// Returns the kind of entry at `place`.
     pub(crate) fn see(&self, place: Place<'_>) -> Result<Seen> {
         match self.directory(place.folder) {
             Err(Errno::NOENT | Errno::NOTDIR) => Ok(Seen::Nothing),
@@ -136,13 +145,13 @@ impl Folder {
         }
     }
 
-    /// Opens the file at this place to read it; none if there is none.
+    /// Opens the file at `place` for reading, or returns `None` if there is no file.
     pub(crate) fn read(&self, place: Place<'_>) -> Result<Option<(File, Facts)>> {
         let directory = match self.directory(place.folder) {
             Err(Errno::NOENT | Errno::NOTDIR) => return Ok(None),
             directory => directory.map_err(failed)?,
         };
-        // Opening a pipe or a device does something to it, so it is looked at first.
+        // Opening a pipe or a device has side effects, so check the type first.
         if see(&directory, place.name)?.file().is_none() {
             return Ok(None);
         }
@@ -163,7 +172,7 @@ impl Folder {
     }
 }
 
-/// What has this name in a directory.
+/// Returns the kind of entry that has this name in a directory.
 pub(crate) fn see(directory: impl AsFd, name: &str) -> Result<Seen> {
     match rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => Ok(Seen::Nothing),
@@ -171,21 +180,21 @@ pub(crate) fn see(directory: impl AsFd, name: &str) -> Result<Seen> {
     }
 }
 
-/// Opens a directory that was opened to look names up, to read or to flush it.
+/// Reopens a directory that was opened only for lookups, so that it can be read or flushed.
 pub(crate) fn reopen(directory: impl AsFd) -> rustix::io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     rustix::fs::openat(directory, ".", flags, Mode::empty())
 }
 
-/// Makes what changed in a directory durable.
+/// Makes the changes to a directory durable.
 pub(crate) fn flush(directory: impl AsFd) -> rustix::io::Result<()> {
     rustix::fs::fsync(reopen(directory)?)
 }
 
-/// Opens a directory inside another. The name has been checked: it is no `..`.
+/// Opens a subdirectory. The caller has checked that the name is not `..`.
 pub(crate) fn enter(at: impl AsFd, name: &str) -> rustix::io::Result<OwnedFd> {
     match rustix::fs::openat(&at, name, DIR_FLAGS, Mode::empty()) {
-        // That is what a link is where a directory is wanted.
+        // A symbolic link in place of a directory also produces `ENOTDIR`.
         Err(Errno::NOTDIR) if is_link(at.as_fd(), name) => Err(Errno::LOOP),
         opened => opened,
     }

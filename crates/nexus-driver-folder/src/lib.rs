@@ -1,17 +1,17 @@
-//! A plain local folder as an [`ExternalStore`](nexus_store_api::ExternalStore), which its owners and
-//! their programs go on using. This crate is meant for users who embed Nexus.
+//! An [`ExternalStore`](nexus_store_api::ExternalStore) backed by an ordinary local folder, which
+//! other programs can continue to use. This crate is meant for users who embed Nexus.
 //!
-//! | file | what |
+//! | file | contents |
 //! | --- | --- |
-//! | `config.rs` | [`FolderConfig`]: which folder |
-//! | `driver.rs` | [`FolderStore`], the `ExternalStore` |
-//! | `folder.rs` | the open folder, which no key leaves, and what is at a key |
-//! | `facts.rs` | what is known of a file, and the etag made of it |
-//! | `listing.rs` | pages in the order of keys, from directories that have none |
-//! | `reading.rs` | the bytes of a file, as long as nobody changes them |
-//! | `draft.rs` | a file that is not there yet: written, flushed, put in its place |
-//! | `attributes.rs` | what a file keeps when its content is replaced |
-//! | `error.rs` | from the system's errors to the kernel's |
+//! | `config.rs` | [`FolderConfig`], the settings |
+//! | `driver.rs` | [`FolderStore`], which implements `ExternalStore` |
+//! | `folder.rs` | path resolution that cannot escape from the folder |
+//! | `file_stat.rs` | file metadata, and the etag derived from it |
+//! | `listing.rs` | paged listings in key order |
+//! | `reading.rs` | reads that fail if the file changes |
+//! | `draft.rs` | atomic writes through a temporary file |
+//! | `attributes.rs` | preservation of owner, mode and attributes when a file is replaced |
+//! | `error.rs` | conversion of system errors to Nexus errors |
 #![deny(missing_docs)]
 
 mod attributes;

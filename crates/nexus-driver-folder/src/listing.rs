@@ -1,9 +1,10 @@
-//! Pages in the order of keys, from directories that have none.
+//! Paged listings of a local folder in key order, although the system returns names unordered.
 //!
-//! A directory is read to its end, but of its names only the next [`names_at_once`](crate::FolderConfig::names_at_once)
-//! in order are kept. A [`Walk`] lives on between pages, so that a directory is read once for so many names and
-//! not once for each page. Where a page goes on is the last key before it: that needs no walk, only finds its
-//! way faster with it.
+//! A directory is read completely, but only its next
+//! [`names_at_once`](crate::FolderConfig::names_at_once) names in sorted order are kept. A [`Walk`]
+//! is cached between pages, so a directory is read once per batch of names and not once per page.
+//! The page token is the last key of the previous page. A listing can resume from the token alone;
+//! the cached walk only makes it faster.
 
 use std::collections::{BinaryHeap, VecDeque};
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -19,35 +20,37 @@ use crate::error::failed;
 use crate::facts::Seen;
 use crate::folder::{DRAFT_PREFIX, Folder, check_names, reopen, see};
 
-/// Most names in one page, as on S3.
+/// The maximum number of names in a page, as on S3.
 const PAGE_NAMES_MAX: usize = 1000;
-/// How many names are looked at for a page, beyond ten for each that it may have, before it ends short. It takes
-/// more looks than names if files went meanwhile, or if there are many directories and few files. The way to where
-/// a page begins is at most half as many directories deep, so each page gets further.
+/// A page ends early after examining this many names plus ten times its limit. More names are
+/// examined than returned if files were deleted meanwhile, or if there are many directories and few
+/// files. The path to the start of a page is at most half this many directories deep, so every page
+/// makes progress.
 const LOOKS_MIN: usize = 1024;
-/// How many lists can wait for their next page before the oldest has to read its directories again.
+/// The number of unfinished listings that are cached. An evicted listing has to read its
+/// directories again.
 const WALKS_MAX: usize = 8;
 
-/// Lists whose next page nobody has asked for yet.
+/// The cached state of listings whose next page has not been requested yet.
 #[derive(Default)]
 pub(crate) struct Walks(Mutex<VecDeque<Walk>>);
 
-/// A place in a list: all that comes after a key.
+/// A cursor in a listing, positioned after a key.
 struct Walk {
     prefix: String,
     recursive: bool,
     after: String,
-    /// Each in the one before it.
+    /// The directories being listed, from the outermost to the innermost.
     levels: Vec<Level>,
 }
 
-/// A directory on the way.
+/// One directory on the cursor's path.
 struct Level {
-    /// With the slash at its end; empty for the whole folder.
+    /// The directory's path, with a trailing slash. It is empty for the root.
     path: String,
-    /// The next names, the last one first; those of directories have a slash at their end.
+    /// The next names, in reverse order. Directory names have a trailing slash.
     names: Vec<Box<str>>,
-    /// Whether the directory has names beyond these.
+    /// Whether the directory has more names after `names`.
     has_more: bool,
 }
 
@@ -103,7 +106,8 @@ impl Walk {
         };
         if !ask.prefix.is_empty() {
             let Some(path) = ask.prefix.strip_suffix('/') else {
-                let message = "a list is of a folder, whose name ends with a slash; add it";
+                let message = "the prefix of a listing must be a folder name that ends with a slash; \
+                     add the slash";
                 return Err(Error::invalid(message));
             };
             check_names(path)?;
@@ -113,7 +117,7 @@ impl Walk {
         Ok(walk)
     }
 
-    /// Adds what comes next, and goes on behind it.
+    /// Adds the next entries to `listing` and advances the cursor past them.
     fn fill(
         &mut self,
         listing: &mut Listing,
@@ -147,7 +151,7 @@ impl Walk {
                 let at = match directory.take() {
                     Some(at) => at,
                     None => match folder.directory(level.path.trim_end_matches('/')) {
-                        // It went, and its files with it.
+                        // The directory was removed, together with its files.
                         Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => {
                             self.after = key;
                             continue;
@@ -157,7 +161,7 @@ impl Walk {
                 };
                 match see(&at, &name) {
                     Ok(Seen::File(facts)) => listing.objects.push(facts.object(&key)),
-                    // What went or is another thing by now is left out, as if it had been then.
+                    // Skip entries that were removed or changed type since the directory was read.
                     Ok(_) => {}
                     Err(error) if error.kind() == Kind::InvalidArgument => {}
                     Err(error) => return Err(error),
@@ -169,7 +173,8 @@ impl Walk {
         Ok(())
     }
 
-    /// Goes on where the names of the deepest directory have ended.
+    /// Handles the end of the innermost directory's batch: reads its next batch, or returns to its
+    /// parent.
     fn leave_or_read_on(&mut self, folder: &Folder, names_at_once: usize) -> Result<()> {
         let Some(done) = self.levels.pop() else {
             return Ok(());
@@ -190,7 +195,8 @@ impl Walk {
 }
 
 impl Level {
-    /// The next names of a directory behind the key `after`; none if the directory is gone.
+    /// Reads the next batch of a directory's names after the key `after`. The batch is empty if the
+    /// directory no longer exists.
     fn read(folder: &Folder, path: String, after: &str, names_at_once: usize) -> Result<Self> {
         let mut next = Next {
             after: after.strip_prefix(&path).unwrap_or_default(),
@@ -214,11 +220,11 @@ impl Level {
     }
 }
 
-/// The first so many names of a directory behind another.
+/// Collects the `names_max` smallest names of a directory that sort after `after`.
 struct Next<'a> {
     after: &'a str,
     names_max: usize,
-    /// The last one on top.
+    /// A max-heap, so that the largest name can be evicted.
     names: BinaryHeap<Box<str>>,
     has_more: bool,
 }
@@ -238,7 +244,7 @@ impl Next<'_> {
                             path,
                             name,
                             ?error,
-                            "what is left of a put stays; remove it"
+                            "could not remove a leftover temporary file; remove it manually"
                         );
                     }
                 }
@@ -251,14 +257,15 @@ impl Next<'_> {
             }
         }
         if left_out > 0 {
-            let what = "names that are no UTF-8, or too long with those above them, are not listed; rename them";
+            let what = "the listing omits names that are not valid UTF-8 or whose path is too long; \
+                 rename them";
             tracing::warn!(path, left_out, "{what}");
         }
         Ok(())
     }
 
     fn add(&mut self, name: String) {
-        // What is in a directory comes after its own name.
+        // A directory's contents sort after its own name, so the cursor may be inside it.
         let leads_there = name.ends_with('/') && self.after.starts_with(&name);
         if *name <= *self.after && (!leads_there || name == self.after) {
             return;
@@ -274,12 +281,13 @@ impl Next<'_> {
     }
 }
 
-/// With a slash for a directory; none for what is not served.
+/// Returns an entry's name as it appears in a key, with a trailing slash for a directory. Returns
+/// `None` for unsupported file types.
 fn name_in_key(directory: BorrowedFd<'_>, entry: &DirEntry, name: &str) -> Option<String> {
     match entry.file_type() {
         FileType::RegularFile => Some(name.to_owned()),
         FileType::Directory => Some(format!("{name}/")),
-        // Some filesystems do not say it here.
+        // Some filesystems do not report the type in directory entries.
         FileType::Unknown => match see(directory, name) {
             Ok(Seen::File(_)) => Some(name.to_owned()),
             Ok(Seen::Folder) => Some(format!("{name}/")),

@@ -1,4 +1,4 @@
-//! The bytes of a file, as long as nobody changes them.
+//! Streaming reads of a local file, which fail if the file changes during the read.
 
 use std::fs::File;
 use std::io;
@@ -16,9 +16,9 @@ use crate::facts::Facts;
 
 const PIECE_BYTES: u64 = 256 << 10;
 
-/// Reads `range` piece by piece, the first at once: most files have no more, and each further one costs two
-/// switches of threads. It ends with an error once the file has another content than `facts` tell of. That
-/// the file was replaced or removed does not matter, for it stays open.
+/// Reads `range` in chunks. The first chunk is read immediately, because most files have only one
+/// and each later chunk costs two thread switches. The stream ends with an error if the content no
+/// longer matches `facts`. Replacing or removing the file has no effect, because it stays open.
 pub(crate) fn body(file: File, facts: Facts, mut range: Range<u64>) -> Result<ByteStream> {
     let mut first = None;
     if !range.is_empty() {
@@ -58,12 +58,12 @@ fn read(file: &File, facts: &Facts, piece: Range<u64>) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// Refuses what was read from a file if somebody has written to it since `facts` were taken.
+/// Fails if the read was incomplete, or if the file was written to after `facts` was recorded.
 pub(crate) fn check_unchanged(file: &File, facts: &Facts, was_whole: bool) -> Result<()> {
     if was_whole && Facts::of_open(file)?.has_content_of(facts) {
         return Ok(());
     }
     Err(Error::conflict(
-        "another program changed the file while it was read; read it again",
+        "another program changed the file while it was being read; read it again",
     ))
 }

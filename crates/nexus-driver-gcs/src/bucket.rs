@@ -1,4 +1,5 @@
-//! The requests that both contracts are made of, by the names that objects have in the bucket.
+//! The connection to a Google Cloud Storage bucket, and the basic requests on which both `GcsStore`
+//! and `GcsBucket` are built. Object names in this module include the store's prefix.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,31 +27,32 @@ use crate::{GcsConfig, GcsCredentials};
 
 const GOOGLE: &str = "https://storage.googleapis.com";
 
-/// How often a request that meets silence is sent before the deadline.
+/// How many times a request that gets no response is sent within the deadline.
 pub(crate) const ATTEMPTS: u32 = 4;
 
-/// Whoever starts a node with a wrong address wants to know soon.
+/// The deadline for opening a store. It is short, so that a wrong URL is reported soon after the
+/// node starts.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
-/// A bucket that can be reached.
+/// A connection to a bucket.
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Bucket {
-    /// `gs://bucket/prefix`, for people.
+    /// `gs://bucket/prefix`, for messages.
     pub(crate) address: String,
-    /// What the names of all objects here begin with: empty, or a folder with its `/`.
+    /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) deadline: Duration,
     pub(crate) turns: Turns,
-    /// Downloads, over HTTP.
+    /// The HTTP client for downloads.
     pub(crate) storage: Storage,
-    /// Everything but bodies, over gRPC.
+    /// The gRPC client for all requests that transfer no content.
     control: StorageControl,
     pub(crate) sessions: Sessions,
-    /// As requests name the bucket.
+    /// The bucket's resource name, as used in requests.
     pub(crate) path: String,
 }
 
-/// What is known of an object.
+/// The name and properties of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) name: String,
@@ -58,14 +60,16 @@ pub(crate) struct Found {
     pub(crate) generation: i64,
     pub(crate) modified: Timestamp,
     pub(crate) crc32c: Option<u32>,
-    /// The id of the put that stored it, if it was one with a condition.
+    /// The token of the put that stored the object, if that put was conditional.
     pub(crate) made_by: Option<String>,
 }
 
-/// What came of a change: what it made, or what is there instead of what was expected.
+/// The result of a conditional write: the stored object or, if the condition failed, the object
+/// that currently has the name.
 pub(crate) type Change = Result<Found, Option<Found>>;
 
-/// Takes what stands against a change for the work of that change if it `is_own`.
+/// Treats a failed condition as success if `is_own` shows that an earlier attempt of the same write
+/// stored the conflicting object.
 pub(crate) fn made_if(there: Option<Found>, is_own: impl Fn(&Found) -> bool) -> Change {
     match there {
         Some(object) if is_own(&object) => Ok(object),
@@ -73,13 +77,13 @@ pub(crate) fn made_if(there: Option<Found>, is_own: impl Fn(&Found) -> bool) -> 
     }
 }
 
-/// Which page of which list.
+/// The parameters of a request for one page of a listing.
 #[derive(Default)]
 pub(crate) struct Page {
     pub(crate) prefix: String,
-    /// The first name that may be on it.
+    /// The name at which the page starts.
     pub(crate) from: String,
-    /// Names folders instead of what is in them.
+    /// Whether to return subfolders instead of their contents.
     pub(crate) by_folder: bool,
     pub(crate) token: String,
     pub(crate) size: usize,
@@ -92,11 +96,9 @@ impl Bucket {
         let prefix = folder_prefix(&config.prefix);
         let address = format!("gs://{}/{prefix}", config.bucket);
         let unusable = |error: Box<dyn std::error::Error + Send + Sync>| {
-            Error::invalid(
-                "the client for Google Cloud Storage can't be set up; check the endpoint",
-            )
-            .with("store", &address)
-            .because(error)
+            Error::invalid("cannot create the Google Cloud Storage client; check the endpoint")
+                .with("store", &address)
+                .because(error)
         };
         let url = endpoint(config)?;
         let endpoint = url.as_str().trim_end_matches('/');
@@ -125,8 +127,8 @@ impl Bucket {
         })
     }
 
-    /// Sees whether the bucket can be listed, and if `to_write` stores a small object and removes it. From
-    /// here on every request has the time that was configured.
+    /// Checks that the bucket can be listed. If `to_write` is set, also stores and deletes a small
+    /// object. Later requests use the configured deadline.
     pub(crate) async fn opened(self, config: &GcsConfig, to_write: bool) -> Result<Arc<Self>> {
         let one = Page {
             prefix: self.prefix.clone(),
@@ -135,7 +137,7 @@ impl Bucket {
         };
         self.list(one).await?;
         if to_write {
-            // No blob has a `~` in its key, so no list of blobs shows it.
+            // Blob keys never contain `~`, so the probe never appears in a listing of blobs.
             let name = format!("{}.nexus~probe-{}", self.prefix, Self::mark());
             let text = Bytes::from_static(b"Nexus tries whether it can write here.");
             let made = self.put_at_once(&name, vec![text], Some(0)).await?;
@@ -151,7 +153,8 @@ impl Bucket {
         }))
     }
 
-    /// Makes a change that ends by itself when the caller gives up, before the next one of the same name.
+    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
+    /// same name starts.
     pub(crate) async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         name: &str,
@@ -160,12 +163,12 @@ impl Bucket {
         self.turns.run(name, change(self.clone())).await
     }
 
-    /// A number that marks what one put stores.
+    /// Returns a random token that identifies one put.
     pub(crate) fn mark() -> String {
         format!("{:032x}", SystemEntropy.id())
     }
 
-    /// What is known of an object; none if there is none.
+    /// Returns an object's properties, or `None` if it does not exist.
     pub(crate) async fn head(&self, name: &str) -> Result<Option<Found>> {
         let request = self
             .control
@@ -195,14 +198,15 @@ impl Bucket {
             .with_retry_policy(self.retries());
         self.within(request.send())
             .map_err(|cause| match Refusal::of(&cause) {
-                // Nothing else can be missing for a list.
+                // For a listing, "not found" can only refer to the bucket.
                 Refusal::Missing => self.refused(Refusal::MissingBucket, Asked::ToRead, cause),
                 _ => self.failed(cause, Asked::ToRead),
             })
             .await
     }
 
-    /// Removes an object if `generation` is there, or any; else answers what is there.
+    /// Deletes an object if it has `generation`, or in any generation if that is `None`. Otherwise
+    /// returns the current object, if there is one.
     pub(crate) async fn remove(
         self: &Arc<Self>,
         name: String,
@@ -220,12 +224,12 @@ impl Bucket {
         name: &str,
         generation: Option<i64>,
     ) -> Result<Result<(), Option<Found>>> {
-        // The generation of the last delete, and why the server refused it.
+        // The generation sent with the previous delete, and the server's reason for rejecting it.
         let mut refused: Option<(i64, Cause)> = None;
         loop {
             let there = self.head(name).await?;
             if refused.is_some() && there.is_none() {
-                // Who removed it may be a first request whose answer was lost.
+                // An earlier attempt whose response was lost may have deleted the object.
                 return Ok(Ok(()));
             }
             let number = there.as_ref().map_or(0, |object| object.generation);
@@ -245,9 +249,9 @@ impl Bucket {
         }
     }
 
-    /// Removes this generation of an object.
+    /// Deletes an object if this is its current generation.
     async fn delete(&self, name: &str, generation: i64) -> Result<(), Cause> {
-        // Not `set_generation`, which in a bucket with versions removes one for good.
+        // `set_generation` would delete the version permanently in a versioned bucket.
         let request = self
             .control
             .delete_object()
@@ -259,7 +263,8 @@ impl Bucket {
         self.within(request.send()).await
     }
 
-    /// Copies an object to where `generation` is, 0 being none.
+    /// Copies an object. If `generation` is given, the destination must have that generation; 0
+    /// means that it must not exist.
     pub(crate) async fn copy(
         self: &Arc<Self>,
         from: String,
@@ -298,7 +303,8 @@ impl Bucket {
                     _ => token = answer.rewrite_token,
                 },
                 Err(cause) if Refusal::of(&cause) == Refusal::Precondition => {
-                    // The answer to a first request may have been lost, and this is the copy.
+                    // The conflicting object may be the copy, if the response to an earlier attempt
+                    // was lost.
                     let is_copy = |there: &Found| {
                         there.generation != generation_before
                             && (there.size, there.crc32c) == (from.size, from.crc32c)
@@ -311,8 +317,9 @@ impl Bucket {
         }
     }
 
-    /// What is there after a failed precondition. If that is what was expected, the server objects to something
-    /// else: holds and organization policies are reported with the same status.
+    /// Returns the current object after a failed precondition. If the object is in the expected
+    /// state, returns a `Protected` error instead, because the server reports holds and
+    /// organisation policies with the same status.
     pub(crate) async fn in_the_way(
         &self,
         name: &str,
@@ -333,7 +340,8 @@ impl Bucket {
         found.ok_or_else(|| missing().with("object", name.escape_debug()))
     }
 
-    /// An object as its users know it: below the prefix, and with its generation as etag.
+    /// Converts an object to its public form, whose key is relative to the prefix and whose etag is
+    /// the generation.
     pub(crate) fn external(&self, object: Found) -> ExternalObject {
         let key = object.name.strip_prefix(&self.prefix);
         ExternalObject {
@@ -348,17 +356,17 @@ impl Bucket {
         RetryableErrors.with_time_limit(self.deadline)
     }
 
-    /// How long to wait for one answer before asking again.
+    /// Returns how long one attempt waits for a response before the request is retried.
     pub(crate) fn attempt(&self) -> Duration {
         self.deadline / ATTEMPTS
     }
 
-    /// Ends a request that neither answers nor fails. In a box, for the client's futures are large.
+    /// Adds a timeout to a request. The future is boxed because the client's futures are large.
     pub(crate) fn within<T>(
         &self,
         request: impl Future<Output = Result<T, Cause>>,
     ) -> impl Future<Output = Result<T, Cause>> {
-        // Of the two limits the one of the retries is to win, for it has the reason.
+        // The retry policy's limit should expire first, because its error includes the cause.
         let limit = self.deadline + Duration::from_secs(1);
         let ended = Box::pin(tokio::time::timeout(limit, request));
         ended.map(|ended| ended.unwrap_or_else(|elapsed| Err(Cause::timeout(elapsed))))
@@ -393,7 +401,7 @@ impl From<Object> for Found {
     }
 }
 
-/// A name that would lead elsewhere in an address never gets there.
+/// Validates a bucket name, so that it cannot alter the URL in which it is used.
 fn check_name(bucket: &str) -> Result<()> {
     let legal = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_.".contains(&b);
     let at_its_ends = bucket.trim_matches(['-', '_', '.']) == bucket;
@@ -401,22 +409,23 @@ fn check_name(bucket: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "the name of a bucket has 3 to 222 lowercase letters, digits and -_. between them; correct it",
+        "invalid bucket name; use 3 to 222 lowercase letters, digits, `-`, `_` and `.`, \
+         starting and ending with a letter or digit",
     )
     .with("bucket", bucket.escape_debug()))
 }
 
-/// Google's crates take the provider that the process has.
+/// Installs the process-wide TLS provider, which Google's crates use.
 #[expect(
     deprecated,
-    reason = "ring is the one provider here, and has no post-quantum algorithms"
+    reason = "ring is the only provider in this build, and has no post-quantum algorithms"
 )]
 fn install_tls() {
-    // Refused when there is one, which is as good.
+    // This fails if a provider is already installed, which works equally well.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-/// The server to ask. Not quoted when it is refused: it may have a password in it.
+/// Returns the server's URL. Errors do not quote the endpoint, which may contain a password.
 fn endpoint(config: &GcsConfig) -> Result<Url> {
     let url = Url::parse(config.endpoint.as_deref().unwrap_or(GOOGLE)).ok();
     let is_plain = |url: &Url| {
@@ -424,14 +433,13 @@ fn endpoint(config: &GcsConfig) -> Result<Url> {
         matches!(url.scheme(), "http" | "https") && url.path() == "/" && !names_somebody
     };
     let url = url.filter(is_plain).ok_or_else(|| {
-        Error::invalid(
-            "the endpoint for Google Cloud Storage is not of the form https://host:port; correct it",
-        )
+        Error::invalid("invalid Google Cloud Storage endpoint; use the form https://host:port")
     })?;
     let sends_secrets = config.credentials != GcsCredentials::Anonymous;
     if sends_secrets && url.scheme() == "http" && !url.host_str().is_some_and(is_loopback) {
         return Err(Error::invalid(
-            "credentials don't go to an endpoint without TLS; use https, or anonymous credentials",
+            "credentials cannot be sent to an endpoint without TLS; use https or \
+             anonymous credentials",
         ));
     }
     Ok(url)

@@ -1,10 +1,11 @@
-//! Where the bucket is, and who asks for it.
+//! The configuration of the Google Cloud Storage driver: the bucket's location, credentials and
+//! timeouts.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// A bucket, or what is below a prefix of it.
+/// The settings for connecting to a bucket, or to a prefix in it.
 ///
 /// ```
 /// use nexus_driver_gcs::{GcsConfig, GcsCredentials};
@@ -15,39 +16,41 @@ use std::time::Duration;
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct GcsConfig {
-    /// Its name.
+    /// The name of the bucket.
     pub(crate) bucket: String,
-    /// A folder in it, to which everything keeps; empty for the whole bucket.
+    /// The prefix to which the store is restricted. It is empty for the whole bucket.
     pub(crate) prefix: String,
-    /// Another server that speaks the protocol, as `http://127.0.0.1:4443`; Google's without.
+    /// The URL of a compatible server, such as `http://127.0.0.1:4443`, or `None` for Google's.
     pub(crate) endpoint: Option<String>,
-    /// Who asks.
+    /// The credentials with which requests are authenticated.
     pub(crate) credentials: GcsCredentials,
-    /// How long a request is tried, or a stream may stand still, without progress.
+    /// How long a request or a stream may go without progress.
     pub(crate) deadline: Duration,
-    /// The longest pause before a request is first repeated. It doubles with each repetition.
+    /// The longest pause before the first retry of a request. The limit doubles with each retry.
     pub(crate) first_pause: Duration,
 }
 
-/// Who asks.
+/// How requests to Google Cloud Storage are authenticated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GcsCredentials {
-    /// The file that `GOOGLE_APPLICATION_CREDENTIALS` names, else the one that
-    /// `gcloud auth application-default login` leaves. Never the machine's metadata server.
+    /// The file that `GOOGLE_APPLICATION_CREDENTIALS` names or, if that is not set, the file that
+    /// `gcloud auth application-default login` writes. The driver never contacts the machine's
+    /// metadata server.
     #[default]
     Usual,
-    /// The key of a service account, or another file of credentials that Google gave out.
+    /// A service account key file, or another credentials file issued by Google.
     File(PathBuf),
-    /// The service account of the machine, from the metadata server of Google's cloud.
+    /// The machine's service account, from the Google Cloud metadata server.
     MetadataServer,
-    /// Nobody: for public buckets and servers of tests.
+    /// No credentials, for public buckets and test servers.
     Anonymous,
-    /// The key of a service account. Other kinds can name files and commands, so they come from files only.
+    /// A service account key, given directly. Other kinds of credentials can refer to files and
+    /// commands, so they are accepted only from a file.
     ServiceAccount(ServiceAccountKey),
 }
 
-/// The JSON that Google gave out.
+/// The JSON text of a service account key, as issued by Google.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ServiceAccountKey(pub String);
 
@@ -58,7 +61,8 @@ impl std::fmt::Debug for ServiceAccountKey {
 }
 
 impl GcsConfig {
-    /// A whole bucket on Google's servers, with the usual credentials.
+    /// Creates a configuration for the whole bucket, with Google's public endpoint and
+    /// [`GcsCredentials::Usual`].
     #[must_use]
     pub fn new(bucket: impl Into<String>) -> Self {
         Self {
@@ -71,35 +75,36 @@ impl GcsConfig {
         }
     }
 
-    /// Keeps to a folder of the bucket.
+    /// Restricts the store to the objects below this prefix of the bucket.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
     }
 
-    /// Asks another server.
+    /// Sets the URL of a compatible server to use instead of Google's.
     #[must_use]
     pub fn endpoint(mut self, endpoint: impl Into<String>) -> Self {
         self.endpoint = Some(endpoint.into());
         self
     }
 
-    /// Asks as somebody else.
+    /// Sets the credentials with which requests are authenticated.
     #[must_use]
     pub fn credentials(mut self, credentials: GcsCredentials) -> Self {
         self.credentials = credentials;
         self
     }
 
-    /// Gives up after this long without progress. Time during which bytes move does not count.
+    /// Sets how long a request may go without progress. Time during which bytes are transferred
+    /// does not count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// Waits at most this long before it first repeats a request.
+    /// Sets the longest pause before the first retry of a request.
     #[must_use]
     pub fn first_pause(mut self, pause: Duration) -> Self {
         self.first_pause = pause;
@@ -107,7 +112,7 @@ impl GcsConfig {
     }
 }
 
-/// Without the endpoint, into which people write passwords.
+/// Omits the endpoint, because users sometimes put a password in it.
 impl fmt::Debug for GcsConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("GcsConfig")

@@ -1,4 +1,4 @@
-//! Credentials, from the file where they are.
+//! Discovery and loading of Google Cloud credentials.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,12 @@ use serde_json::Value;
 
 use crate::GcsCredentials;
 
-const WHAT_TO_DO: &str = "name a file of credentials in the configuration, or its path in \
-     GOOGLE_APPLICATION_CREDENTIALS, or ask for the machine's metadata server";
+const WHAT_TO_DO: &str = "configure a credentials file, set GOOGLE_APPLICATION_CREDENTIALS to its path, or \
+     configure the machine's metadata server";
 
-/// `google_cloud_auth::credentials::Builder` asks the metadata server when it finds no file
-/// (`load_adc`), so the file is looked for here, in the same places.
+/// Loads the configured credentials. `google_cloud_auth::credentials::Builder` falls back to the
+/// metadata server when it finds no file (`load_adc`), so this function searches the same locations
+/// itself.
 pub(crate) fn find(
     credentials: &GcsCredentials,
     variable: impl Fn(&str) -> Option<OsString>,
@@ -27,7 +28,12 @@ pub(crate) fn find(
         GcsCredentials::ServiceAccount(key) => serde_json::from_str(&key.0)
             .ok()
             .and_then(|json| service_account::Builder::new(json).build().ok())
-            .ok_or_else(|| Error::invalid("the credential is not the JSON key of a service account; get it anew from the console")),
+            .ok_or_else(|| {
+                Error::invalid(
+                    "the credential is not a service account key in JSON; download a new key from \
+                 the Google Cloud console",
+                )
+            }),
         GcsCredentials::MetadataServer => mds::Builder::default().build().map_err(refused),
         GcsCredentials::Anonymous => Ok(anonymous::Builder::new().build()),
     }
@@ -42,7 +48,7 @@ fn usual_file(variable: impl Fn(&str) -> Option<OsString>) -> Result<PathBuf> {
         home.map(|home| home.join(".config/gcloud/application_default_credentials.json"));
     left_by_gcloud.filter(|path| path.is_file()).ok_or_else(|| {
         Error::unauthenticated(format!(
-            "there are no credentials for Google Cloud Storage; {WHAT_TO_DO}"
+            "no credentials found for Google Cloud Storage; {WHAT_TO_DO}"
         ))
     })
 }
@@ -50,17 +56,24 @@ fn usual_file(variable: impl Fn(&str) -> Option<OsString>) -> Result<PathBuf> {
 fn from_file(path: &Path) -> Result<Credentials> {
     let unusable = |why: &'static str| Error::unauthenticated(why).with("file", path.display());
     let text = std::fs::read(path).map_err(|error| {
-        unusable("the file of credentials for Google Cloud Storage can't be read; check its path and rights")
-            .because(error)
+        unusable(
+            "cannot read the Google Cloud Storage credentials file; check its path and \
+             permissions",
+        )
+        .because(error)
     })?;
-    // What a parser says may quote the file, so it is left out.
+    // The parser's error is dropped, because it may quote the file.
     let json: Value = serde_json::from_slice(&text).map_err(|_| {
-        unusable("the file of credentials for Google Cloud Storage is no JSON; get it anew from the console")
+        unusable(
+            "the Google Cloud Storage credentials file is not valid JSON; download it again \
+             from the Google Cloud console",
+        )
     })?;
     if asks_an_address(&json) {
         return Err(unusable(
-            "this file of credentials asks a server of its machine for a token, which Nexus does \
-             not do; use the key of a service account, or a source that is a file",
+            "this credentials file fetches its token from a URL or metadata server, which \
+             Nexus does not allow; use a service account key or a file-based credential \
+             source",
         ));
     }
     let kind = json["type"].as_str().unwrap_or_default();
@@ -74,19 +87,25 @@ fn from_file(path: &Path) -> Result<Credentials> {
         }
         _ => {
             return Err(unusable(
-                "this is no file of credentials of Google; its `type` says nothing known",
+                "this is not a Google credentials file; its `type` field is missing or \
+                 unknown",
             ));
         }
     };
     built.map_err(|_| {
-        unusable("the file of credentials for Google Cloud Storage lacks a field; get it anew from the console")
+        unusable(
+            "the Google Cloud Storage credentials file lacks a required field; download it \
+             again from the Google Cloud console",
+        )
     })
 }
 
-/// Whether the token of a workload comes from an address, which may be a metadata server.
+/// Returns whether the credentials fetch a workload's token from a URL, which could be a metadata
+/// server.
 fn asks_an_address(json: &Value) -> bool {
     let source = &json["credential_source"];
-    // With `environment_id`, AWS is asked; `CredentialSourceFile` has the four kinds.
+    // `environment_id` means that AWS is queried. `CredentialSourceFile` lists the four kinds of
+    // source.
     let here = ["url", "environment_id"]
         .iter()
         .any(|field| source.get(field).is_some());
@@ -94,8 +113,10 @@ fn asks_an_address(json: &Value) -> bool {
 }
 
 fn refused(error: google_cloud_auth::build_errors::Error) -> Error {
-    Error::unauthenticated("the metadata server can't be used for credentials; name a file instead")
-        .because(error)
+    Error::unauthenticated(
+        "cannot use the metadata server for credentials; configure a credentials file instead",
+    )
+    .because(error)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! [`ObjectStore`] in a bucket.
+//! The implementation of [`ObjectStore`] that stores blobs in a Google Cloud Storage bucket.
 
 use std::fs::File;
 use std::ops::Range;
@@ -15,38 +15,41 @@ use crate::GcsConfig;
 use crate::bucket::{Bucket, Page};
 use crate::external::expected;
 
-/// Most names that the server puts on one page.
+/// The maximum number of names that the server returns in one page.
 const PAGE_MAX: usize = 1000;
 
-/// Largest object: <https://cloud.google.com/storage/quotas#objects>.
+/// The maximum size of an object: <https://cloud.google.com/storage/quotas#objects>.
 pub(crate) const OBJECT_BYTES_MAX: u64 = 5 << 40;
 
-/// Blobs in a bucket, or below a prefix of one, which nobody else writes to.
+/// An object store in a Google Cloud Storage bucket, or below a prefix in one. No other program may
+/// write there.
 ///
-/// All that was answered is durable, so both durabilities mean the same. A change that is dropped while
-/// its last request is on the way may still be made, whole, but not after a later one of the same key.
+/// Every acknowledged write is durable, so both durability levels behave alike. A write that is
+/// cancelled while its last request is in flight may still be applied. It is then applied
+/// completely, and never after a later write to the same key.
 pub struct GcsStore {
     bucket: Arc<Bucket>,
 }
 
 #[nexus_macros::compile_once]
 impl GcsStore {
-    /// Connects, and tries whether blobs can be stored.
+    /// Connects to the bucket and checks that blobs can be stored.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a configuration that can't work, `Unauthenticated` without credentials,
-    /// `PermissionDenied` where they are refused, `NotFound` for a missing bucket, `Unavailable` for a
-    /// server that does not answer.
+    /// Returns `InvalidArgument` if the configuration is invalid, `Unauthenticated` if there are no
+    /// credentials, `PermissionDenied` if the credentials are rejected, `NotFound` if the bucket
+    /// does not exist, and `Unavailable` if the server does not respond.
     pub async fn open(config: GcsConfig) -> Result<Self> {
         Self::connect(config, true).await
     }
 
-    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    /// Connects to the bucket and checks only that blobs can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: GcsConfig) -> Result<Self> {
         Self::connect(config, false).await
     }

@@ -1,35 +1,35 @@
-//! From what Google's client and servers say to the kernel's errors, in one place.
+//! Conversion of Google Cloud Storage errors and network errors to Nexus errors.
 
 use google_cloud_gax::error::Error as Cause;
 use google_cloud_gax::error::rpc::Code;
 use nexus_kernel::{Error, Kind};
 
-/// What a server, or the way to it, said instead of yes.
+/// The reason that a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// There is no such object.
+    /// The object does not exist.
     Missing,
-    /// There is no such bucket.
+    /// The bucket does not exist.
     MissingBucket,
-    /// The generation is another.
+    /// The object's generation is not the expected one.
     Precondition,
-    /// A hold, a retention policy or an organization policy forbids the change.
+    /// A hold, a retention policy or an organisation policy forbids the change.
     Protected,
-    /// Nobody whom the server knows asks.
+    /// The request could not be authenticated.
     Unknown,
-    /// They may not.
+    /// The credentials lack permission.
     Forbidden,
-    /// The request makes no sense to the server.
+    /// The server rejected the request as invalid.
     Invalid,
-    /// The content arrived changed.
+    /// The content was corrupted in transit.
     Damaged,
-    /// The server has lost an upload that was under way.
+    /// The server no longer has an upload that was in progress.
     Forgotten,
-    /// Trouble that may pass.
+    /// The failure is transient, so a retry may succeed.
     Trouble,
 }
 
-/// Whether a request changes anything.
+/// Whether a request reads or writes. The outcome of a failed write may be unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     ToRead,
@@ -79,17 +79,17 @@ impl Refusal {
         }
     }
 
-    /// What went wrong, for people.
+    /// Returns the error to report to the user.
     pub(crate) fn error(self, store: &str, asked: Asked) -> Error {
         let (kind, message) = match self {
-            Self::Missing => (Kind::NotFound, "there is no such object; check its name"),
+            Self::Missing => (Kind::NotFound, "the object does not exist; check its name"),
             Self::MissingBucket => (
                 Kind::NotFound,
-                "there is no such bucket; check its name, or create it",
+                "the bucket does not exist; check its name or create it",
             ),
             Self::Precondition => (
                 Kind::Conflict,
-                "the object was changed by somebody else; read it again",
+                "the object was changed by another writer; read it again",
             ),
             Self::Protected => (
                 Kind::PermissionDenied,
@@ -98,30 +98,30 @@ impl Refusal {
             ),
             Self::Unknown => (
                 Kind::PermissionDenied,
-                "Google Cloud Storage does not accept the credentials; check their file, whether \
-                 the key still exists, and the clock of this machine",
+                "Google Cloud Storage rejected the credentials; check the credentials \
+                 file, whether the key still exists, and this machine's clock",
             ),
             Self::Forbidden => (
                 Kind::PermissionDenied,
-                "the credentials give no right to do this in the bucket; grant their account the \
-                 role Storage Object User there",
+                "the credentials lack permission for this request; grant their account \
+                 the Storage Object User role on the bucket",
             ),
             Self::Invalid => (
                 Kind::InvalidArgument,
-                "Google Cloud Storage refuses the request; the log has its reason",
+                "Google Cloud Storage rejected the request; see the log for the reason",
             ),
             Self::Damaged => (
                 Kind::Unavailable,
-                "the content was damaged on its way; try again",
+                "the content was corrupted in transit; try again",
             ),
             Self::Forgotten => (
                 Kind::Unavailable,
-                "Google Cloud Storage gave up the upload; store the object again",
+                "Google Cloud Storage discarded the upload; store the object again",
             ),
             Self::Trouble => (
                 Kind::Unavailable,
-                "Google Cloud Storage can't be reached or is overloaded; check the network and \
-                 the endpoint, and try again",
+                "Google Cloud Storage is unreachable or overloaded; check the network and \
+                 the endpoint, then try again",
             ),
         };
         let error = Error::new(kind, message).with("store", store);
@@ -133,13 +133,15 @@ impl Refusal {
     }
 }
 
-/// The API has one status for a missing object and a missing bucket, and this sentence for the latter:
+/// Returns whether a "not found" message refers to the bucket. The API uses one status for a
+/// missing object and a missing bucket:
 /// <https://cloud.google.com/storage/docs/json_api/v1/status-codes#404-not-found>.
 fn names_the_bucket(message: &str) -> bool {
     message.contains("bucket does not exist")
 }
 
-/// Holds and retention policies say the first, organization policies one of the others.
+/// Returns whether an error message refers to a policy. Holds and retention policies produce the
+/// first phrase, and organisation policies one of the others.
 fn names_a_policy(message: &str) -> bool {
     [
         "cannot be deleted",

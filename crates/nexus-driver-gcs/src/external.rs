@@ -1,4 +1,5 @@
-//! [`ExternalStore`] in a bucket. The etag of an object is its generation.
+//! The implementation of [`ExternalStore`] for a Google Cloud Storage bucket. The etag of an object
+//! is its generation.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,39 +15,41 @@ use crate::GcsConfig;
 use crate::bucket::{Bucket, Change, Page};
 use crate::driver::OBJECT_BYTES_MAX;
 
-/// A bucket, or a folder of one, that others use, too.
+/// A Google Cloud Storage bucket, or a prefix in one, that other programs also use.
 ///
-/// What is put under a condition carries the metadata `nexus-put`, by which a put whose answer was lost
-/// knows its object again.
+/// Conditional puts of up to 8 MiB set the metadata field `nexus-put`. If a response is lost, the
+/// driver uses this field to recognise the object that it stored.
 pub struct GcsBucket {
     bucket: Arc<Bucket>,
 }
 
 #[nexus_macros::compile_once]
 impl GcsBucket {
-    /// Connects, and tries whether objects can be stored.
+    /// Connects to the bucket and checks that objects can be stored.
     ///
     /// # Errors
     ///
-    /// As [`GcsStore::open`](crate::GcsStore::open).
+    /// Returns the same errors as [`GcsStore::open`](crate::GcsStore::open).
     pub async fn open(config: GcsConfig) -> Result<Self> {
         let bucket = Bucket::connect(&config).await?;
         let bucket = bucket.opened(&config, true).await?;
         Ok(Self { bucket })
     }
 
-    /// Connects, and tries only whether the bucket can be listed: for credentials that may only read.
+    /// Connects to the bucket and checks only that it can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: GcsConfig) -> Result<Self> {
         let bucket = Bucket::connect(&config).await?;
         let bucket = bucket.opened(&config, false).await?;
         Ok(Self { bucket })
     }
 
-    /// The name in the bucket: <https://cloud.google.com/storage/docs/objects#naming>.
+    /// Returns the object name for a key, after checking it against Google's rules:
+    /// <https://cloud.google.com/storage/docs/objects#naming>.
     fn name(&self, key: &str) -> Result<String> {
         check_key(key)?;
         let name = format!("{}{key}", self.bucket.prefix);
@@ -56,8 +59,8 @@ impl GcsBucket {
             || name.starts_with(".well-known/acme-challenge/");
         if unusable {
             return Err(Error::invalid(
-                "Google Cloud Storage has no objects of this name; names have 1 to 1,024 bytes with \
-                 the prefix, no line breaks, and are not . or ..",
+                "invalid name for Google Cloud Storage; a name has 1 to 1,024 bytes \
+                 including the prefix, has no line breaks, and is not . or ..",
             )
             .with("store", &self.bucket.address)
             .with("key", key.escape_debug()));
@@ -157,7 +160,7 @@ impl ExternalStore for GcsBucket {
     }
 }
 
-/// The generation that a condition asks for, 0 being none.
+/// Returns the generation that a condition requires, where 0 means that the object must not exist.
 pub(crate) fn expected(condition: &Condition) -> Option<i64> {
     match condition {
         Condition::None => None,
@@ -166,7 +169,8 @@ pub(crate) fn expected(condition: &Condition) -> Option<i64> {
     }
 }
 
-/// An etag that is no number is of another store, and no object has it.
+/// Parses an etag. One that is not a positive number came from another store, so it maps to a
+/// generation that no object has.
 fn generation(etag: &str) -> i64 {
     etag.parse()
         .ok()

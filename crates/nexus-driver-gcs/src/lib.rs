@@ -1,23 +1,24 @@
-//! Blobs in a bucket of Google Cloud Storage, and buckets in their own layout.
-//! This crate is meant for users who embed Nexus.
+//! The Google Cloud Storage driver. This crate is meant for users who embed Nexus.
 //!
-//! [`GcsStore`] keeps the blobs of a zone in a bucket of its own; [`GcsBucket`] is a bucket that its owners
-//! go on using, mounted in its own layout. What they promise stands on generations: each change of an
-//! object gives it another number, and the server makes a change only if the number is the expected one, 0
-//! being none. So a put that creates never replaces, and a request whose answer was lost can be sent again.
+//! [`GcsStore`] stores the blobs of a zone in a dedicated bucket. [`GcsBucket`] gives access to an
+//! existing bucket that other programs also use, so that it can be attached to a zone with its
+//! layout unchanged. Their guarantees depend on generations: every write gives an object a new
+//! generation number, and the server applies a conditional write only if the object has the
+//! expected generation (0 if it must not exist). A create-only put therefore never replaces an
+//! object, and a request whose response was lost can be retried.
 //!
-//! | file | what |
+//! | module | contents |
 //! | --- | --- |
-//! | `config` | where the bucket is, and who asks |
-//! | `credentials` | finds them, and never asks the metadata server unless told to |
-//! | `driver` | [`GcsStore`], the kernel's `ObjectStore` |
-//! | `external` | [`GcsBucket`], the `ExternalStore` |
-//! | `bucket` | the requests both are made of |
-//! | `reading` | bodies that go on after a cut |
-//! | `writing` | small bodies in one request |
-//! | `session` | large ones piece by piece, in bounded memory |
-//! | `resumes` | how often a body that breaks off is asked for again |
-//! | `error` | from the server's answers to the kernel's errors |
+//! | `config` | the bucket's location and credentials |
+//! | `credentials` | credential discovery, which uses the metadata server only if configured |
+//! | `driver` | [`GcsStore`], which implements `ObjectStore` |
+//! | `external` | [`GcsBucket`], which implements `ExternalStore` |
+//! | `bucket` | the connection and the basic requests |
+//! | `reading` | downloads that resume after an interruption |
+//! | `writing` | uploads of small objects in one request |
+//! | `resumable` | resumable uploads of large objects, in bounded memory |
+//! | `resumes` | the limit on resuming an interrupted download |
+//! | `error` | conversion of the server's errors to Nexus errors |
 #![deny(missing_docs)]
 
 mod bucket;

@@ -1,4 +1,4 @@
-//! Bodies that go on after a cut.
+//! Downloads from Google Cloud Storage, which resume if the connection is interrupted.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,14 +18,15 @@ use crate::error::{Asked, Refusal};
 use crate::resumes::Resumes;
 
 impl Bucket {
-    /// Opens an object, or a range of it. With a generation, only that one.
+    /// Opens an object, or a range of it. If `generation` is given, the object must have that
+    /// generation.
     pub(crate) async fn open(
         self: &Arc<Self>,
         name: &str,
         range: Option<Range<u64>>,
         generation: Option<i64>,
     ) -> Result<ExternalBlob> {
-        // An answer with a body does not say when the object was made, so both are asked at once.
+        // A download does not include the creation time, so request the properties concurrently.
         let has_bytes = |range: &Range<u64>| range.start < range.end.min(OBJECT_BYTES_MAX);
         let has_bytes = range.as_ref().is_none_or(has_bytes);
         let early = has_bytes.then(|| self.request(name, range.clone(), generation));
@@ -54,7 +55,7 @@ impl Bucket {
             };
             match opened {
                 Ok(opened) => return Ok(self.stream(object, range, opened)),
-                // Replaced since it was found.
+                // The object was replaced after its properties were read.
                 Err(cause) if Refusal::of(&cause) == Refusal::Missing => {
                     let missing = object.generation;
                     object = self.find(name).await?;
@@ -95,7 +96,7 @@ impl Bucket {
         generation: Option<i64>,
     ) -> Result<(ReadObjectResponse, Resumes), Cause> {
         let resumes = Resumes::default();
-        // The client adds the two in an i64, and panics in a debug build if that is too small.
+        // The client adds offset and length as `i64`, and panics on overflow in a debug build.
         let range = range.map_or_else(ReadRange::all, |range| {
             let end = range.end.min(OBJECT_BYTES_MAX);
             ReadRange::segment(range.start, end - range.start)
@@ -146,9 +147,10 @@ impl Body {
                 Err(silence) if Instant::now() >= until => {
                     return Err(self.failed(Cause::timeout(silence)));
                 }
-                // Only the end of the answer is missing.
+                // All bytes have arrived, and only the end of the response is missing.
                 Err(_) if self.rest.is_empty() => break None,
-                // A connection that died without a word; the client goes on only after errors.
+                // The connection stalled without an error. The client resumes only after errors, so
+                // resume here.
                 Err(_) => {
                     let (rest, generation) = (self.rest.clone(), self.object.generation);
                     let name = &self.object.name;
@@ -166,7 +168,7 @@ impl Body {
     }
 
     fn failed(&self, cause: Cause) -> Error {
-        // What is open was there, so it has been replaced or removed.
+        // The object existed when it was opened, so it was replaced or deleted during the read.
         let refusal = match Refusal::of(&cause) {
             Refusal::Missing => Refusal::Precondition,
             other => other,

@@ -1,4 +1,4 @@
-//! How often a body that breaks off is asked for again.
+//! The policy that limits how often an interrupted download is resumed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -8,15 +8,15 @@ use google_cloud_storage::read_resume_policy::{
     ReadResumePolicy, Recommended, ResumeQuery, ResumeResult,
 };
 
-/// Most times that a body is asked for again without a byte of progress.
+/// The maximum number of consecutive resumes without receiving a byte.
 const RESUMES_MAX: u32 = 5;
 
-/// Goes on with a body that was cut, as long as each attempt brings some of it.
+/// Resumes an interrupted download as long as the attempts make progress.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Resumes(Arc<AtomicU32>);
 
 impl Resumes {
-    /// Some of the body came.
+    /// Records that bytes were received, which resets the count.
     pub(crate) fn progressed(&self) {
         self.0.store(0, Ordering::Relaxed);
     }

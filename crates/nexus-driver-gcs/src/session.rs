@@ -1,9 +1,9 @@
-//! Large bodies piece by piece: the protocol of
+//! Resumable uploads of large objects, in chunks:
 //! <https://cloud.google.com/storage/docs/performing-resumable-uploads>.
 //!
-//! The client has it too, in `send_buffered`. But version 1.21 leaves out the piece during which a
-//! connection broke: `buffered_resumable_attempt` returns before `handle_error`, and `next_buffer` takes
-//! the next one.
+//! Google's client implements this protocol in `send_buffered`, but version 1.21 drops the chunk
+//! during which a connection broke: `buffered_resumable_attempt` returns before `handle_error`, and
+//! `next_buffer` moves to the next chunk.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,32 +27,32 @@ use crate::bucket::{Bucket, Found};
 use crate::error::Refusal;
 use crate::writing::PIECE_BYTES;
 
-/// Opens sessions, each an upload that may be cut and go on.
+/// The HTTP client for uploads, both resumable and single-request.
 pub(crate) struct Sessions {
     http: reqwest::Client,
-    /// The address that takes uploads to the bucket.
+    /// The bucket's upload URL.
     uploads: Url,
     who: Credentials,
     backoff: Arc<ExponentialBackoff>,
 }
 
-/// Why an upload ended early.
+/// The reason that an upload failed.
 pub(crate) enum Failure {
-    /// Its body failed.
+    /// The stream that supplies the content failed.
     Body(Error),
-    /// The server, or the way to it.
+    /// The server or the network failed.
     Refused(Refusal, Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// What the server has of an upload.
+/// The state of an upload on the server: the number of bytes received, or the finished object.
 enum Answer {
     Part(u64),
     Object(Found),
 }
 
 impl Bucket {
-    /// Stores `begun` and then the rest of `body`. A session that is given up leaves nothing, and the
-    /// server forgets it after a week.
+    /// Uploads `begun`, followed by the rest of `body`. An abandoned upload creates no object, and
+    /// the server discards it after a week.
     pub(crate) async fn upload(
         self: &Arc<Self>,
         name: &str,
@@ -88,7 +88,7 @@ impl Bucket {
                     advanced = content.advance(end)?;
                     if !advanced && !interrupted {
                         patience
-                            .wait(trouble("the server kept nothing of a piece"))
+                            .wait(trouble("the server stored no bytes of a chunk"))
                             .await?;
                     }
                     interrupted = false;
@@ -101,7 +101,7 @@ impl Bucket {
         }
     }
 
-    /// Sends the last piece, which makes the object.
+    /// Sends the last chunk, which creates the object.
     async fn finish(
         self: &Arc<Self>,
         name: &str,
@@ -109,7 +109,7 @@ impl Bucket {
         piece: Piece,
         patience: &mut Patience,
     ) -> Result<Answer, Failure> {
-        // The attempt outlives a caller that gives up, so it takes its timeout along.
+        // The attempt continues if the caller is cancelled, so it must own its timeout.
         let mut moved = std::mem::replace(patience, Patience::new(self));
         let send = move |bucket: Arc<Self>| {
             async move {
@@ -130,12 +130,16 @@ impl Sessions {
             .http1_only()
             .redirect(reqwest::redirect::Policy::none());
         if uploads.scheme() == "http" {
-            // Certificates are of no use, and reading those of the machine takes longer than a request.
+            // Plain HTTP needs no certificates, and loading the system's takes longer than a
+            // request.
             http = http.tls_certs_only([]);
         }
         let http = http.build().map_err(|error| {
-            Error::unavailable("uploads can't be set up; check the certificates of this machine")
-                .because(error)
+            Error::unavailable(
+                "cannot create the HTTP client for uploads; check this machine's TLS \
+                 certificates",
+            )
+            .because(error)
         })?;
         Ok(Self {
             http,
@@ -177,7 +181,8 @@ impl Sessions {
         Ok(object.into())
     }
 
-    /// The address of a new session. Who has it may write to it, so it stays out of logs.
+    /// Starts a resumable upload and returns its URL. The URL grants write access, so it must not
+    /// be logged.
     async fn start(&self, name: &str, generation: Option<i64>) -> Result<String, Failure> {
         let request = self.post("resumable", name, generation);
         let answer = self.request(request, Vec::new()).await;
@@ -187,14 +192,14 @@ impl Sessions {
         let session = session.and_then(|session| session.to_str().ok());
         session
             .map(str::to_owned)
-            .ok_or_else(|| trouble("no location in the answer"))
+            .ok_or_else(|| trouble("the response has no Location header"))
     }
 
     async fn send(&self, session: &str, piece: Piece) -> Result<Answer, Failure> {
         self.put(session, piece.range, piece.bytes).await
     }
 
-    /// How much of an upload arrived.
+    /// Queries how much of an upload the server has received.
     async fn ask(&self, session: &str) -> Result<Answer, Failure> {
         self.put(session, "bytes */*".to_owned(), Vec::new()).await
     }
@@ -217,7 +222,7 @@ impl Sessions {
             .and_then(|last| str::from_utf8(last).ok());
         let last = last.and_then(|last| last.parse::<u64>().ok());
         let end = last.map(|last| Answer::Part(last + 1));
-        end.ok_or_else(|| trouble("a range that is none"))
+        end.ok_or_else(|| trouble("the response has an invalid Range header"))
     }
 
     async fn request(
@@ -225,7 +230,8 @@ impl Sessions {
         request: RequestBuilder,
         body: Vec<Bytes>,
     ) -> Result<Response, Failure> {
-        // Google answers 411 to a POST or PUT without a length, and hyper adds none to an empty body.
+        // Google returns 411 for a POST or PUT without `Content-Length`, and hyper does not add the
+        // header to an empty body.
         let length: usize = body.iter().map(Bytes::len).sum();
         let mut request = request.header("content-length", length);
         if length > 0 {
@@ -258,7 +264,7 @@ impl Sessions {
     }
 }
 
-/// Without the address, which is a secret.
+/// Converts a network error, omitting the URL, which is a secret.
 fn broken(error: reqwest::Error) -> Failure {
     Failure::Refused(Refusal::Trouble, error.without_url().into())
 }
@@ -276,7 +282,7 @@ impl Failure {
     }
 }
 
-/// How long an upload without progress goes on.
+/// The deadline and backoff of an upload that is making no progress.
 pub(crate) struct Patience {
     attempts: Attempts,
     backoff: Arc<ExponentialBackoff>,
@@ -292,7 +298,7 @@ impl Patience {
         }
     }
 
-    /// Repeats a request while trying again may help.
+    /// Sends a request, and retries it after transient failures until the deadline.
     pub(crate) async fn retry<T, F>(&mut self, request: impl Fn() -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -310,10 +316,10 @@ impl Patience {
         request: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let answer = self.attempts.run(Box::pin(request)).await;
-        answer.unwrap_or_else(|| Err(trouble("no answer came in time")))
+        answer.unwrap_or_else(|| Err(trouble("the request timed out")))
     }
 
-    /// Pauses if trying again may help, else gives the failure back.
+    /// Pauses before a retry, or returns the failure if it is permanent or the deadline has passed.
     async fn wait(&mut self, failure: Failure) -> Result<(), Failure> {
         let may_pass = matches!(failure, Failure::Refused(Refusal::Trouble, _));
         if !may_pass || Instant::now() >= self.attempts.until() {
@@ -326,22 +332,22 @@ impl Patience {
     }
 }
 
-/// What one request carries of a body.
+/// The chunk of a body that one request carries.
 struct Piece {
     bytes: Vec<Bytes>,
-    /// Which bytes of the whole that is, as `Content-Range` says it.
+    /// The chunk's position in the body, as a `Content-Range` value.
     range: String,
 }
 
-/// A body, of which as much is held as the server may ask for again.
+/// A body being uploaded. Bytes stay buffered until the server confirms them.
 struct Content {
     body: ByteStream,
     ended: bool,
-    /// Where `held` begins.
+    /// The offset in the body at which `held` begins.
     offset: u64,
     held: VecDeque<Bytes>,
     held_bytes: usize,
-    /// Of all that came from the body.
+    /// The checksum of all bytes read from the body so far.
     crc32c: u32,
 }
 
@@ -359,7 +365,8 @@ impl Content {
         }
     }
 
-    /// Takes a piece from the body, and a byte more to know whether it is the last.
+    /// Buffers one chunk of the body, and at least one more byte to learn whether it is the last
+    /// chunk.
     async fn fill(&mut self) -> Result<()> {
         while !self.ended && self.held_bytes <= PIECE_BYTES {
             match self.body.try_next().await? {
@@ -374,8 +381,8 @@ impl Content {
         Ok(())
     }
 
-    /// What to send next, and whether it is the last. All others have [`PIECE_BYTES`]: the server takes
-    /// multiples of 256 KiB.
+    /// Returns the next chunk and whether it is the last. Every other chunk has [`PIECE_BYTES`],
+    /// because the server requires a multiple of 256 KiB.
     fn next_piece(&self) -> (Piece, bool) {
         let length = self.held_bytes.min(PIECE_BYTES);
         let mut left = length;
@@ -395,13 +402,16 @@ impl Content {
         (Piece { bytes, range }, is_last)
     }
 
-    /// Lets go of what the server has; says whether that is more than before.
+    /// Discards the bytes that the server has confirmed, and returns whether the upload advanced.
     fn advance(&mut self, end: u64) -> Result<bool, Failure> {
         let more = end
             .checked_sub(self.offset)
             .and_then(|more| usize::try_from(more).ok());
         let Some(more) = more.filter(|more| *more <= self.held_bytes) else {
-            let why = format!("the server has {end} bytes, after {}", self.offset);
+            let why = format!(
+                "the server reports {end} bytes, but had confirmed {}",
+                self.offset
+            );
             return Err(Failure::Refused(Refusal::Forgotten, why.into()));
         };
         let mut left = more;
@@ -419,14 +429,15 @@ impl Content {
 
     fn check(&self, object: Found) -> Result<Found, Failure> {
         if object.crc32c.is_some_and(|sum| sum != self.crc32c) {
-            let why = format!("generation {} has another checksum", object.generation);
+            let why = format!("generation {} has the wrong checksum", object.generation);
             return Err(Failure::Refused(Refusal::Damaged, why.into()));
         }
         Ok(object)
     }
 }
 
-/// An object as JSON: <https://cloud.google.com/storage/docs/json_api/v1/objects#resource>.
+/// The JSON representation of an object:
+/// <https://cloud.google.com/storage/docs/json_api/v1/objects#resource>.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredObject {

@@ -1,4 +1,5 @@
-//! Small bodies in one request. Google's client is not used for it, because it reports no progress.
+//! Uploads of small objects in one request. They bypass Google's client, because it does not report
+//! progress.
 
 use std::sync::Arc;
 
@@ -13,14 +14,15 @@ use crate::bucket::{Bucket, Change, Found, made_if};
 use crate::error::{Asked, Refusal};
 use crate::session::{Failure, Patience};
 
-/// Largest body that is sent in one request, and held in memory for that.
+/// The largest body that is buffered in memory and sent in one request.
 pub(crate) const PIECE_BYTES: usize = 8 << 20;
 
-/// Under this name an object says which put made it.
+/// The metadata field that identifies the put that stored an object.
 pub(crate) const MADE_BY: &str = "nexus-put";
 
 impl Bucket {
-    /// Stores an object where `generation` is, 0 being none.
+    /// Stores an object. If `generation` is given, the current object must have that generation; 0
+    /// means that none may exist.
     pub(crate) async fn put(
         self: &Arc<Self>,
         name: &str,
@@ -56,7 +58,8 @@ impl Bucket {
         let stored = patience
             .retry(|| self.sessions.insert(name, generation, &mark, body.clone()))
             .await;
-        // A put whose answer was lost meets its own object when it is repeated.
+        // If a response was lost, the retry conflicts with the object that the first attempt
+        // stored.
         let is_own = |there: &Found| there.made_by.as_ref() == Some(&mark);
         let change = self.outcome(name, generation, stored).await?;
         Ok(change.or_else(|there| made_if(there, is_own)))
@@ -81,8 +84,9 @@ impl Bucket {
     }
 }
 
-/// The body of <https://cloud.google.com/storage/docs/uploading-objects#uploading-an-object>, a
-/// `multipart/related` of metadata and content. The random `mark` of the put is its boundary.
+/// Builds a `multipart/related` body of metadata and content, as described in
+/// <https://cloud.google.com/storage/docs/uploading-objects#uploading-an-object>. The put's random
+/// `mark` is the boundary.
 fn multipart(content: Vec<Bytes>, mark: &str, is_marked: bool) -> Vec<Bytes> {
     let sum = content
         .iter()

@@ -1,4 +1,4 @@
-//! Full segments that wait to become files.
+//! The queue of sealed segments of the write-ahead log that are waiting for a checkpoint.
 
 use std::collections::VecDeque;
 
@@ -19,13 +19,13 @@ pub(crate) struct Backlog {
 #[derive(Debug, Default)]
 struct State {
     sealed: VecDeque<Sealed>,
-    /// How many attempts at the first segment have ended.
+    /// The number of checkpoint attempts that have ended.
     attempts: u64,
-    /// Why the last attempt failed, if it did.
+    /// The error of the last attempt, if it failed.
     failure: Option<Failure>,
-    /// How many wait for all segments to become files.
+    /// The number of callers that are waiting for the backlog to become empty.
     waiting: usize,
-    /// Whether nobody needs the disk for anything better.
+    /// Whether the store is idle, so that checkpoints do not compete with writes.
     idle: bool,
     closed: bool,
 }
@@ -49,18 +49,18 @@ impl Backlog {
         self.changed.notify_all();
     }
 
-    /// Says whether this is a good time for checkpoints.
+    /// Records whether the store is idle, which allows checkpoints to start.
     pub(crate) fn set_idle(&self, idle: bool) {
         self.state.lock().idle = idle;
         self.changed.notify_all();
     }
 
-    /// Waits until few enough segments wait. Fails with what keeps them from becoming files.
+    /// Waits until the backlog is within its limit. Returns the error if a checkpoint fails.
     pub(crate) fn wait_for_room(&self) -> Result<()> {
         self.wait_until_at_most(self.behind_max)
     }
 
-    /// Waits until no segment waits.
+    /// Waits until the backlog is empty.
     pub(crate) fn wait_until_empty(&self) -> Result<()> {
         self.state.lock().waiting += 1;
         let emptied = self.wait_until_at_most(0);
@@ -71,7 +71,7 @@ impl Backlog {
     fn wait_until_at_most(&self, behind_max: usize) -> Result<()> {
         let mut state = self.state.lock();
         let seen = state.attempts;
-        // Whatever stood in the way may be gone: let the next attempt decide.
+        // The cause of an earlier failure may have gone, so trigger a new attempt.
         state.failure = None;
         self.changed.notify_all();
         while state.sealed.len() > behind_max {
@@ -83,8 +83,8 @@ impl Backlog {
         Ok(())
     }
 
-    /// The first segment, when it is time and no failure stands against trying it; `None` when
-    /// there will be none.
+    /// Waits until a checkpoint is due and no failure is pending, then returns the oldest segment.
+    /// Returns `None` once the backlog is closed and there is nothing to attempt.
     pub(crate) fn wait_for_work(&self) -> Option<Sealed> {
         let mut state = self.state.lock();
         loop {
@@ -99,7 +99,7 @@ impl Backlog {
         }
     }
 
-    /// Ends an attempt at the first segment.
+    /// Records the outcome of a checkpoint of the oldest segment.
     pub(crate) fn ended(&self, outcome: Result<()>) {
         let mut state = self.state.lock();
         state.attempts += 1;
@@ -111,7 +111,7 @@ impl Backlog {
         self.changed.notify_all();
     }
 
-    /// No segment will be pushed any more.
+    /// Records that no more segments will be pushed.
     pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.changed.notify_all();

@@ -1,4 +1,4 @@
-//! The bytes of a blob on their way out.
+//! Reading of a blob's bytes, from the write-ahead log or from a file.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use crate::disk::DiskFile;
 use crate::error::Failure;
 use crate::lookup::{Opened, Source};
 
-/// What is read at once, when it is asked for.
+/// The largest range that is read immediately instead of being streamed.
 const AT_ONCE_BYTES_MAX: u64 = 1 << 20;
-/// Pieces of what is streamed.
+/// The size of the chunks in a streamed read.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// Opens a range of a blob. A small one is read right away.
+/// Opens a range of a blob. A small range is read immediately.
 pub(crate) async fn read(opened: Opened, range: Option<Range<u64>>) -> Result<Blob> {
     let Opened { meta, source } = opened;
     let range = meta.select(range)?;
@@ -36,7 +36,7 @@ pub(crate) async fn read(opened: Opened, range: Option<Range<u64>>) -> Result<Bl
         }
     };
     let body = match start {
-        // A segment may be written again once nobody holds it, so it is held to the end.
+        // A segment can be reused once it has no references, so hold it until the read ends.
         Some(segment) => {
             let bytes = reader.whole().await?;
             drop(segment);
@@ -75,7 +75,8 @@ impl Reader {
         .boxed()
     }
 
-    /// The next `length` bytes, fewer at the end. Without a detour if they are in memory.
+    /// Reads the next `length` bytes, or fewer at the end of the range. Bytes in the page cache are
+    /// read without using the blocking thread pool.
     async fn next(&mut self, length: u64) -> Result<Bytes, Failure> {
         let at = self.at;
         let length = usize::try_from(length.min(self.end - at)).expect("a piece fits in memory");
@@ -91,7 +92,7 @@ impl Reader {
         };
         if bytes.len() != length {
             return Err(Failure::corrupt(format!(
-                "a blob is cut short at byte {at}"
+                "a blob is truncated at byte {at}"
             )));
         }
         self.at += length as u64;
@@ -99,7 +100,7 @@ impl Reader {
     }
 }
 
-/// Runs what waits for a disk where waiting is fine.
+/// Runs a closure on the blocking thread pool.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {

@@ -1,11 +1,13 @@
-//! Turns full segments of the journal into files.
+//! Checkpoints, which write the blobs in a sealed segment of the write-ahead log to their own
+//! files.
 //!
-//! A checkpoint is a replay of one segment. It may stop anywhere and be done again from the start,
-//! because
+//! A checkpoint replays one segment. It can be interrupted at any point and restarted from the
+//! beginning, because:
 //!
-//! * a segment is durable before any of it is applied,
-//! * only the last change of each key is applied, so a second replay brings back nothing,
-//! * segments are applied in order, and each has durably left the journal before the next begins.
+//! * a segment is durable before any of it is applied;
+//! * only the last change to each key is applied, so a second replay restores no stale content;
+//! * segments are applied in order, and each is durably removed from the log before the next
+//!   starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -21,7 +23,7 @@ use crate::overlay::Entry;
 use crate::record::{Logged, Op, scan};
 use crate::segments::{Sealed, Segment, unless_missing};
 
-/// Carries out checkpoints until the backlog closes and is empty.
+/// Runs checkpoints until the backlog is closed and empty.
 pub(crate) fn run(core: &Core) {
     while let Some(sealed) = core.backlog.wait_for_work() {
         let ended = checkpoint(core, &sealed);
@@ -30,7 +32,7 @@ pub(crate) fn run(core: &Core) {
             tracing::warn!(
                 ?failure,
                 number,
-                "the journal waits to become files; nothing is lost"
+                "a checkpoint failed; the data is still in the write-ahead log"
             );
         }
         drop(sealed);
@@ -38,14 +40,15 @@ pub(crate) fn run(core: &Core) {
     }
 }
 
-/// Makes the blobs of a segment files and takes the segment out of the journal.
+/// Writes the blobs of a segment to files, and removes the segment from the log.
 pub(crate) fn checkpoint(core: &Core, sealed: &Sealed) -> Result<()> {
     let (segment, end) = (&sealed.segment, sealed.end);
     let scan = scan(&*segment.file, segment.number)?;
     if (scan.end, scan.damaged) != (end, sealed.damaged) {
         let (number, found, damaged) = (segment.number, scan.end, scan.damaged);
         return Err(Failure::corrupt(format!(
-            "segment {number} of the journal ends at byte {found}, {end} were written; damaged blobs: {damaged}"
+            "segment {number} of the write-ahead log ends at byte {found}, but {end} \
+             bytes were written; damaged blobs: {damaged}"
         )));
     }
     let mut replay = Replay::of(core, segment)?;
@@ -58,14 +61,14 @@ pub(crate) fn checkpoint(core: &Core, sealed: &Sealed) -> Result<()> {
     for key in last.keys() {
         core.overlay.write().forget(key, segment.number);
     }
-    // One count is the backlog's and one the caller's; any other is a reader's.
+    // The backlog and the caller hold one reference each. Any other belongs to a reader.
     let idle = Arc::strong_count(segment) <= 2;
     core.segments.lock().retire(segment, idle)?;
     core.counters.checkpoints.add(1);
     Ok(())
 }
 
-/// The last change of each key. Staged files of earlier ones are removed.
+/// Returns the last change to each key, and removes the staged files of superseded changes.
 fn last_changes<'a>(
     disk: &dyn Disk,
     changes: &'a [Logged],
@@ -80,12 +83,13 @@ fn last_changes<'a>(
     Ok(last)
 }
 
-/// A segment on its way into files.
+/// The state of the checkpoint of one segment.
 struct Replay<'a> {
     core: &'a Core,
     segment: &'a Segment,
     listener: Box<dyn LossListener>,
-    /// What has to be flushed by itself, because the listener does not hear of every loss.
+    /// The files and directories to flush individually, when `syncfs` does not report every
+    /// write-back error.
     files: Vec<Arc<dyn DiskFile>>,
     dirs: BTreeSet<String>,
 }
@@ -101,7 +105,7 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// How many bytes of files there will be for these changes.
+    /// Returns the total size of the files that these changes will create.
     fn bytes_of<'l>(&self, changes: impl Iterator<Item = &'l &'l Logged>) -> u64 {
         let sizes = changes.map(|logged| match logged.op {
             Op::Put { size, .. } if !self.is_gone(&logged.key) => u64::from(size),
@@ -110,8 +114,8 @@ impl<'a> Replay<'a> {
         sizes.sum()
     }
 
-    /// Whether the blob was deleted, here or in a later segment. Then it gets no file: a full disk may
-    /// have none to spare before the later segments are applied.
+    /// Returns whether the blob was deleted, in this segment or a later one. No file is written for
+    /// a deleted blob, because a full disk may have no space until the later segments are applied.
     fn is_gone(&self, key: &ObjectKey) -> bool {
         let overlay = self.core.overlay.read();
         matches!(overlay.get(key), Some(Entry::Deleted { .. }))
@@ -130,13 +134,14 @@ impl<'a> Replay<'a> {
             Op::Put { at, size } => {
                 let bytes = self.segment.file.read_at(at, size as usize)?;
                 if bytes.len() != size as usize {
-                    let detail = format!("segment {} is cut short at {at}", self.segment.number);
+                    let detail =
+                        format!("segment {} is truncated at byte {at}", self.segment.number);
                     return Err(Failure::corrupt(detail));
                 }
                 let file = write_blob(self.core, &path, &bytes, logged.modified)?;
                 self.note_file(file)?;
             }
-            // Missing means that an earlier attempt moved it.
+            // If the staged file is missing, an earlier attempt has moved it.
             Op::Place { id, .. } => {
                 let staged = layout::staged(id);
                 let dated = disk.open(&staged, Access::ReadWrite);
@@ -152,7 +157,7 @@ impl<'a> Replay<'a> {
     }
 
     fn note_file(&mut self, file: Arc<dyn DiskFile>) -> Result<()> {
-        /// So many files are open at a time.
+        /// The maximum number of files that are kept open for a flush.
         const FILES_MAX: usize = 256;
         if !self.listener.hears_all() {
             self.files.push(file);
@@ -163,7 +168,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Any of the directories above may be new.
+    /// Records all ancestors of `path` for flushing, because any of them may be new.
     fn note_dirs(&mut self, path: &str) {
         if !self.listener.hears_all() {
             let ends = path.match_indices('/').map(|(at, _)| at);
@@ -171,8 +176,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Makes durable what was applied so far. After a failure the next attempt writes new files:
-    /// flushes of these would say yes.
+    /// Makes the changes applied so far durable. After a failure, the next attempt writes new
+    /// files, because flushing these again would falsely report success.
     fn flush(&mut self) -> Result<()> {
         self.listener.sync_all()?;
         let dirs = std::mem::take(&mut self.dirs);
@@ -185,8 +190,8 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Writes the file of a blob. A new one is written in place, because the overlay hides it until the
-/// checkpoint is done, and a half-written one is replaced by the next attempt.
+/// Writes the file of a blob. A new file is written in place: the overlay hides it until the
+/// checkpoint ends, and the next attempt replaces a partly written one.
 fn write_blob(
     core: &Core,
     path: &str,
@@ -211,7 +216,7 @@ fn write_file(file: &dyn DiskFile, bytes: &[u8], modified: Timestamp) -> io::Res
     file.date(modified)
 }
 
-/// Does something with a file, and makes the directories above it only if they turn out missing.
+/// Runs a file operation. If a parent directory is missing, creates it and tries again.
 fn with_dirs<T>(disk: &dyn Disk, path: &str, attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
     match attempt() {
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => {

@@ -1,4 +1,4 @@
-//! What all parts of the store share.
+//! The state that the local object store's callers, log thread and checkpoint thread share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,13 +26,13 @@ pub(crate) struct Core {
     pub(crate) counters: Counters,
     pub(crate) room: DiskRoom,
     pub(crate) flusher: Flusher,
-    /// Whether the journal has records that no flush has covered.
+    /// Whether the write-ahead log has unflushed records.
     pub(crate) unflushed: AtomicBool,
     next_id: AtomicU64,
 }
 
 impl Core {
-    /// `first_id` is above every id that a record may name.
+    /// `first_id` must be greater than every staged file id in an existing record.
     pub(crate) fn new(
         config: LocalConfig,
         disk: Arc<dyn Disk>,
@@ -57,17 +57,17 @@ impl Core {
         })
     }
 
-    /// A number that names one staged file for ever.
+    /// Returns an id for a staged file. Ids are never reused.
     pub(crate) fn next_id(&self) -> u64 {
         self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether every change so far is durable.
+    /// Returns whether every change so far is durable.
     pub(crate) fn is_durable(&self) -> bool {
         !self.unflushed.load(Ordering::Acquire) && self.overlay.read().unlogged_size().0 == 0
     }
 
-    /// Writes a new file, which takes the place of the one at `path`.
+    /// Writes a new file and renames it over the file at `path`.
     pub(crate) fn replace(
         &self,
         path: &str,
@@ -77,16 +77,16 @@ impl Core {
         let file = self.disk.create(&half)?;
         let written = write(&*file).and_then(|()| Ok(self.disk.rename(&half, path)?));
         if let Err(failure) = written {
-            // The disk may be full: what helps nobody must not stay. Failing that, it goes at the next
-            // start.
+            // The disk may be full, so remove the partial file. If that fails, the next start
+            // removes it.
             drop(self.disk.remove(&half));
             return Err(failure);
         }
         Ok(file)
     }
 
-    /// Refuses contents for which there is no room. The spare segments of the journal go first: they
-    /// only save time.
+    /// Fails if free space is below the reserve. Spare log segments are deleted first, because they
+    /// are only an optimisation.
     pub(crate) fn check_room(&self) -> Result<()> {
         if self.room.is_short() {
             self.segments.lock().give_back_spares();

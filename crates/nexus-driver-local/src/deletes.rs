@@ -1,4 +1,4 @@
-//! Deletes on their way.
+//! Tracking of deletes that are queued but not yet applied.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::Arc;
 use nexus_kernel::ObjectKey;
 use parking_lot::Mutex;
 
-/// How many deletes of each key were asked for and are not done. A delete stays here when its
-/// caller gives up, for as long as it may still happen.
+/// The number of pending deletes of each key. If a caller is cancelled, its delete is counted for
+/// as long as it may still be applied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingDeletes(Arc<Mutex<HashMap<ObjectKey, usize>>>);
 
-/// One of them; done, or never to be, when dropped.
+/// A guard for one pending delete. It is dropped when the delete has been applied or never will be.
 #[derive(Debug)]
 pub(crate) struct PendingDelete {
     all: PendingDeletes,
@@ -35,7 +35,9 @@ impl PendingDeletes {
 impl Drop for PendingDelete {
     fn drop(&mut self) {
         let mut all = self.all.0.lock();
-        let left = all.get_mut(&self.key).expect("it was counted");
+        let left = all
+            .get_mut(&self.key)
+            .expect("a pending delete is always counted");
         *left -= 1;
         if *left == 0 {
             all.remove(&self.key);

@@ -1,5 +1,5 @@
-//! The few file operations this driver stands on, so that its crash tests can stand in for the
-//! machine. Paths are relative to the store's root.
+//! The file operations that the local object store uses, as traits, so that crash tests can
+//! substitute a simulated disk. Paths are relative to the store's root.
 
 use std::fmt::Debug;
 use std::fs::File;
@@ -14,81 +14,83 @@ pub(crate) mod sim;
 
 pub(crate) use real::RealDisk;
 
-/// A folder on a disk. Changes to a directory are durable after `sync_dir` of it, `rename` in
-/// itself is atomic. Paths follow no symbolic links and never leave the folder.
+/// A folder on a disk. Changes to a directory are durable after `sync_dir` on it, and `rename` is
+/// atomic. Paths never follow symbolic links or leave the folder.
 pub(crate) trait Disk: Debug + Send + Sync + 'static {
-    /// A new, empty file, open for writing.
+    /// Creates an empty file and opens it for writing.
     fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>>;
 
     fn open(&self, path: &str, access: Access) -> io::Result<Arc<dyn DiskFile>>;
 
     fn facts(&self, path: &str) -> io::Result<Facts>;
 
-    /// Does nothing if the directory exists.
+    /// Creates a directory, unless it exists.
     fn create_dir(&self, path: &str) -> io::Result<()>;
 
-    /// Replaces what is at `to`.
+    /// Renames a file, replacing any file at `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     fn remove(&self, path: &str) -> io::Result<()>;
 
-    /// The files and directories in a directory, in no order.
+    /// Returns the files and subdirectories of a directory, in no particular order.
     fn list(&self, dir: &str) -> io::Result<Vec<Item>>;
 
     fn sync_dir(&self, dir: &str) -> io::Result<()>;
 
-    /// Makes each of these files and directories durable by itself, and answers for each, the files
-    /// first.
+    /// Flushes each of these files and directories individually. Returns one result for each, with
+    /// the files first.
     fn sync_each(&self, files: &[Arc<dyn DiskFile>], dirs: &[&str]) -> Vec<io::Result<()>>;
 
-    /// Somebody to make the whole disk durable later on.
+    /// Returns a handle with which the whole filesystem can be flushed later.
     fn loss_listener(&self) -> io::Result<Box<dyn LossListener>>;
 
-    /// How many bytes are free.
+    /// Returns the number of free bytes.
     fn free(&self) -> io::Result<u64>;
 
-    /// How many files may stay open for a while.
+    /// Returns how many files the store may keep open.
     fn files_open_max(&self) -> usize;
 }
 
-/// Makes many files durable at once.
+/// A handle that flushes the whole filesystem and reports write-back errors.
 ///
-/// What cannot be stored is found out when the system writes it back, and told once; afterwards it
-/// counts as stored. So a listener has to be there before the files are written, and belongs to one
-/// user, who must not take a second answer for the first.
+/// The system detects a failed write during write-back, reports it once, and then treats the data
+/// as stored. A listener must therefore be created before the files are written. It must have a
+/// single user, who must not take a later success to mean that the failed data was stored.
 pub(crate) trait LossListener: Debug + Send {
-    /// Makes everything durable that was written to the disk before. Fails if anything was lost,
-    /// by whomever it was written, since the listener is there or last said so.
+    /// Makes all earlier writes to the filesystem durable. Fails if any program's data was lost
+    /// since the listener was created or last reported an error.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Whether it hears of every loss. If not, each file and each directory has to be asked.
+    /// Returns whether `sync_all` reports every write-back error. If not, each file and directory
+    /// must be flushed individually.
     fn hears_all(&self) -> bool;
 }
 
-/// An open file. Its contents are durable after `sync`, if it was open before they were written:
-/// only then it is sure to be told what was lost.
+/// An open file. Its contents are durable after `sync`, provided that it was opened before they
+/// were written. Only then is `sync` certain to report write-back errors.
 pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
-    /// Writes all pieces, one after the other, from byte `at`.
+    /// Writes all buffers consecutively, starting at byte `at`.
     fn write_at(&self, pieces: &mut [IoSlice<'_>], at: u64) -> io::Result<()>;
 
-    /// Reads `length` bytes from byte `at`, fewer at the end of the file.
+    /// Reads `length` bytes from byte `at`, or fewer at the end of the file.
     fn read_at(&self, at: u64, length: usize) -> io::Result<Vec<u8>>;
 
-    /// As `read_at`, but only if that needs no waiting for the disk.
+    /// Reads like `read_at`, but returns `None` if the read would wait for the disk or be
+    /// incomplete.
     fn read_at_once(&self, at: u64, length: usize) -> Option<Vec<u8>>;
 
-    /// Makes sure that the first `length` bytes exist and have space.
+    /// Allocates disk space for the first `length` bytes.
     fn reserve(&self, length: u64) -> io::Result<()>;
 
-    /// Makes contents and length durable.
+    /// Makes the file's contents and length durable.
     fn sync(&self) -> io::Result<()>;
 
     fn facts(&self) -> io::Result<Facts>;
 
-    /// The same as a file of this machine, if it is one.
+    /// Returns an operating system handle for this file, or `None` if the file is simulated.
     fn local(&self) -> io::Result<Option<File>>;
 
-    /// Sets the time of the last modification.
+    /// Sets the modification time.
     fn date(&self, modified: Timestamp) -> io::Result<()>;
 }
 
@@ -110,7 +112,7 @@ pub(crate) struct Item {
     pub(crate) is_dir: bool,
 }
 
-/// The directory a path is in; the root is the empty path.
+/// Returns the parent directory of a path. The root is the empty path.
 pub(crate) fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }

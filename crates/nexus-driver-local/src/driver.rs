@@ -1,4 +1,4 @@
-//! The store as callers see it.
+//! [`LocalObjectStore`], the public interface of the local object store.
 
 use std::fs::File;
 use std::ops::Range;
@@ -27,10 +27,10 @@ use crate::{checkpoint, listing, recovery};
 #[cfg(test)]
 mod tests;
 
-/// Blobs in a folder of the local disk.
+/// An object store in a folder on the local disk.
 ///
-/// A put may still happen when its future is dropped after its body has ended, and so may a delete;
-/// but not after a later put of the same key has answered.
+/// A put whose future is dropped after its body has ended may still be applied, and so may a
+/// dropped delete. Neither is applied after a later put of the same key has returned.
 pub struct LocalObjectStore {
     core: Arc<Core>,
     queue: Arc<Queue>,
@@ -40,24 +40,26 @@ pub struct LocalObjectStore {
 }
 
 impl LocalObjectStore {
-    /// Opens the store, which is made if it does not exist, for this process alone. Blobs are
-    /// dated by `clock`. Blocks; after an unclean stop for as long as reading the journal takes.
+    /// Opens the store, creating it if necessary, and locks it against other processes. `clock`
+    /// supplies the modification times of blobs. This call blocks; after an unclean shutdown, it
+    /// blocks until the write-ahead log has been read.
     ///
     /// # Errors
     ///
-    /// `Unavailable` when another process has the store, `InvalidArgument` for settings that
-    /// contradict each other, `Corrupt` or `Unsupported` for a journal that cannot be read.
+    /// Returns `Unavailable` if another process has the store open, `InvalidArgument` if the
+    /// settings are inconsistent, and `Corrupt` or `Unsupported` if the write-ahead log cannot be
+    /// read.
     pub fn open(config: LocalConfig, clock: Arc<dyn Clock>) -> Result<Self> {
         Self::open_with_reserve(config, clock, 0)
     }
 
-    /// As [`open`](Self::open), and keeps `reserve` bytes of the disk free: puts that would take of them
-    /// are refused with `LimitExceeded`, so that there is room for deletions, and for whoever else has
-    /// to make room on the same disk.
+    /// Opens the store like [`open`](Self::open), and keeps `reserve` bytes of the disk free. Puts
+    /// that would use the reserve fail with `LimitExceeded`. This leaves space for deletions, and
+    /// for other components that need to free space on the same disk.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub fn open_with_reserve(
         mut config: LocalConfig,
         clock: Arc<dyn Clock>,
@@ -70,11 +72,11 @@ impl LocalObjectStore {
         Self::open_on(Arc::new(disk), config, clock, reserve)
     }
 
-    /// Opens the store on a disk that forgets; `config.root` is not used.
+    /// Opens the store on a simulated disk. `config.root` is ignored.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     #[cfg(feature = "simulated-disk")]
     pub fn open_simulated(
         disk: crate::SimDisk,
@@ -105,18 +107,19 @@ impl LocalObjectStore {
         })
     }
 
-    /// The folder of the store.
+    /// Returns the folder of the store.
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.core.config.root
     }
 
-    /// Makes everything durable and moves every blob from the journal into a file of its own.
-    /// Happens by itself when the store is idle and when it is dropped.
+    /// Makes all changes durable, and moves every blob from the write-ahead log to its own file.
+    /// This happens automatically when the store is idle and when it is dropped.
     ///
     /// # Errors
     ///
-    /// Those of [`ObjectStore::sync`]. Nothing is lost; the journal stays in use.
+    /// Returns the same errors as [`ObjectStore::sync`]. A failure loses no data, because the blobs
+    /// stay in the write-ahead log.
     pub async fn checkpoint(&self) -> Result<()> {
         self.empty_journal(Change::Rotate).await
     }
@@ -128,7 +131,7 @@ impl LocalObjectStore {
         Ok(blocking(move || core.backlog.wait_until_empty()).await?)
     }
 
-    /// What the store did so far.
+    /// Returns the store's counters and current backlog.
     #[must_use]
     pub fn stats(&self) -> LocalStats {
         let counters = &self.core.counters;
@@ -144,14 +147,15 @@ impl LocalObjectStore {
         }
     }
 
-    /// Refuses contents while there is little room, unless some comes of what was deleted.
+    /// Fails if free space is below the reserve, even after a checkpoint has applied pending
+    /// deletions.
     async fn check_room(&self) -> Result<(), Failure> {
         if !self.core.room.is_short() {
             return Ok(());
         }
         let core = Arc::clone(&self.core);
         if self.queue.submit(Change::Rotate, false).await.is_ok() {
-            // If that fails, it is for lack of room, too.
+            // A failed checkpoint is treated as lack of space, which the check below reports.
             drop(blocking(move || core.backlog.wait_until_empty()).await);
         }
         self.core.check_room()
@@ -167,7 +171,8 @@ impl LocalObjectStore {
         Ok(())
     }
 
-    /// The answer to a put that found its key taken.
+    /// Returns the outcome of a put whose key already exists. A durable put flushes first, so that
+    /// the existing blob is durable.
     async fn taken(&self, options: PutOptions) -> Result<PutOutcome> {
         if options.durability == Durability::Sync {
             self.flush().await?;
@@ -215,7 +220,7 @@ impl LocalObjectStore {
         Ok(outcome)
     }
 
-    /// Writes a body to a file that is not a blob yet.
+    /// Writes a body to a staged file, which is not yet visible as a blob.
     async fn stage(
         &self,
         mut content: Content,
@@ -283,7 +288,8 @@ impl ObjectStore for LocalObjectStore {
         mut body: ByteStream,
         options: PutOptions,
     ) -> Result<PutOutcome> {
-        // Asked in this order: a delete that is done by the first question shows in the second.
+        // The order matters: a delete that finishes before the first check is visible to the
+        // second.
         if options.mode == PutMode::IfAbsent
             && !self.queue.is_deleting(key)
             && self.core.exists(key)?
@@ -361,7 +367,7 @@ impl ObjectStore for LocalObjectStore {
 }
 
 impl Drop for LocalObjectStore {
-    /// Ends cleanly: what was accepted is done, and the journal becomes files.
+    /// Shuts down cleanly: applies the queued changes and checkpoints the write-ahead log.
     fn drop(&mut self) {
         self.queue.close();
         join(self.journal.take());
@@ -373,13 +379,16 @@ impl Drop for LocalObjectStore {
 fn start(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
     let started = thread::Builder::new().name(name.to_owned()).spawn(work);
     started.map_err(|cause| {
-        Error::limit("no thread for the object store; raise the limit of threads").because(cause)
+        Error::limit("cannot start a thread for the object store; raise the limit on threads")
+            .because(cause)
     })
 }
 
 fn join(thread: Option<JoinHandle<()>>) {
     if let Some(Err(_panic)) = thread.map(JoinHandle::join) {
-        tracing::error!("a thread of the object store panicked; the next start recovers");
+        tracing::error!(
+            "an object store thread panicked; the store will recover at the next start"
+        );
     }
 }
 

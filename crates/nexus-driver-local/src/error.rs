@@ -1,4 +1,4 @@
-//! What can go wrong inside, and how it is told outside.
+//! The internal error type of the local object store, and its conversion to Nexus errors.
 
 use std::io;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 pub(crate) type Result<T, E = Failure> = std::result::Result<T, E>;
 
-/// An error that many waiting callers can share.
+/// An error that can be cloned for all callers that wait for the same write or flush.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     kind: Kind,
@@ -37,34 +37,37 @@ impl Failure {
         failure
     }
 
-    /// The journal thread is gone, and with it the answer.
+    /// Returns the error for a request whose result is unknown because the log thread has stopped.
     pub(crate) fn stopped() -> Self {
-        let message = "the object store stopped; restart the node and read before you retry";
+        let message = "the object store has stopped; restart the node, and check whether the change was \
+             applied before you retry";
         Self::new(Kind::Unavailable, message).outcome_unknown()
     }
 
-    /// The device failed to flush the journal. What it holds is uncertain, so nothing more may
-    /// be promised on top of it.
+    /// Returns the error for a failed flush of the write-ahead log. The log's contents are then
+    /// uncertain, so no further write may be acknowledged.
     pub(crate) fn flush(cause: io::Error) -> Self {
-        let message =
-            "the disk failed to store data; check it, restart the node and read before you retry";
+        let message = "the disk failed to store data; check the disk, restart the node, and check \
+             whether the change was applied before you retry";
         Self {
             cause: Some(Arc::new(cause)),
             ..Self::new(Kind::Unavailable, message)
         }
     }
 
-    /// What is left of the disk is kept for what makes room.
+    /// Returns the error for a write that would use the disk space reserved for deletions.
     pub(crate) fn nearly_full() -> Self {
-        let message = "the disk is nearly full, and the rest is kept for what makes room; free some space: \
-             remove files, let their history go with policies of retention and old snapshots with \
-             it, then run gc";
+        let message = "the disk is nearly full, and the remaining space is reserved for deletions; to \
+             free space, remove files, prune their history with retention policies, delete \
+             old snapshots, then run gc";
         Self::new(Kind::LimitExceeded, message)
     }
 
-    /// What the device failed to store is not in memory any more either.
+    /// Returns the error for data that the device failed to store and that is no longer in the page
+    /// cache.
     pub(crate) fn lost() -> Self {
-        let message = "the disk lost data that nobody had been promised yet; check it, restart the node and write again what is missing";
+        let message = "the disk lost data that had not yet been confirmed as durable; check the disk, \
+             restart the node, and write the missing data again";
         Self::new(Kind::Unavailable, message)
     }
 
@@ -126,11 +129,13 @@ fn explain(cause: &io::Error) -> (Kind, &'static str) {
         ),
         Some(Errno::LOOP | Errno::XDEV) => (
             Kind::Corrupt,
-            "a symbolic link is inside the object store's folder; replace it by what it points to",
+            "the object store's folder contains a symbolic link; replace the link with \
+             its target",
         ),
         _ => (
             Kind::Unavailable,
-            "the object store's disk failed; check it and its permissions, then try again",
+            "I/O error on the object store's disk; check the disk and the folder's \
+             permissions, then try again",
         ),
     }
 }

@@ -1,9 +1,9 @@
-//! The order of all changes.
+//! The writer of the write-ahead log, which determines the order of all changes to the store.
 //!
-//! One thread takes everything that waits, appends it to the journal in one write, and makes it
-//! durable in one flush; so many writers share what each would pay alone. The blobs are readable
-//! from the journal at once and become files later, in a [checkpoint](crate::checkpoint). The idea
-//! is that of a doublewrite buffer (InnoDB) and of `data=journal` (ext4).
+//! One thread takes all queued changes, appends them to the log in one write, and makes them
+//! durable with one flush (group commit), so that concurrent writers share the cost. The blobs are
+//! readable from the log immediately, and a later [checkpoint](crate::checkpoint) writes them to
+//! files. InnoDB's doublewrite buffer and ext4's `data=journal` mode use the same idea.
 
 use std::io::IoSlice;
 use std::mem;
@@ -31,17 +31,19 @@ use run::{Record, Reply, Run, Unlogged};
 pub(crate) struct Journal {
     core: Arc<Core>,
     active: Arc<Segment>,
-    /// How long the active segment is.
+    /// The current length of the active segment.
     end: u64,
-    /// How long it was when it began.
+    /// The length of the active segment when it became active.
     begin: u64,
-    /// How long it may get.
+    /// The capacity of the active segment.
     room: u64,
-    /// Whether nothing may follow in the active segment, because a failed write or an earlier use left something there.
+    /// Whether the active segment must not be appended to, because a failed write or an earlier use
+    /// left data in it.
     spoilt: bool,
-    /// Set when the journal may hold what was not promised, or not hold what was.
+    /// Set when the log's contents are uncertain: it may contain rejected changes or lack
+    /// acknowledged ones.
     broken: Option<Failure>,
-    /// Whether nothing came for a while.
+    /// Whether no request has arrived during the idle timeout.
     idle: bool,
 }
 
@@ -59,9 +61,10 @@ impl Journal {
         }
     }
 
-    /// Carries out what the queue brings until it closes.
+    /// Applies requests from the queue until the queue is closed.
     pub(crate) fn run(mut self, queue: &Queue) {
-        /// So many times sooner deletions make room where there is little.
+        /// The factor by which the idle timeout is shortened when space is low, so that deletions
+        /// free space sooner.
         const HURRY: u32 = 20;
         loop {
             let idle = Duration::from_millis(self.core.config.idle_ms);
@@ -93,11 +96,11 @@ impl Journal {
         }
     }
 
-    /// Carries out changes in their order, with as few writes and flushes as can be.
+    /// Applies a group of changes in order, with as few writes and flushes as possible.
     pub(crate) fn commit(&mut self, group: Vec<Request>) {
         let mut run = Run::default();
         let mut durable = Vec::new();
-        // Given back only when the bytes are gone and what was deleted is seen to be.
+        // Release these only after the buffers are freed and the deletes are visible.
         let mut held = Vec::with_capacity(group.len());
         for request in group {
             if request.reply.is_closed() {
@@ -119,7 +122,7 @@ impl Journal {
         }
     }
 
-    /// Turns a change into records at the end of the run.
+    /// Converts a change to records and adds them to the batch.
     fn plan(
         &mut self,
         run: &mut Run,
@@ -213,12 +216,12 @@ impl Journal {
         }
     }
 
-    /// Writes the run, makes it visible, and answers those who need no flush.
+    /// Writes the batch, makes it visible, and replies to the callers that do not need a flush.
     fn append(&mut self, run: &mut Run, flushing: &mut Vec<(Reply, Done)>) {
         let run = mem::take(run);
         if let Err(failure) = self.write(&run) {
             if self.broken.is_some() {
-                // The records may be there after all, and then they name these files.
+                // The records may have been written anyway, so keep the files that they refer to.
                 run.records.into_iter().for_each(Record::keep_file);
             }
             for (reply, ..) in run.answers {
@@ -243,7 +246,8 @@ impl Journal {
         if run.places
             && let Err(cause) = self.core.disk.sync_dir(layout::STAGED)
         {
-            // Names are lost that a later flush would not bring back, and yet say yes.
+            // The directory entries may be lost, and a later flush would report success without
+            // restoring them.
             let failure = Failure::flush(cause);
             self.broken = Some(failure.clone());
             return Err(failure);
@@ -275,8 +279,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Part of a failed write may be in the file. Without its first header it means nothing, as long
-    /// as nothing is written before its later records: they may be whole.
+    /// Invalidates a failed write, part of which may be in the file, by erasing its first header.
+    /// Its later records may be intact, so nothing more may be appended before them.
     fn take_back(&mut self, cause: std::io::Error) -> Failure {
         self.spoilt = true;
         let nothing = [0; HEADER_BYTES];
@@ -292,7 +296,7 @@ impl Journal {
         }
     }
 
-    /// Makes what was written visible.
+    /// Makes written changes visible in the overlay.
     fn show(&mut self, records: Vec<Record>, unlogged: Vec<Unlogged>) {
         let mut replaced = Vec::new();
         let mut overlay = self.core.overlay.write();
@@ -315,7 +319,7 @@ impl Journal {
         drop(overlay);
         for id in replaced {
             if let Err(cause) = unless_missing(self.core.disk.remove(&layout::staged(id))) {
-                tracing::warn!(%cause, id, "a replaced file stays until the next start");
+                tracing::warn!(%cause, id, "could not remove a replaced file; the next start will remove it");
             }
         }
     }
@@ -341,7 +345,7 @@ impl Journal {
         self.end > self.begin && self.broken.is_none()
     }
 
-    /// Ends the active segment, if it holds anything, and hands it to the checkpoint.
+    /// Seals the active segment, if it holds any data, and queues it for a checkpoint.
     pub(crate) fn rotate(&mut self) -> Result<()> {
         if let Some(failure) = &self.broken {
             return Err(failure.clone().not_applied());
@@ -375,7 +379,7 @@ impl Journal {
         })
     }
 
-    /// Makes everything durable and lets it become files.
+    /// Makes all changes durable and queues the active segment for a checkpoint.
     pub(crate) fn settle(&mut self) -> Result<()> {
         let staged = self.core.flush_staged()?;
         if !staged.is_empty() {
@@ -394,12 +398,15 @@ impl Journal {
 
     fn settle_or_warn(&mut self) {
         if let Err(failure) = self.settle() {
-            tracing::warn!(?failure, "the journal stays in use; nothing is lost");
+            tracing::warn!(
+                ?failure,
+                "could not flush and seal the write-ahead log; its current segment stays in use"
+            );
         }
     }
 }
 
-/// Whoever asked may have stopped waiting.
+/// Sends a reply. The caller may have stopped waiting for it.
 fn answer(reply: Reply, done: Result<Done>) {
     drop(reply.send(done));
 }

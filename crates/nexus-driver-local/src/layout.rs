@@ -1,15 +1,16 @@
-//! Which file holds what.
+//! The names of the files in the store's folder. `journal/` holds the write-ahead log.
 //!
 //! ```text
 //! LOCK                        held while the store is open
 //! blobs/b/ab/abcdef,          the blob `b/ab/abcdef`
-//! blobs/<200 bytes>+/<rest>,  a segment of a key that is longer than a file name may be
-//! staged/<id>                 a large blob before the journal was applied, or half of a file
-//! journal/<number>.log        a segment of the journal
-//! journal/<number>.spare      a segment to be written again
+//! blobs/<200 bytes>+/<rest>,  a key component that is too long for one file name
+//! staged/<id>                 a large blob before its checkpoint, or a temporary file
+//! journal/<number>.log        a segment of the write-ahead log
+//! journal/<number>.spare      a segment file that is kept for reuse
 //! ```
 //!
-//! A comma and a plus cannot occur in a key: so the blob `a` and the folder of `a/b` never meet.
+//! Keys cannot contain a comma or a plus sign, so the file for blob `a` never collides with the
+//! directory for `a/b`.
 
 use nexus_kernel::ObjectKey;
 
@@ -19,7 +20,7 @@ pub(crate) const JOURNAL: &str = "journal";
 
 const BLOB_MARK: char = ',';
 const CONTINUED_MARK: char = '+';
-/// Longest piece of a key's segment that makes one file name.
+/// The longest part of a key component that is stored in one file name.
 const PIECE_BYTES_MAX: usize = 200;
 
 pub(crate) fn blob(key: &ObjectKey) -> String {
@@ -28,7 +29,7 @@ pub(crate) fn blob(key: &ObjectKey) -> String {
     path
 }
 
-/// The directory of the keys that begin with `folder` and a slash.
+/// Returns the directory for the keys that begin with `folder` and a slash.
 pub(crate) fn directory(folder: &str) -> String {
     let mut path = String::with_capacity(BLOBS.len() + folder.len() + 8);
     path.push_str(BLOBS);
@@ -45,18 +46,18 @@ pub(crate) fn directory(folder: &str) -> String {
     path
 }
 
-/// What a name in a directory of blobs stands for.
+/// The part of a key that a name under `blobs/` represents.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NameMeaning<'a> {
-    /// The last piece of a key.
+    /// The last part of a key.
     Blob(&'a str),
-    /// The beginning of a segment.
+    /// The start of a key component that continues in a subdirectory.
     Continued(&'a str),
-    /// A whole segment, or the end of one, with more behind a slash.
+    /// A key component, or the end of one, that is followed by a slash.
     Folder(&'a str),
 }
 
-/// `None` for what this store did not make.
+/// Parses a name under `blobs/`. Returns `None` for names that this store does not create.
 pub(crate) fn named(name: &str, is_dir: bool) -> Option<NameMeaning<'_>> {
     match (
         is_dir,
@@ -74,12 +75,13 @@ pub(crate) fn staged(id: u64) -> String {
     format!("{STAGED}/{id:016x}")
 }
 
-/// A staged file that will be a blob's own file in a moment; no record names it.
+/// Returns the path of a temporary file that is about to be renamed into place. No log record
+/// refers to it.
 pub(crate) fn half(counter: u64) -> String {
     format!("{STAGED}/half-{counter:016x}")
 }
 
-/// The id in the name of a staged file.
+/// Parses the id from the name of a staged file.
 pub(crate) fn staged_id(name: &str) -> Option<u64> {
     (name.len() == 16).then(|| u64::from_str_radix(name, 16).ok())?
 }
@@ -92,7 +94,7 @@ pub(crate) fn spare(number: u64) -> String {
     format!("{JOURNAL}/{number:016x}.spare")
 }
 
-/// A file of the journal's directory.
+/// A file in the directory of the write-ahead log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum JournalFile {
     Log(u64),

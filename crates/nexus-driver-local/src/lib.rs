@@ -1,10 +1,12 @@
-//! [`ObjectStore`](nexus_kernel::ObjectStore) in a folder of the local disk.
-//! This crate is meant for users who embed Nexus.
+//! An [`ObjectStore`](nexus_kernel::ObjectStore) in a folder on the local disk. This crate is meant
+//! for users who embed Nexus.
 //!
-//! Every blob ends as one file that is never written again. A durable small blob gets there by way
-//! of a journal: one append and one flush, shared by all who wait, make it durable and readable;
-//! later a checkpoint writes the file. A large blob is written once, to its own file, which the
-//! journal then names. A relaxed blob is flushed with others when somebody asks.
+//! Every blob is eventually stored as one immutable file. A small blob is first appended to a
+//! write-ahead log, where one write and one flush make the blobs of all waiting callers durable and
+//! readable; a later checkpoint writes its file. A large blob is written once, to its own file, and
+//! the log records only a reference to it. Blobs with relaxed durability are flushed together, when
+//! a caller requests a flush, a limit is reached or the store is idle. Settings, metrics and the
+//! folder on disk call the write-ahead log the `journal`.
 #![deny(missing_docs)]
 
 mod backlog;

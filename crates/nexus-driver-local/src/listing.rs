@@ -1,4 +1,4 @@
-//! Listings: the directories of blobs and the overlay, merged in key order.
+//! Listings of blobs, which merge the files on disk with the overlay in key order.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::error::{Failure, Result};
 use crate::layout::{self, NameMeaning};
 
-/// Up to `limit` blobs. Blocks.
+/// Lists up to `limit` blobs. This call blocks.
 pub(crate) fn list(
     core: &Core,
     prefix: &str,
@@ -23,8 +23,8 @@ pub(crate) fn list(
             more: false,
         });
     }
-    // The overlay first: what moves from it into a file in the meantime is then seen twice, not
-    // missed.
+    // Read the overlay first, so that a blob that is checkpointed meanwhile is seen twice instead
+    // of missed.
     let wanted = limit.saturating_add(1);
     let newest = core.overlay.read().page(prefix, after, wanted);
     let mut merge = Merge::new(newest, wanted);
@@ -46,12 +46,12 @@ pub(crate) fn list(
     Ok(merge.page(limit))
 }
 
-/// Whether any key can begin so.
+/// Returns whether any valid key can begin with `prefix`.
 fn begins_a_key(prefix: &str) -> bool {
     ObjectKey::new(prefix).is_ok() || ObjectKey::new(format!("{prefix}x")).is_ok()
 }
 
-/// Blobs from two sources in one order.
+/// Merges the overlay's entries with the files on disk, in key order.
 struct Merge {
     newest: std::iter::Peekable<std::vec::IntoIter<(ObjectKey, Option<ObjectMeta>)>>,
     objects: Vec<ObjectMeta>,
@@ -71,7 +71,8 @@ impl Merge {
         self.objects.len() >= self.wanted
     }
 
-    /// Adds what the overlay knows before `key`; says whether it knows `key` itself.
+    /// Adds the overlay's entries up to and including `key`, and returns whether the overlay has
+    /// `key`.
     fn advance(&mut self, key: &ObjectKey) -> bool {
         while let Some((newer, meta)) = self.newest.next_if(|(newer, _)| newer <= key) {
             self.objects.extend(meta);
@@ -94,7 +95,7 @@ impl Merge {
     }
 }
 
-/// Stops early when the page is full, or because of an error.
+/// The result of a step of the walk, which stops when the page is full or an error occurs.
 type Step = ControlFlow<Option<Failure>>;
 
 struct Walk<'a> {
@@ -122,8 +123,8 @@ impl Walk<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Reads one level of keys. In the map a folder is named with its slash: so the map's order is
-    /// that of all keys below.
+    /// Reads one level of keys. Folder names include their slash, so that the map's order matches
+    /// the order of the keys below them.
     fn read(&self, dir: &str, start: &str, nodes: &mut BTreeMap<String, Node>) -> Step {
         let items = match self.core.disk.list(dir) {
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -153,7 +154,7 @@ impl Walk<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Whether keys that begin with `folder` may be wanted.
+    /// Returns whether the listing can include keys that begin with `folder`.
     fn may_hold(&self, folder: &str) -> bool {
         let fits = folder.starts_with(self.prefix) || self.prefix.starts_with(folder);
         fits && (folder > self.after || self.after.starts_with(folder))
@@ -165,7 +166,7 @@ impl Walk<'_> {
         };
         if !merge.advance(&key) && !merge.is_full() {
             match self.core.head(&key) {
-                // Deleted in the meantime, or not made here.
+                // The blob was deleted meanwhile, or the store did not create this entry.
                 Err(failure) if failure.is_not_found() => {}
                 meta => merge.objects.push(attempt(meta)?),
             }

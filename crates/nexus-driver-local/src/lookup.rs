@@ -1,4 +1,4 @@
-//! Finding a blob: in the overlay, else in its own file.
+//! Lookup of a blob, first in the overlay and then in its own file.
 
 use std::fs::File;
 use std::io;
@@ -13,11 +13,10 @@ use crate::layout;
 use crate::overlay::Entry;
 use crate::segments::Segment;
 
-/// How often a read starts over because the blob moved under it. Each time means that a
-/// checkpoint or an overwrite went by in between.
+/// How many times a read restarts because a concurrent checkpoint or overwrite moved the blob.
 const MOVES_MAX: usize = 1000;
 
-/// Where the bytes of a blob are.
+/// A blob's metadata and the location of its bytes.
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) meta: ObjectMeta,
@@ -26,7 +25,8 @@ pub(crate) struct Opened {
 
 #[derive(Debug)]
 pub(crate) enum Source {
-    /// In the journal, from byte `at`. Holding the segment keeps it from being written again.
+    /// In the write-ahead log, from byte `at`. The reference prevents the segment from being
+    /// reused.
     Journal { segment: Arc<Segment>, at: u64 },
     /// In a file of its own.
     File(Arc<dyn DiskFile>),
@@ -68,7 +68,7 @@ impl Core {
         }
     }
 
-    /// The blob's own file, if it has one by now and the machine's filesystem knows it.
+    /// Opens the blob's own file, if the blob has been checkpointed and the disk is not simulated.
     pub(crate) fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
         if !self.is_settled(key) {
             return Ok(None);
@@ -77,19 +77,20 @@ impl Core {
         let Some(file) = unless_missing(opened)? else {
             return Ok(None);
         };
-        // As in `open_file`.
+        // Check again, for the same reason as in `open_file`.
         match self.is_settled(key) {
             true => Ok(file.local()?),
             false => Ok(None),
         }
     }
 
-    /// Whether the blob's own file says all there is.
+    /// Returns whether the overlay has no entry for the key, so that the blob's own file is
+    /// current.
     fn is_settled(&self, key: &ObjectKey) -> bool {
         self.overlay.read().get(key).is_none()
     }
 
-    /// `None` if the blob has moved on in the meantime.
+    /// Opens a blob from its overlay entry. Returns `None` if the blob has moved meanwhile.
     fn open_newest(&self, key: &ObjectKey, newest: Entry) -> Result<Option<Opened>> {
         let meta = newest.meta(key).ok_or_else(missing)?;
         let source = match newest {
@@ -105,7 +106,8 @@ impl Core {
 
     fn open_staged(&self, key: &ObjectKey, id: u64) -> Result<Option<Arc<dyn DiskFile>>> {
         match unless_missing(self.disk.open(&layout::staged(id), Access::Read))? {
-            // If this still is the newest, a checkpoint has moved it; else a put replaced it.
+            // If the entry is still current, a checkpoint has moved the file. Otherwise a put has
+            // replaced it.
             None if self.is_newest(key, id) => Ok(unless_missing(
                 self.disk.open(&layout::blob(key), Access::Read),
             )?),
@@ -118,8 +120,8 @@ impl Core {
         matches!(overlay.get(key), Some(Entry::Staged { id: newest, .. }) if *newest == id)
     }
 
-    /// Opens the file of a blob that the overlay did not know. `None` if it does by now: then a
-    /// checkpoint may be at work on this very file.
+    /// Opens the file of a blob that was not in the overlay. Returns `None` if the overlay now has
+    /// the key, because a checkpoint may then be writing this file.
     fn open_file(&self, key: &ObjectKey) -> Result<Option<Opened>> {
         let file = self.disk.open(&layout::blob(key), Access::Read)?;
         if !self.is_settled(key) {

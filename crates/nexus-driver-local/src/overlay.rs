@@ -1,4 +1,5 @@
-//! What the journal and the staged files hold that the blobs' own files do not show yet.
+//! The overlay: an in-memory index of the changes that are in the write-ahead log or in staged
+//! files and have not been checkpointed.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,33 +10,33 @@ use nexus_kernel::{ObjectKey, ObjectMeta, Timestamp};
 use crate::relaxed::UnflushedFile;
 use crate::segments::Segment;
 
-/// Newer than the file of the same key.
+/// The current state of a key, which takes precedence over the key's own file.
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
-    /// A blob in the journal.
+    /// The blob is in the write-ahead log.
     Journaled {
         segment: Arc<Segment>,
         at: u64,
         size: u32,
         modified: Timestamp,
     },
-    /// A blob in a staged file.
+    /// The blob is in a staged file.
     Staged {
         id: u64,
         size: u64,
         modified: Timestamp,
         named: NamedByJournal,
     },
-    /// The journal says that there is no such blob.
+    /// The write-ahead log records that the blob was deleted.
     Deleted { segment: u64 },
 }
 
-/// Whether the journal names a staged file.
+/// Whether a record in the write-ahead log refers to a staged file.
 #[derive(Clone, Debug)]
 pub(crate) enum NamedByJournal {
-    /// In this segment.
+    /// A record in this segment refers to the file.
     In(u64),
-    /// Not yet: the blob is visible and will be lost when the machine stops.
+    /// No record refers to the file yet. The blob is visible, but would be lost in a crash.
     Nowhere(Arc<UnflushedFile>),
 }
 
@@ -68,12 +69,12 @@ impl Entry {
         }
     }
 
-    /// Whether no record names the blob yet.
+    /// Returns whether the blob has no log record yet.
     pub(crate) fn is_unlogged(&self) -> bool {
         self.unlogged().is_some()
     }
 
-    /// The id and size of a blob that no record names yet.
+    /// Returns the id and size of a blob that has no log record yet.
     fn unlogged(&self) -> Option<(u64, u64)> {
         match *self {
             Self::Staged {
@@ -90,7 +91,7 @@ impl Entry {
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
     entries: BTreeMap<ObjectKey, Entry>,
-    /// The entries that no record names yet, by the id of their staged file.
+    /// The keys of the entries that have no log record yet, by the id of their staged file.
     unlogged: BTreeMap<u64, ObjectKey>,
     unlogged_bytes: u64,
 }
@@ -100,7 +101,8 @@ impl Overlay {
         self.entries.get(key)
     }
 
-    /// Sets the newest state of a key. Returns the id of a staged file that nothing names any more.
+    /// Sets the current state of a key. Returns the id of a staged file if that leaves the file
+    /// unreferenced.
     pub(crate) fn set(&mut self, key: ObjectKey, entry: Entry) -> Option<u64> {
         let now = entry.unlogged();
         if let Some((id, size)) = now {
@@ -119,7 +121,7 @@ impl Overlay {
         (staged != Some(id)).then_some(id)
     }
 
-    /// Forgets a key whose file says all there is.
+    /// Removes the entry of a key whose own file is current.
     pub(crate) fn remove(&mut self, key: &ObjectKey) {
         if let Some((id, size)) = self.entries.remove(key).and_then(|entry| entry.unlogged()) {
             self.unlogged_bytes -= size;
@@ -127,14 +129,14 @@ impl Overlay {
         }
     }
 
-    /// Forgets what segment `number` says of a key: its file says it now.
+    /// Removes the entry of a key if it came from segment `number`, which has been checkpointed.
     pub(crate) fn forget(&mut self, key: &ObjectKey, number: u64) {
         if self.entries.get(key).and_then(Entry::segment) == Some(number) {
             self.entries.remove(key);
         }
     }
 
-    /// The staged files that no record names yet.
+    /// Returns the staged files that have no log record yet.
     pub(crate) fn unlogged(&self) -> Vec<(u64, Arc<UnflushedFile>)> {
         let all = self.unlogged.iter();
         let relaxed = all.filter_map(|(id, key)| match self.entries.get(key)? {
@@ -147,19 +149,19 @@ impl Overlay {
         relaxed.collect()
     }
 
-    /// The entry of staged file `id`, if no record names it yet.
+    /// Returns the entry of staged file `id`, if it has no log record yet.
     pub(crate) fn unlogged_entry(&self, id: u64) -> Option<(&ObjectKey, &Entry)> {
         let key = self.unlogged.get(&id)?;
         self.entries.get_key_value(key)
     }
 
-    /// How many blobs and bytes no record names yet.
+    /// Returns the number and total size of the blobs that have no log record yet.
     pub(crate) fn unlogged_size(&self) -> (usize, u64) {
         (self.unlogged.len(), self.unlogged_bytes)
     }
 
-    /// What is known of keys with a prefix after a key, in order, as far as it takes to fill a page
-    /// of `limit` blobs. `None` stands for a key that has no blob.
+    /// Returns the entries with `prefix` that follow `after`, in key order, up to `limit` blobs.
+    /// `None` marks a deleted key.
     pub(crate) fn page(
         &self,
         prefix: &str,

@@ -1,4 +1,4 @@
-//! What waits for the journal.
+//! The queue of changes that are waiting for the thread that writes the write-ahead log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,35 +13,35 @@ use crate::deletes::{PendingDelete, PendingDeletes};
 use crate::error::{Failure, Result};
 use crate::staging::StagedFile;
 
-/// A change on its way to the journal.
+/// A queued change and the channel for its result.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) change: Change,
-    /// Whether to answer only after a flush.
+    /// Whether to reply only after a flush.
     pub(crate) durable: bool,
     pub(crate) reply: oneshot::Sender<Result<Done>>,
-    /// Given back when the change is done.
+    /// Released when the change has been applied.
     pub(crate) held: HeldByRequest,
 }
 
-/// What a request holds while it waits and while it is carried out.
+/// The resources that a request holds while it is queued and while it is applied.
 #[derive(Debug, Default)]
 pub(crate) struct HeldByRequest {
-    /// Space in the queue.
+    /// The request's share of the queue's capacity.
     _space: Option<OwnedSemaphorePermit>,
     _delete: Option<PendingDelete>,
 }
 
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// Store a blob in the journal.
+    /// Stores a blob in the write-ahead log.
     Put {
         key: ObjectKey,
         content: Content,
         modified: Timestamp,
         mode: PutMode,
     },
-    /// Make a staged file the blob.
+    /// Makes a staged file the content of a key.
     Place {
         key: ObjectKey,
         file: StagedFile,
@@ -51,21 +51,22 @@ pub(crate) enum Change {
         key: ObjectKey,
         modified: Timestamp,
     },
-    /// Record these staged files, whose contents are durable by now.
+    /// Writes records for these staged files, whose contents are now durable.
     Log {
         staged: Vec<u64>,
     },
-    /// End the segment, so that its blobs become files.
+    /// Seals the active segment, so that it is checkpointed.
     Rotate,
-    /// The same even if it is empty, and use no file of the journal so far again: they hold deleted blobs.
+    /// Seals the active segment even if it is empty, and stops reusing all existing segment files,
+    /// because they contain deleted blobs.
     Renew,
 }
 
-/// What a change came to.
+/// The result of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Done {
     Stored,
-    /// The key was taken; by a staged file that no record names, if `unlogged`.
+    /// The key already exists. `unlogged` is set if its blob is a staged file with no log record.
     Taken {
         unlogged: bool,
     },
@@ -89,7 +90,8 @@ impl Content {
     }
 }
 
-/// A bounded queue with many asynchronous senders and one thread that takes everything at once.
+/// A bounded queue with many asynchronous senders, and one consumer thread that takes all requests
+/// at once.
 #[derive(Debug)]
 pub(crate) struct Queue {
     state: Mutex<State>,
@@ -105,18 +107,18 @@ struct State {
     closed: bool,
 }
 
-/// What the thread finds.
+/// The result of waiting for requests.
 #[derive(Debug)]
 pub(crate) enum Taken {
     Group(Vec<Request>),
-    /// Nothing came for a while.
+    /// No request arrived before the timeout.
     Idle,
-    /// Nothing will come any more.
+    /// The queue is closed and empty.
     Closed,
 }
 
 impl Queue {
-    /// What a request takes at least, so that small ones are bounded in number.
+    /// The minimum capacity that a request uses, which bounds the number of small requests.
     const REQUEST_BYTES_MIN: usize = 1024;
 
     pub(crate) fn new(bytes_max: usize) -> Self {
@@ -129,7 +131,7 @@ impl Queue {
         }
     }
 
-    /// Queues a change when there is space for it and waits until it is done.
+    /// Waits for space, queues a change, and waits until it has been applied.
     pub(crate) async fn submit(&self, change: Change, durable: bool) -> Result<Done> {
         let bytes = change
             .bytes()
@@ -152,8 +154,9 @@ impl Queue {
             .unwrap_or_else(|_dropped| Err(Failure::stopped()))
     }
 
-    /// Whether a blob is about to go: then what there is now is no answer to a later caller. It
-    /// says no only when all earlier deletes are visible, also those whose callers gave up.
+    /// Returns whether a delete of the key is pending, in which case a later caller must not rely
+    /// on the blob's existence. Returns false only when all earlier deletes are visible, including
+    /// those of cancelled callers.
     pub(crate) fn is_deleting(&self, key: &ObjectKey) -> bool {
         self.deletes.has(key)
     }
@@ -169,7 +172,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Takes all that waits; waits for something, if `patience` is given at most so long.
+    /// Takes all queued requests. If there are none, waits for one, for at most `patience` if that
+    /// is given.
     pub(crate) fn take(&self, patience: Option<Duration>) -> Taken {
         let mut state = self.state.lock();
         while state.waiting.is_empty() {
@@ -188,7 +192,7 @@ impl Queue {
         Taken::Group(state.waiting.drain(..).collect())
     }
 
-    /// Refuses what comes from now on; what waits will be done.
+    /// Rejects new requests. Requests that are already queued are still applied.
     pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.space.close();

@@ -1,10 +1,10 @@
-//! The bytes of the journal.
+//! The record format of the write-ahead log.
 //!
 //! ```text
 //! 0   4  "NXJ" and the version of this format
 //! 4   4  CRC-32 of the rest of the header
-//! 8   8  number of the segment; what an earlier use of the file left behind has another
-//! 16  8  when it was put, nanoseconds since 1970
+//! 8   8  segment number, which distinguishes stale records in a reused file
+//! 16  8  modification time, in nanoseconds since 1970
 //! 24  4  length of the data
 //! 28  4  CRC-32 of key and data
 //! 32  2  length of the key
@@ -13,8 +13,9 @@
 //! 36     key, then data
 //! ```
 //!
-//! Numbers are little-endian. The data is the blob for a put; for a large blob the id of its staged
-//! file and its length; for the beginning of a segment the number and the length of the one before.
+//! Numbers are little-endian. The data of a `Put` record is the blob. The data of a `Place` record,
+//! for a large blob, is the id and length of its staged file. The data of a `Begin` record is the
+//! number and length of the previous segment.
 
 use std::io;
 
@@ -35,19 +36,19 @@ pub(crate) enum Kind {
     Delete = 3,
 }
 
-/// A header without what only the segment knows.
+/// A record header, without the segment number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) kind: Kind,
     pub(crate) modified: Timestamp,
     pub(crate) key_bytes: u16,
     pub(crate) data_bytes: u32,
-    /// CRC-32 of key and data.
+    /// The CRC-32 of the key and data.
     pub(crate) crc: u32,
 }
 
 impl Header {
-    /// How many bytes the record takes.
+    /// Returns the total length of the record.
     pub(crate) fn record_bytes(&self) -> u64 {
         HEADER_BYTES as u64 + u64::from(self.key_bytes) + u64::from(self.data_bytes)
     }
@@ -67,7 +68,7 @@ impl Header {
         bytes
     }
 
-    /// `None` if there is no record of this segment.
+    /// Decodes a header. Returns `None` if the bytes are not a valid header of this segment.
     fn decode(bytes: &[u8], segment: u64) -> Option<Self> {
         let bytes: &[u8; HEADER_BYTES] = bytes.try_into().ok()?;
         let ours = bytes.starts_with(MAGIC) && bytes[3] == VERSION;
@@ -91,7 +92,7 @@ impl Header {
     }
 }
 
-/// Two numbers as the data of a `Begin` or `Place` record.
+/// Encodes two numbers as the data of a `Begin` or `Place` record.
 pub(crate) fn encode_pair(first: u64, second: u64) -> [u8; 16] {
     let mut bytes = [0; 16];
     bytes[..8].copy_from_slice(&first.to_le_bytes());
@@ -99,7 +100,7 @@ pub(crate) fn encode_pair(first: u64, second: u64) -> [u8; 16] {
     bytes
 }
 
-/// One change, as read back.
+/// A change that was read from the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Logged {
     pub(crate) key: ObjectKey,
@@ -122,15 +123,16 @@ pub(crate) enum Op {
     Delete,
 }
 
-/// What a segment holds, up to its last record that is whole.
+/// The contents of a segment, up to its last intact record.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Scan {
-    /// Number and length of the segment before this one. `None` if this one has no record.
+    /// The number and length of the previous segment, or `None` if this segment has no records.
     pub(crate) previous: Option<(u64, u64)>,
     pub(crate) changes: Vec<Logged>,
-    /// Where the last whole record ends.
+    /// The offset at which the last intact record ends.
     pub(crate) end: u64,
-    /// How many blobs before that are damaged. They take no other with them.
+    /// The number of damaged blobs before `end`. A damaged blob does not affect the records after
+    /// it.
     pub(crate) damaged: usize,
 }
 
@@ -147,7 +149,8 @@ pub(crate) fn scan(file: &dyn DiskFile, number: u64) -> Result<Scan> {
         }
         let end = at + record.header.record_bytes();
         if !record.is_whole {
-            // Where nothing whole follows, it is the torn end of the journal.
+            // If no intact record follows, this is a torn write at the end of the log and is not
+            // counted.
             damaged += 1;
         } else {
             if begins {
@@ -166,19 +169,20 @@ fn refuse_other_versions(start: &[u8]) -> Result<()> {
     match start.strip_prefix(MAGIC) {
         Some(&[version]) if version != VERSION => Err(Failure::new(
             nexus_kernel::Kind::Unsupported,
-            "another version of Nexus wrote this object store; open it with that version",
+            "this object store was written by an incompatible version of Nexus; open it \
+             with that version",
         )),
         _ => Ok(()),
     }
 }
 
-/// A record whose header is right.
+/// A record with a valid header.
 struct Record {
     header: Header,
-    /// Whether the rest is right, too. Of a blob only it may not be.
+    /// Whether the key and data match their checksum. This can be false only for a `Put` record.
     is_whole: bool,
     key: Vec<u8>,
-    /// The data, if it is a pair.
+    /// The data of a `Begin` or `Place` record, and otherwise empty.
     data: Vec<u8>,
 }
 
@@ -228,13 +232,13 @@ impl Record {
                 op,
             }),
             _ => Err(Failure::corrupt(format!(
-                "the record at byte {at} makes no sense"
+                "the record at byte {at} is invalid"
             ))),
         }
     }
 }
 
-/// Reads forward through a file in large pieces.
+/// A buffer for reading a file sequentially in large chunks.
 struct Window<'a> {
     file: &'a dyn DiskFile,
     start: u64,
@@ -252,7 +256,7 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// Up to `length` bytes from `at`, fewer at the end of the file.
+    /// Returns `length` bytes from `at`, or fewer at the end of the file.
     fn bytes(&mut self, at: u64, length: usize) -> io::Result<&[u8]> {
         let inside = at >= self.start && at + length as u64 <= self.start + self.bytes.len() as u64;
         if !inside {

@@ -1,4 +1,4 @@
-//! Opening a store, after whatever happened to it.
+//! Opening of a store, including recovery after a crash.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::record::{Logged, Op, Scan, scan};
 use crate::room::DiskRoom;
 use crate::segments::{Sealed, Segment, Segments, unless_missing};
 
-/// Reads the journal that is there and begins a new segment of it. What was read becomes files
-/// in the background.
+/// Reads the existing write-ahead log and starts a new segment. The existing segments are
+/// checkpointed in the background.
 ///
-/// No content takes the last `reserve` bytes of the disk.
+/// Blobs may not use the last `reserve` bytes of the disk.
 pub(crate) fn open(
     config: LocalConfig,
     disk: Arc<dyn Disk>,
@@ -46,7 +46,7 @@ pub(crate) fn open(
         damaged: scan.damaged,
     });
     let backlog = Backlog::new(sealed, &config);
-    // No id of an earlier time comes again: a record in the journal may still name it.
+    // Ids from before this start must not be reused, because a log record may still refer to them.
     let first_id = active.number << 32;
     let core = Core::new(config, disk, overlay, segments, backlog, room, first_id)?;
     let core = Arc::new(core);
@@ -61,8 +61,9 @@ fn create_layout(disk: &dyn Disk) -> Result<()> {
     Ok(disk.sync_dir("")?)
 }
 
-/// Removes what an earlier process left to be written again. It may have failed to write to it, and ext4
-/// does not store what is written to the same pages later, while flushes say that it does.
+/// Removes the spare segments of an earlier process. That process may have had a write error on
+/// them, after which ext4 does not store later writes to the same pages, although flushes report
+/// success.
 fn remove_spares(disk: &dyn Disk, spares: &[u64]) -> Result<()> {
     let mut removed = spares
         .iter()
@@ -70,7 +71,7 @@ fn remove_spares(disk: &dyn Disk, spares: &[u64]) -> Result<()> {
     Ok(removed.try_for_each(unless_missing)?)
 }
 
-/// The numbers of the segments to replay, ascending, and of those to be written again.
+/// Returns the numbers of the segments to replay, in ascending order, and of the spare segments.
 fn journal_files(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>)> {
     let (mut logs, mut spares) = (Vec::new(), Vec::new());
     for item in disk.list(layout::JOURNAL)? {
@@ -96,7 +97,8 @@ fn replay(disk: &Arc<dyn Disk>, numbers: &[u64]) -> Result<Replayed> {
             tracing::error!(
                 number,
                 blobs,
-                "the journal is damaged; `nexus verify` names the files"
+                "the write-ahead log is damaged; run `nexus verify` to list the affected \
+                 files"
             );
         }
         replayed.insert(number, (Arc::new(Segment { number, file }), scan));
@@ -104,9 +106,10 @@ fn replay(disk: &Arc<dyn Disk>, numbers: &[u64]) -> Result<Replayed> {
     Ok(replayed)
 }
 
-/// The last segment may have records that are in memory only: the process ended before it flushed
-/// them, or the disk could not store them, in which case a flush would say yes all the same. So they
-/// are written to a new file. The segments before were flushed before there was another.
+/// Makes the last segment durable by copying it to a new file. Its records may be only in the page
+/// cache, because the process ended before flushing them or because write-back failed, in which
+/// case another flush would falsely report success. Each earlier segment was flushed before its
+/// successor was created.
 fn secure_last(segments: &mut Segments, replayed: &mut Replayed) -> Result<()> {
     let Some(mut last) = replayed.last_entry() else {
         return Ok(());
@@ -121,8 +124,8 @@ fn secure_last(segments: &mut Segments, replayed: &mut Replayed) -> Result<()> {
     Ok(())
 }
 
-/// A segment says how long the one before it was, so a damaged one is not taken for the torn
-/// end of the journal.
+/// Checks each segment's length against the length that its successor recorded, so that damage is
+/// not mistaken for a torn write at the end of the log.
 fn check_chain(replayed: &Replayed) -> Result<()> {
     for (number, (_, scan)) in replayed {
         let Some((before, end)) = scan.previous else {
@@ -133,7 +136,8 @@ fn check_chain(replayed: &Replayed) -> Result<()> {
         {
             let found = earlier.end;
             return Err(Failure::corrupt(format!(
-                "segment {before} of the journal ends at byte {found}, segment {number} says {end}"
+                "segment {before} of the write-ahead log ends at byte {found}, but \
+                 segment {number} records its length as {end}"
             )));
         }
     }
@@ -153,7 +157,8 @@ fn build_overlay(disk: &dyn Disk, replayed: &Replayed) -> Result<Overlay> {
     Ok(overlay)
 }
 
-/// `None` if the blob's own file says it already.
+/// Returns the overlay entry for a logged change, or `None` if the change is already in the blob's
+/// own file.
 fn entry(disk: &dyn Disk, segment: &Arc<Segment>, logged: &Logged) -> Result<Option<Entry>> {
     let modified = logged.modified;
     Ok(Some(match logged.op {
@@ -179,7 +184,7 @@ fn entry(disk: &dyn Disk, segment: &Arc<Segment>, logged: &Logged) -> Result<Opt
     }))
 }
 
-/// Removes staged files that no record names: puts that were never finished.
+/// Removes the staged files that no record refers to. They belong to puts that never finished.
 fn remove_unnamed(disk: &dyn Disk, replayed: &Replayed) -> Result<()> {
     let changes = replayed.values().flat_map(|(_, scan)| &scan.changes);
     let named = changes.filter_map(|logged| match logged.op {

@@ -1,4 +1,5 @@
-//! Staged files that nobody waited for: how they become durable, and what happens when they don't.
+//! Flushing of staged files that were written with relaxed durability, and rewriting them if the
+//! flush fails.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -10,21 +11,21 @@ use crate::disk::{DiskFile, LossListener};
 use crate::error::{Failure, Result};
 use crate::layout;
 
-/// What of a file is read at once.
+/// The number of bytes that are read at a time when a file is rewritten.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The contents of a staged file that no record names yet.
+/// The contents of a staged file that has no log record yet.
 #[derive(Debug)]
 pub(crate) struct UnflushedFile {
     size: u64,
-    /// CRC-32 of all of it.
+    /// The CRC-32 of the whole file.
     crc: u32,
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
-    /// Open since before it was written, so that it hears what was lost.
+    /// Opened before the contents were written, so that a flush reports write-back errors.
     file: Arc<dyn DiskFile>,
     flushed: Flushed,
 }
@@ -32,13 +33,14 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flushed {
     NotYet,
-    /// It is on the disk.
+    /// The whole file is on the disk.
     Whole,
-    /// Some of it is in memory only, and flushes of this file say yes.
+    /// Write-back failed. Part of the file is only in the page cache, and further flushes would
+    /// falsely report success.
     InPart,
 }
 
-/// Who flushes relaxed blobs; one at a time, as each loss is told once.
+/// Serialises the flushes of relaxed blobs, because each write-back error is reported only once.
 #[derive(Debug)]
 pub(crate) struct Flusher(Mutex<Box<dyn LossListener>>);
 
@@ -66,8 +68,8 @@ impl UnflushedFile {
         };
     }
 
-    /// Writes the contents to a new file, which takes the place of staged file `id`. Memory may have
-    /// let go of them since they were lost, so they are checked.
+    /// Copies the contents to a new file that replaces staged file `id`. The checksum is verified,
+    /// because the pages may have been evicted since write-back failed.
     fn write_again(&self, core: &Core, id: u64) -> Result<()> {
         let new = core.replace(&layout::staged(id), |new| {
             self.copy_to(new)?;
@@ -100,17 +102,17 @@ impl UnflushedFile {
 }
 
 impl Flusher {
-    /// Has to be there before anything relaxed is written.
+    /// Creates the flusher, which must exist before any relaxed blob is written.
     pub(crate) fn new(listener: Box<dyn LossListener>) -> Self {
         Self(Mutex::new(listener))
     }
 }
 
 impl Core {
-    /// Makes the contents of all staged files durable that no record names yet; returns their ids,
-    /// for [`Change::Log`](crate::queue::Change::Log).
+    /// Makes the contents of all staged files without a log record durable. Returns their ids, for
+    /// [`Change::Log`](crate::queue::Change::Log).
     pub(crate) fn flush_staged(&self) -> Result<Vec<u64>> {
-        /// From so many files on, one flush of the whole disk is cheaper.
+        /// Above this number of files, one flush of the whole filesystem is cheaper.
         const SINGLE_FLUSHES_MAX: usize = 4;
         let listener = self.flusher.0.lock();
         let staged = self.overlay.read().unlogged();
@@ -137,7 +139,8 @@ impl Core {
     fn write_again(&self, id: u64, relaxed: &UnflushedFile) -> Result<()> {
         relaxed.write_again(self, id)?;
         if self.overlay.read().unlogged_entry(id).is_none() {
-            // The blob was replaced meanwhile, and its file removed perhaps before there was a new one.
+            // The blob was replaced meanwhile. Its file may have been removed before the copy was
+            // renamed into place.
             drop(self.disk.remove(&layout::staged(id)));
         }
         Ok(())

@@ -1,7 +1,7 @@
-//! Room on the disk for what makes room.
+//! The reserve of free disk space that is kept for deletions.
 //!
-//! Contents are refused before they take it. What is deleted leaves the disk only when its segment of
-//! the journal has become files, and that takes room itself.
+//! New blobs are rejected before they use the reserve. A deleted blob frees its space only after
+//! its log segment is checkpointed, and a checkpoint itself needs space.
 
 use std::sync::Arc;
 
@@ -19,12 +19,12 @@ impl DiskRoom {
         Self { disk, reserve }
     }
 
-    /// Whether contents would take of what is kept.
+    /// Returns whether free space is below the reserve.
     pub(crate) fn is_short(&self) -> bool {
         self.reserve > 0 && self.free() < self.reserve
     }
 
-    /// How many bytes are free beyond the reserve. Without a reserve there is no bound.
+    /// Returns the number of free bytes above the reserve, or `u64::MAX` if there is no reserve.
     pub(crate) fn above_reserve(&self) -> u64 {
         match self.reserve {
             0 => u64::MAX,
@@ -32,8 +32,8 @@ impl DiskRoom {
         }
     }
 
-    /// Refuses to make files of so many bytes out of a part of the journal, if they would take more
-    /// than half of what is free: others may need the same room.
+    /// Rejects a checkpoint that would write `bytes` of files, if that is more than half of the
+    /// free space. Other components may need the same space.
     pub(crate) fn check_checkpoint(&self, bytes: u64) -> Result<()> {
         match self.reserve == 0 || bytes <= self.free() / 2 {
             true => Ok(()),
@@ -41,7 +41,8 @@ impl DiskRoom {
         }
     }
 
-    /// Where it cannot be told, the disk itself says when it is full.
+    /// Returns the free space. If that is unknown, there is no limit until a write fails on a full
+    /// disk.
     fn free(&self) -> u64 {
         self.disk.free().unwrap_or(u64::MAX)
     }

@@ -1,4 +1,4 @@
-//! The files of the journal: made, filled, and used again.
+//! Creation, retirement and reuse of the segment files of the write-ahead log.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use crate::layout;
 use crate::record::{HEADER_BYTES, Header, Kind, encode_pair};
 use crate::room::DiskRoom;
 
-/// Most segments kept for being written again. Writing over what is on the disk and in memory
-/// already takes a quarter of the time that fresh space takes.
+/// The maximum number of segment files that are kept for reuse. Overwriting allocated, cached pages
+/// takes a quarter of the time of writing to new space.
 const SPARES_MAX: usize = 8;
 
-/// The space of a segment where there is none for a whole one.
+/// The size of a segment when the disk has no space for a full-sized one.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// One file of the journal.
+/// One file of the write-ahead log.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) number: u64,
@@ -27,23 +27,23 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// How long it may get: all of it has its space.
+    /// Returns the segment's capacity, all of which is preallocated.
     pub(crate) fn room(&self) -> u64 {
         self.file.facts().map_or(0, |file| file.size)
     }
 }
 
-/// A segment that nothing is appended to any more.
+/// A segment to which no more records are appended.
 #[derive(Clone, Debug)]
 pub(crate) struct Sealed {
     pub(crate) segment: Arc<Segment>,
-    /// How long it is.
+    /// The length of the segment's records.
     pub(crate) end: u64,
-    /// How many blobs in it were damaged when the store was opened.
+    /// The number of blobs in the segment that were found damaged when the store was opened.
     pub(crate) damaged: usize,
 }
 
-/// Makes segments of ascending numbers and takes them back.
+/// Creates segments with ascending numbers, and retires them.
 #[derive(Debug)]
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
@@ -51,14 +51,15 @@ pub(crate) struct Segments {
     bytes: u64,
     next: u64,
     spares: Vec<u64>,
-    /// Segments before this one do not become spares.
+    /// Segments with a lower number are not kept as spares.
     reused_from: u64,
-    /// Set when names were lost that a later flush would not bring back, and yet say yes.
+    /// Set when a flush of the directory failed. Its entries may be lost, and a later flush would
+    /// report success without restoring them.
     broken: Option<Failure>,
 }
 
 impl Segments {
-    /// `next` is above every number that was ever used.
+    /// `next` must be greater than every segment number that was ever used.
     pub(crate) fn new(disk: Arc<dyn Disk>, room: DiskRoom, bytes: u64, next: u64) -> Self {
         Self {
             disk,
@@ -82,7 +83,7 @@ impl Segments {
         })
     }
 
-    /// Writes the first `end` bytes of a segment to a new file, which takes its place.
+    /// Copies the first `end` bytes of a segment to a new file that replaces it.
     pub(crate) fn write_again(&mut self, segment: &Segment, end: u64) -> Result<Segment> {
         let number = self.next;
         self.next += 1;
@@ -96,19 +97,20 @@ impl Segments {
         Ok(Segment { number, file })
     }
 
-    /// Removes a segment that holds nothing.
+    /// Removes an empty segment.
     pub(crate) fn discard(&mut self, number: u64) -> Result<()> {
         self.disk.remove(&layout::log(number))?;
         self.sync_names()
     }
 
-    /// A segment that continues the one of number and length `previous`, and how long it is so far.
-    /// Its name is durable, its first record is so after the next flush.
+    /// Creates the successor of the segment whose number and length are `previous`, and returns it
+    /// with its initial length. Its name is durable on return, and its first record is durable
+    /// after the next flush.
     ///
     /// # Errors
     ///
-    /// Of unknown outcome when there may be such a segment after all: then the previous one must
-    /// not grow.
+    /// The error's outcome is unknown if the new segment may exist anyway. The previous segment
+    /// must then not be appended to.
     pub(crate) fn make(&mut self, previous: (u64, u64)) -> Result<(Arc<Segment>, u64)> {
         let number = self.next;
         self.next += 1;
@@ -124,7 +126,8 @@ impl Segments {
         }
     }
 
-    /// The first record of a segment could not be written, and may be there all the same.
+    /// Removes a segment after the write of its first record failed, because the record may be on
+    /// the disk anyway.
     fn abandon(&mut self, path: &str, cause: io::Error) -> Failure {
         let gone = self.disk.remove(path).map_err(Failure::from);
         match gone.and_then(|()| self.sync_names()) {
@@ -138,8 +141,9 @@ impl Segments {
         Ok(self.disk.open(path, Access::ReadWrite)?)
     }
 
-    /// A file with all the space that it will need. Where there is little, a small one has to do: for
-    /// the deletions that make room. Near the reserve it takes half of what is left above it, but enough for a blob.
+    /// Creates a preallocated segment file. If space is low, the file is small, so that deletions
+    /// can still be logged. Near the reserve, it takes half of the space above the reserve, but at
+    /// least enough for one blob.
     fn create(&self, path: &str) -> Result<Arc<dyn DiskFile>> {
         let small = SMALL_BYTES.min(self.bytes);
         if !self.room.is_short() {
@@ -161,16 +165,16 @@ impl Segments {
         Ok(file)
     }
 
-    /// Removes all spares but the one that the next segment needs.
+    /// Removes all spare segments except one, which the next segment needs.
     pub(crate) fn give_back_spares(&mut self) {
         for spare in self.spares.drain(1.min(self.spares.len())..) {
             if let Err(cause) = self.disk.remove(&layout::spare(spare)) {
-                tracing::warn!(%cause, spare, "a spare segment stays until the next start");
+                tracing::warn!(%cause, spare, "could not remove a spare segment; the next start will remove it");
             }
         }
     }
 
-    /// Removes all spares, and lets no segment that exists now become one.
+    /// Removes all spare segments, and prevents every existing segment from becoming a spare.
     pub(crate) fn stop_reusing(&mut self) -> Result<()> {
         self.reused_from = self.next;
         while let Some(spare) = self.spares.last() {
@@ -180,7 +184,8 @@ impl Segments {
         Ok(())
     }
 
-    /// Takes a segment out of the journal, durably. `idle` says that nobody reads it.
+    /// Durably removes a segment from the log. `idle` means that it has no readers, so its file can
+    /// be reused.
     pub(crate) fn retire(&mut self, segment: &Segment, idle: bool) -> Result<()> {
         let number = segment.number;
         let spares_max = if self.room.is_short() { 1 } else { SPARES_MAX };
@@ -193,8 +198,8 @@ impl Segments {
             self.disk.remove(&log)
         };
         unless_missing(gone)?;
-        // A later segment must not go before this one has gone, or a recovery would bring back
-        // what this one says and miss what the later one says.
+        // This removal must be durable before a later segment is removed. Otherwise recovery would
+        // replay this segment without the later one.
         self.sync_names()?;
         if keep {
             self.spares.push(number);
@@ -210,7 +215,8 @@ fn is_full(cause: &io::Error) -> bool {
     )
 }
 
-/// What is to be removed may be gone already, if the flush after an earlier attempt failed.
+/// Ignores a "not found" error. An earlier attempt may have removed the file before its flush
+/// failed.
 pub(crate) fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -218,7 +224,7 @@ pub(crate) fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// Copies the first `end` bytes, and ends them.
+/// Copies the first `end` bytes, and writes an empty header after them as an end marker.
 fn copy(from: &dyn DiskFile, to: &dyn DiskFile, end: u64) -> io::Result<()> {
     const PIECE_BYTES: u64 = 1 << 20;
     let mut at = 0;

@@ -1,4 +1,5 @@
-//! Blobs too large for the journal, on their way into a file of their own.
+//! Staged files, which hold blobs that are too large for the write-ahead log until a checkpoint
+//! renames them into place.
 
 use std::io::IoSlice;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::layout;
 use crate::queue::Content;
 use crate::relaxed::UnflushedFile;
 
-/// A finished file that is not a blob yet, and is removed if it does not become one.
+/// A completely written file that is not yet visible as a blob. It is removed on drop unless it is
+/// kept.
 #[derive(Debug)]
 pub(crate) struct StagedFile {
     core: Arc<Core>,
@@ -25,12 +27,12 @@ pub(crate) struct StagedFile {
 }
 
 impl StagedFile {
-    /// A blob is, or may be, made of it.
+    /// Keeps the file, because a blob refers to it or may refer to it.
     pub(crate) fn keep(mut self) {
         self.keep = true;
     }
 
-    /// What is known of its contents, if they are not durable yet.
+    /// Returns the state needed to flush the file, if its contents are not yet durable.
     pub(crate) fn relaxed(&self) -> Option<Arc<UnflushedFile>> {
         self.relaxed.clone()
     }
@@ -41,22 +43,23 @@ impl Drop for StagedFile {
         if !self.keep
             && let Err(cause) = self.core.disk.remove(&layout::staged(self.id))
         {
-            tracing::warn!(%cause, id = self.id, "a staged file stays until the next start");
+            tracing::warn!(%cause, id = self.id, "could not remove a staged file; the next start will remove it");
         }
     }
 }
 
-/// Writes a staged file. All of this blocks.
+/// Writes a staged file. All methods block.
 #[derive(Debug)]
 pub(crate) struct Stager {
     staged: StagedFile,
     file: Arc<dyn DiskFile>,
-    /// Of what was written so far, unless the contents will be durable.
+    /// The checksum of the bytes written so far. It is computed only for relaxed blobs.
     crc: Option<crc32fast::Hasher>,
 }
 
 impl Stager {
-    /// A new file for a blob that was put at `modified`, and will be durable if asked.
+    /// Creates a staged file for a blob with modification time `modified`. If `durable` is set,
+    /// `finish` flushes the file.
     pub(crate) fn create(core: Arc<Core>, modified: Timestamp, durable: bool) -> Result<Self> {
         let id = core.next_id();
         let file = core.disk.create(&layout::staged(id))?;

@@ -1,23 +1,24 @@
-//! Figures for the curious.
+//! The counters of the local object store.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What the store did since it was opened.
+/// The store's activity since it was opened, and its current backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalStats {
-    /// Bytes appended to the journal.
+    /// Bytes appended to the write-ahead log.
     pub journal_bytes: u64,
-    /// Records appended to the journal.
+    /// Records appended to the write-ahead log.
     pub journal_records: u64,
-    /// Flushes of the journal. `journal_records` by this is how many changes shared one.
+    /// Flushes of the write-ahead log. `journal_records` divided by this is the average number of
+    /// changes per flush.
     pub journal_flushes: u64,
-    /// Segments of the journal that became files.
+    /// Segments that have been checkpointed.
     pub checkpoints: u64,
-    /// Full segments that wait to become files.
+    /// Sealed segments that are waiting for a checkpoint.
     pub segments_behind: u64,
-    /// Relaxed blobs in files that no flush has covered.
+    /// Relaxed blobs in staged files that have not been flushed.
     pub unflushed_blobs: u64,
-    /// Their bytes.
+    /// The total size of the unflushed blobs.
     pub unflushed_bytes: u64,
 }
 

@@ -1,4 +1,4 @@
-//! [`CacheStore`] in memory, and one that remembers nothing.
+//! Two implementations of [`CacheStore`]: one in memory, and one that stores nothing.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -13,10 +13,11 @@ use tokio::time::Instant;
 #[cfg(test)]
 mod tests;
 
-/// What an entry takes beside its key and value, which are kept once and twice.
+/// The memory overhead of an entry, in addition to its value and two copies of its key.
 const ENTRY_BYTES: usize = 200;
 
-/// A store for one process, in bounded memory. When that is full, it forgets what would end first.
+/// A cache for one process, in bounded memory. When it is full, it evicts the entries that expire
+/// first.
 pub struct MemoryCacheStore {
     entries: Mutex<Entries>,
     listeners: Listeners,
@@ -24,7 +25,8 @@ pub struct MemoryCacheStore {
 
 struct Entries {
     by_key: HashMap<String, Entry>,
-    /// The same keys, by when they end; the number tells apart those that end together.
+    /// The same keys, ordered by expiry time. The number distinguishes entries that expire at the
+    /// same time.
     by_end: BTreeMap<(Instant, u64), String>,
     changes: u64,
     bytes: usize,
@@ -37,7 +39,7 @@ struct Entry {
 }
 
 impl MemoryCacheStore {
-    /// An empty store that takes up to about `bytes_max` of memory.
+    /// Creates an empty cache that uses up to about `bytes_max` bytes of memory.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         let entries = Entries {
@@ -148,7 +150,7 @@ impl CacheStore for MemoryCacheStore {
     }
 }
 
-/// A store that has forgotten everything already.
+/// A cache that stores nothing, so every lookup is a miss.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoCacheStore;
 

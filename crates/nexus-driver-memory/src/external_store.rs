@@ -1,4 +1,4 @@
-//! [`ExternalStore`] in memory.
+//! An in-memory implementation of [`ExternalStore`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,10 +17,11 @@ use parking_lot::RwLock;
 
 use crate::object_store::pieces;
 
-/// Most names in one page of a list, as on S3.
+/// The maximum number of names in a page, as on S3.
 const PAGE_NAMES_MAX: usize = 1000;
 
-/// A bucket in memory, which holds every key and checks every condition at the moment of the change.
+/// An in-memory bucket. It accepts every valid key, and checks every condition atomically with the
+/// change.
 pub struct MemoryExternalStore {
     clock: Arc<dyn Clock>,
     bucket: RwLock<Bucket>,
@@ -40,7 +41,7 @@ struct Stored {
 }
 
 impl MemoryExternalStore {
-    /// An empty bucket that dates its objects by `clock`.
+    /// Creates an empty bucket. `clock` supplies the modification times of objects.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
@@ -53,7 +54,7 @@ impl MemoryExternalStore {
         check_key(key)?;
         let found = self.bucket.read().objects.get(key).cloned();
         found.ok_or_else(|| {
-            Error::not_found("no such object; list the folder to see what is there")
+            Error::not_found("no such object; list the folder to see its contents")
                 .with("key", key.escape_debug())
         })
     }
@@ -99,7 +100,7 @@ impl ExternalStore for MemoryExternalStore {
         };
         let objects = &self.bucket.read().objects;
         let mut listing = Listing::default();
-        // The least key that may come next.
+        // The smallest key that can come next.
         let mut next = ask.page.clone().unwrap_or_else(|| ask.prefix.clone());
         while let Some((key, stored)) = objects.range(next.clone()..).next()
             && let Some(rest) = key.strip_prefix(&ask.prefix)
@@ -112,7 +113,7 @@ impl ExternalStore for MemoryExternalStore {
                 Some(slash) => {
                     let folder = &key[..=ask.prefix.len() + slash];
                     listing.folders.push(folder.to_owned());
-                    // `0` follows `/`, so this comes after all that is in the folder.
+                    // `0` follows `/` in ASCII, so this sorts after every key in the folder.
                     next = format!("{}0", &folder[..folder.len() - 1]);
                 }
                 None => {
@@ -139,12 +140,12 @@ impl ExternalStore for MemoryExternalStore {
         let object = stored.object(key);
         if etag.is_some_and(|etag| etag != object.etag) {
             return Err(Error::conflict(
-                "the object has changed since it was looked at; look at it again",
+                "the object has changed since its etag was read; read it again",
             )
             .with("key", key.escape_debug()));
         }
         let range = object.select(range)?;
-        let index = |at: u64| usize::try_from(at).expect("a range was cut at a length in memory");
+        let index = |at: u64| usize::try_from(at).expect("the range is within an object in memory");
         let bytes = stored.bytes.slice(index(range.start)..index(range.end));
         Ok(ExternalBlob {
             object,
@@ -189,7 +190,7 @@ impl Bucket {
         self.objects.get(key).map(|stored| stored.object(key))
     }
 
-    /// What is there, if `condition` does not hold.
+    /// Returns `None` if `condition` holds, and otherwise the current object, if there is one.
     fn refuses(&self, key: &str, condition: &Condition) -> Option<Option<ExternalObject>> {
         let there = self.object(key);
         let holds = condition.holds(there.as_ref().map(|there| &*there.etag));

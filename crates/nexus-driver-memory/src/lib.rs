@@ -1,5 +1,6 @@
-//! Every kernel contract in memory: the reference that other drivers are compared with,
-//! and what tests and throw-away nodes run on. This crate is meant for users who embed Nexus.
+//! In-memory implementations of all kernel traits. They are the reference against which other
+//! drivers are tested, and the storage for tests and temporary nodes. This crate is meant for users
+//! who embed Nexus.
 #![deny(missing_docs)]
 
 mod cache_store;

@@ -1,4 +1,4 @@
-//! [`Metastore`] in a `BTreeMap`.
+//! An in-memory implementation of [`Metastore`], in a `BTreeMap`.
 
 mod recent;
 mod snapshot;
@@ -21,21 +21,21 @@ use tokio::sync::{Semaphore, watch};
 use self::snapshot::MemorySnapshot;
 use self::state::State;
 
-/// The reference [`Metastore`]: everything in one ordered map behind one lock.
+/// The reference [`Metastore`], which keeps all rows in one ordered map behind one lock.
 ///
-/// Nothing survives the process, so both durabilities are the same, but that `Sync` commits and
-/// [`sync`](Metastore::sync) wait for the [`FlushBarrier`] and fail with it, as they do where
-/// there is a disk. `Relaxed` commits never meet it.
+/// No data survives the process, so the two durability levels differ in only one way. As with a
+/// disk-based store, `Sync` commits and [`sync`](Metastore::sync) wait for the [`FlushBarrier`] and
+/// fail if it fails. `Relaxed` commits never wait for it.
 pub struct MemoryMetastore {
     state: RwLock<State>,
     newest: watch::Sender<Revision>,
     barrier: BarrierSlot,
-    /// A place for each snapshot that may be held.
+    /// One permit for each snapshot that may be open.
     snapshots: Arc<Semaphore>,
 }
 
 impl MemoryMetastore {
-    /// An empty store.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -128,8 +128,11 @@ impl Metastore for MemoryMetastore {
         let state = self.state.read();
         state.check_whole()?;
         let place = self.snapshots.clone().try_acquire_owned().map_err(|_| {
-            Error::limit("too many snapshots are held; end another export or backup first")
-                .with("most", self.limits().snapshots_max)
+            Error::limit(
+                "too many snapshots are open; wait for another export or backup to finish, or \
+                 cancel it",
+            )
+            .with("most", self.limits().snapshots_max)
         })?;
         Ok(Arc::new(MemorySnapshot::new(
             state.rows(),

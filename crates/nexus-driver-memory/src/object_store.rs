@@ -1,4 +1,4 @@
-//! [`ObjectStore`] in memory.
+//! An in-memory implementation of [`ObjectStore`].
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,11 +15,11 @@ use nexus_kernel::{
 use nexus_service_api::Clock;
 use parking_lot::RwLock;
 
-/// Largest piece a body is delivered in.
+/// The largest chunk in which a body is streamed.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
-/// Blobs in a sorted map. Everything is gone when the store is dropped, so both
-/// durabilities mean the same.
+/// An object store that keeps blobs in a sorted map. All blobs are lost when the store is dropped,
+/// so both durability levels behave alike.
 pub struct MemoryObjectStore {
     clock: Arc<dyn Clock>,
     blobs: RwLock<BTreeMap<String, Stored>>,
@@ -32,7 +32,7 @@ struct Stored {
 }
 
 impl MemoryObjectStore {
-    /// An empty store that dates its blobs by `clock`.
+    /// Creates an empty store. `clock` supplies the modification times of blobs.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
@@ -148,7 +148,7 @@ impl Stored {
     }
 
     fn slice(&self, range: &Range<u64>) -> Bytes {
-        let index = |at: u64| usize::try_from(at).expect("a range was cut at a length in memory");
+        let index = |at: u64| usize::try_from(at).expect("the range is within a blob in memory");
         self.bytes.slice(index(range.start)..index(range.end))
     }
 }

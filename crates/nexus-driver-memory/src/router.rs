@@ -1,4 +1,4 @@
-//! [`VfsRouter`] in a `BTreeMap`.
+//! An in-memory implementation of [`VfsRouter`], in a `BTreeMap`.
 
 #[cfg(test)]
 mod tests;
@@ -9,17 +9,18 @@ use std::collections::btree_map::Entry;
 use nexus_kernel::{Error, Mount, Result, Routed, VfsRouter};
 use parking_lot::RwLock;
 
-/// Most mounts in one table.
+/// The maximum number of entries in a routing table.
 const MOUNTS_MAX: usize = 10_000;
 
-/// The reference [`VfsRouter`]: mounts by mount point, found from the path upwards.
+/// The reference [`VfsRouter`]. It resolves a path to the [`Mount`] at the path itself or at its
+/// nearest ancestor.
 #[derive(Default)]
 pub struct MemoryRouter {
     mounts: RwLock<BTreeMap<String, Mount>>,
 }
 
 impl MemoryRouter {
-    /// A router without mounts.
+    /// Creates an empty router.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -33,12 +34,14 @@ impl VfsRouter for MemoryRouter {
         let full = mounts.len() >= MOUNTS_MAX;
         match mounts.entry(mount.point.clone()) {
             Entry::Occupied(_) => Err(Error::already_exists(
-                "something is mounted there; remove it first or choose another mount point",
+                "this mount point is in use; remove its mount first or choose another \
+                 mount point",
             )
             .with("mount point", mount.point)),
-            Entry::Vacant(_) if full => {
-                Err(Error::limit("no more mounts fit; remove one first").with("most", MOUNTS_MAX))
-            }
+            Entry::Vacant(_) if full => Err(Error::limit(
+                "the mount table is full; remove a mount first",
+            )
+            .with("most", MOUNTS_MAX)),
             Entry::Vacant(free) => {
                 free.insert(mount);
                 Ok(())
@@ -50,8 +53,10 @@ impl VfsRouter for MemoryRouter {
         check(point)?;
         let removed = self.mounts.write().remove(point);
         removed.ok_or_else(|| {
-            Error::not_found("nothing is mounted exactly there; list the mounts to see where")
-                .with("mount point", point)
+            Error::not_found(
+                "this path is not a mount point; list the mounts to find the right path",
+            )
+            .with("mount point", point)
         })
     }
 
@@ -64,7 +69,10 @@ impl VfsRouter for MemoryRouter {
         let mounts = self.mounts.read();
         let found = self_and_ancestors(path).find_map(|point| Some((point, mounts.get(point)?)));
         let (point, mount) = found.ok_or_else(|| {
-            Error::not_found("no mount serves this path; add one at it or above").with("path", path)
+            Error::not_found(
+                "no mount covers this path; add a mount at the path or at one of its ancestors",
+            )
+            .with("path", path)
         })?;
         Ok(Routed {
             mount: mount.clone(),
@@ -73,7 +81,7 @@ impl VfsRouter for MemoryRouter {
     }
 }
 
-/// `/a/b`, `/a`, `/`.
+/// Returns a path and its ancestors, for example `/a/b`, `/a` and `/`.
 fn self_and_ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| match path.rfind('/')? {
         0 if *path == "/" => None,
@@ -103,7 +111,8 @@ fn check(path: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(
-        "a path starts with / and has no empty, . or .. component and no trailing /",
+        "invalid path; it must start with /, must not end with /, and must have no empty, \
+         . or .. component",
     )
     .with("path", path.escape_debug()))
 }

@@ -1,5 +1,5 @@
-//! Who listens to what. A connection that listens can do nothing else, so there is one for that, made
-//! when somebody first listens.
+//! Subscriptions to Redis channels. A subscribed connection cannot send other commands, so
+//! subscriptions share a separate connection, which is opened on first use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,17 +30,18 @@ impl Channels {
         }
     }
 
-    /// Returns when the server listens for it, or does not answer soon; it listens then as soon as it is
-    /// back.
+    /// Subscribes to a channel. Returns when the server confirms the subscription or the deadline
+    /// passes. In the latter case, the subscription starts when the server is reachable again.
     pub(crate) async fn subscribe(&self, channel: String) -> Heard {
         self.started.get_or_init(|| self.start()).await;
         let heard = self.listeners.add(&channel);
-        // What fails is done once there is a connection again.
+        // A failed subscription is repeated after the next reconnection.
         let _ = timeout(self.deadline, self.client.subscribe(channel)).await;
         heard
     }
 
-    /// A server forgets who listened when the connection breaks.
+    /// Connects, and starts a task that delivers messages and subscribes again after each
+    /// reconnection. The server drops all subscriptions when a connection breaks.
     async fn start(&self) {
         let (listeners, client) = (Arc::clone(&self.listeners), self.client.clone());
         let (mut messages, mut connections) = (client.message_rx(), client.reconnect_rx());
@@ -68,7 +69,7 @@ impl Channels {
 
     pub(crate) async fn close(&self) {
         if self.started.initialized() {
-            // A server that is away has nothing to be told.
+            // An unreachable server does not need to be notified.
             let _ = timeout(self.deadline, self.client.quit()).await;
         }
     }
@@ -78,7 +79,7 @@ fn listen_again(client: &Client, listeners: &Listeners) {
     let channels = listeners.channels();
     let client = client.clone();
     if !channels.is_empty() {
-        // If the connection breaks again, so it goes again.
+        // If the connection breaks again, the next reconnection repeats this.
         tokio::spawn(async move { client.subscribe(channels).await });
     }
 }

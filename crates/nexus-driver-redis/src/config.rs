@@ -1,4 +1,4 @@
-//! Which server, and how long it is waited for.
+//! The configuration of the Redis driver: the server's URL and the timeout.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use fred::types::config::{
 };
 use nexus_kernel::{Error, Result};
 
-/// What an address may begin with.
+/// The supported URL schemes.
 const SCHEMES: [&str; 6] = [
     "redis",
     "rediss",
@@ -19,7 +19,7 @@ const SCHEMES: [&str; 6] = [
     "rediss-sentinel",
 ];
 
-/// What an address may say after its `?`.
+/// The supported query parameters of the URL.
 const OPTIONS: [&str; 4] = [
     "node",
     "sentinelServiceName",
@@ -27,15 +27,16 @@ const OPTIONS: [&str; 4] = [
     "sentinelPassword",
 ];
 
-/// Pauses between tries to connect grow from the first to the last, in milliseconds.
+/// The first pause between connection attempts, in milliseconds. Later pauses grow up to
+/// `LAST_PAUSE_MS`.
 const FIRST_PAUSE_MS: u32 = 50;
 const LAST_PAUSE_MS: u32 = 1_000;
-/// A server that owes an answer for so long is connected to anew.
+/// The client reconnects if a response is outstanding for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// Messages that may wait in the client for those who listen.
+/// The number of published messages that the client buffers for subscribers.
 const MESSAGES_MAX: usize = 1_024;
 
-/// A server of Redis, or several that are one.
+/// The settings for connecting to a Redis server, a group of sentinels or a cluster.
 ///
 /// ```
 /// use nexus_driver_redis::RedisConfig;
@@ -50,10 +51,12 @@ pub struct RedisConfig {
 }
 
 impl RedisConfig {
-    /// The server at `uri`, which is `redis://USER:PASSWORD@HOST:PORT/DATABASE`. The scheme
-    /// `rediss` is for TLS, with the authorities that the system trusts. `redis-sentinel` and
-    /// `redis-cluster` (and with TLS `rediss-…`) name one server and, with `?node=HOST:PORT` each,
-    /// further ones; a sentinel also needs `sentinelServiceName`.
+    /// Creates a configuration for the server at `uri`, which has the form
+    /// `redis://USER:PASSWORD@HOST:PORT/DATABASE`. The scheme `rediss` uses TLS, with the
+    /// certificate authorities that the system trusts. With `redis-sentinel` and `redis-cluster`
+    /// (`rediss-sentinel` and `rediss-cluster` for TLS), the URL names one server, and each
+    /// `node=HOST:PORT` query parameter names another. Sentinels also need the parameter
+    /// `sentinelServiceName`.
     #[must_use]
     pub fn new(uri: impl Into<String>) -> Self {
         Self {
@@ -62,18 +65,18 @@ impl RedisConfig {
         }
     }
 
-    /// How long a call waits for its answer.
+    /// Sets how long a call waits for its response.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// Checks the address, without asking anybody.
+    /// Validates the URL without connecting.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`.
+    /// Returns `InvalidArgument` if the URL is invalid.
     pub fn check(&self) -> Result<()> {
         self.client().map(drop)
     }
@@ -81,14 +84,14 @@ impl RedisConfig {
     pub(crate) fn client(&self) -> Result<Builder> {
         let scheme = self.uri.split_once("://").map_or("", |(scheme, _)| scheme);
         if !SCHEMES.contains(&scheme) {
-            return Err(
-                wrong("the cache store has no such protocol").with("protocols", SCHEMES.join(", "))
-            );
+            return Err(wrong("the cache store's URL has an unsupported scheme")
+                .with("protocols", SCHEMES.join(", ")));
         }
         self.check_options()?;
         install_tls();
         let mut config = Config::from_url(&self.uri).map_err(|why| {
-            wrong("write the address of a server like redis://127.0.0.1:6379").because(why)
+            wrong("invalid cache store URL; expected, for example, redis://127.0.0.1:6379")
+                .because(why)
         })?;
         config.fail_fast = false;
         let mut builder = Builder::from_config(config);
@@ -120,7 +123,7 @@ impl RedisConfig {
         Ok(builder)
     }
 
-    /// The client passes over options that it does not know.
+    /// Rejects unknown query parameters, which the client would silently ignore.
     fn check_options(&self) -> Result<()> {
         let Some((_, options)) = self.uri.split_once('?') else {
             return Ok(());
@@ -129,18 +132,20 @@ impl RedisConfig {
         if names.all(|name| name.is_some_and(|name| OPTIONS.contains(&name))) {
             return Ok(());
         }
-        Err(wrong("the address has an option that does not exist")
-            .with("options", OPTIONS.join(", ")))
+        Err(
+            wrong("the cache store's URL has an unknown query parameter")
+                .with("options", OPTIONS.join(", ")),
+        )
     }
 }
 
-/// The client takes the provider that the process has.
+/// Installs the process-wide TLS provider, which the Redis client uses.
 #[expect(
     deprecated,
-    reason = "ring is the one provider here, and has no post-quantum algorithms"
+    reason = "ring is the only provider in this build, and has no post-quantum algorithms"
 )]
 fn install_tls() {
-    // Refused when there is one, which is as good.
+    // This fails if a provider is already installed, which works equally well.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
@@ -148,7 +153,7 @@ fn wrong(message: &'static str) -> Error {
     Error::invalid(message)
 }
 
-/// Without the address, which has a password in it.
+/// Omits the URL, which may contain a password.
 impl fmt::Debug for RedisConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RedisConfig")

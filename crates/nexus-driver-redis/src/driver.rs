@@ -1,4 +1,4 @@
-//! The calls, each one round trip.
+//! The implementation of `CacheStore` on Redis. Each call is one round trip.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,20 +15,23 @@ use crate::config::RedisConfig;
 use crate::error::RedisStats;
 use crate::link::Link;
 
-/// Before the names of entries and channels, so that others may use the same server.
+/// The prefix of all keys and channel names, so that other applications can share the server.
 const PREFIX: &str = "nexus/";
 
-/// Sets a value if it is another's. A missing one is `false` in Lua.
+/// A script that sets a value if the current value is the expected one. A missing value is `false`
+/// in Lua.
 const COMPARE_AND_SET: &str = "\
     if redis.call('GET', KEYS[1]) ~= (ARGV[1] == 'is' and ARGV[2]) then return 0 end \
     redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[4]) return 1";
 
-/// Counts, and never without an end. Answers text, since a number of Lua has 53 bits.
+/// A script that increments a counter and atomically sets its expiry. It returns a string, because
+/// Lua numbers have only 53 bits of precision.
 const ADD: &str = "\
     redis.call('INCRBY', KEYS[1], ARGV[1]) redis.call('PEXPIRE', KEYS[1], ARGV[2]) \
     return redis.call('GET', KEYS[1])";
 
-/// A store on a server that may be away: whatever that does not answer soon is forgotten.
+/// A cache on a Redis server. If the server is unreachable or slow, lookups miss and writes are
+/// dropped.
 pub struct RedisCacheStore {
     link: Link,
     channels: Channels,
@@ -36,15 +39,15 @@ pub struct RedisCacheStore {
 
 #[nexus_macros::compile_once]
 impl RedisCacheStore {
-    /// Connects, or goes on trying to in the background if the server is not there yet.
+    /// Connects to the server. If the server is not reachable yet, connection attempts continue in
+    /// the background.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for an address that cannot be one.
+    /// Returns `InvalidArgument` if the URL is invalid.
     pub async fn open(config: &RedisConfig) -> Result<Arc<Self>> {
         let client = config.client()?.build().map_err(|why| {
-            Error::invalid("the settings of the cache store fit no client; check its address")
-                .because(why)
+            Error::invalid("cannot create a client for the cache store; check its URL").because(why)
         })?;
         let store = Self {
             channels: Channels::new(client.clone_new(), config.deadline),
@@ -54,13 +57,13 @@ impl RedisCacheStore {
         Ok(Arc::new(store))
     }
 
-    /// What became of the calls.
+    /// Returns the connection state and the number of calls with each outcome.
     #[must_use]
     pub fn stats(&self) -> RedisStats {
         self.link.stats()
     }
 
-    /// Lets go of the connections.
+    /// Closes the connections.
     pub async fn close(&self) {
         self.link.close().await;
         self.channels.close().await;

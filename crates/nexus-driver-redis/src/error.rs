@@ -1,4 +1,5 @@
-//! Why a call got no answer: the callers aren't told, the operator is.
+//! Classification and counting of failed Redis calls. Failures are logged for the operator, and are
+//! not returned to callers.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -7,36 +8,36 @@ use fred::error::{Error, ErrorKind};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The log tells of trouble at most so often.
+/// The minimum interval between log messages about the same kind of failure.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
-/// Why the store is as if it had forgotten.
+/// The reason that a call failed and was treated as a cache miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
-    /// There is no connection.
+    /// There is no connection to the server.
     Away,
-    /// No answer in time.
+    /// The server did not respond in time.
     Slow,
-    /// The server has no memory left for more, and its policy is to refuse.
+    /// The server is out of memory, and its eviction policy rejects writes.
     Full,
     /// The server is a replica.
     Replica,
-    /// The server may not write for another reason.
+    /// The server rejects writes for another reason.
     ReadOnly,
-    /// The password is wrong or missing, or the user may not do this.
+    /// The password is wrong or missing, or the user lacks permission.
     Denied,
-    /// Another answer of the server than was expected.
+    /// The server returned an unexpected response.
     Refused,
 }
 
 impl Trouble {
     pub(crate) fn of(error: &Error) -> Self {
-        // The server's errors begin with a word that says which it is.
+        // The first word of a server error identifies its type.
         let said = error.details();
         match said.split(' ').next() {
             Some("OOM") => Self::Full,
             Some("READONLY" | "MASTERDOWN") => Self::Replica,
-            // Before Redis 7 a script wraps the error of its command.
+            // Before Redis 7, a script wraps the error of its command.
             Some("ERR") if said.contains("-READONLY") => Self::Replica,
             Some("MISCONF" | "NOREPLICAS") => Self::ReadOnly,
             Some("NOAUTH" | "WRONGPASS" | "NOPERM") => Self::Denied,
@@ -50,34 +51,39 @@ impl Trouble {
 
     fn what_to_do(self) -> &'static str {
         match self {
-            Self::Away => {
-                "the cache store cannot be reached; start the server, or check its address"
-            }
-            Self::Slow => "the cache store does not answer in time; check its load and the network",
+            Self::Away => "the cache store is unreachable; start the server or check its URL",
+            Self::Slow => "the cache store did not respond in time; check its load and the network",
             Self::Full => {
-                "the cache store is full and refuses more; give it memory, or the policy allkeys-lru"
+                "the cache store is full and rejects writes; give it more memory or set \
+                 its eviction policy to allkeys-lru"
             }
-            Self::ReadOnly => "the cache store takes no changes; check its disk and its replicas",
-            Self::Replica => "the cache store takes no changes; name the primary, not a replica",
-            Self::Denied => "the cache store does not let this node in; check user and password",
-            Self::Refused => "the cache store refused a call",
+            Self::ReadOnly => "the cache store rejects writes; check its disk and its replicas",
+            Self::Replica => {
+                "the cache store is a replica and rejects writes; configure the URL of the \
+                 primary"
+            }
+            Self::Denied => {
+                "the cache store denied access to this node; check the user name and password"
+            }
+            Self::Refused => "the cache store rejected a call",
         }
     }
 }
 
-/// What became of the calls to a server.
+/// The state of the connection to a Redis server, and the number of calls with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RedisStats {
-    /// Whether there is a connection.
+    /// Whether the client is connected.
     pub connected: bool,
-    /// Calls that were answered.
+    /// Calls that succeeded.
     pub answered: u64,
-    /// Not answered, as there was no connection.
+    /// Calls that failed because there was no connection, or were skipped just after a timeout.
     pub away: u64,
-    /// Not answered in time.
+    /// Calls that timed out.
     pub slow: u64,
-    /// Refused, for the server is full, takes no changes, does not let the node in, or else.
+    /// Calls that the server rejected, for example because it is full, is read-only or denied
+    /// access.
     pub refused: u64,
 }
 
@@ -95,7 +101,8 @@ impl Tally {
         self.answered.fetch_add(1, Relaxed);
     }
 
-    /// Counts trouble, and logs it if it is of another sort or the log told of none for a while.
+    /// Counts a failure. Logs it if its kind differs from the last one logged, or if the logging
+    /// interval has passed.
     pub(crate) fn trouble(&self, trouble: Trouble, error: Option<&Error>) {
         let count = match trouble {
             Trouble::Away => &self.away,
@@ -108,11 +115,12 @@ impl Tally {
         if !known {
             *told = Some((trouble, Instant::now()));
             drop(told);
-            // A server that does not know AUTH repeats its arguments.
+            // A server that does not support `AUTH` echoes its arguments, which include the
+            // password.
             let cause = error.and_then(|error| error.details().split(", with args").next());
             tracing::warn!(
                 cause,
-                "{}; files are served all the same",
+                "{}; files are still served without the cache",
                 trouble.what_to_do()
             );
         }

@@ -1,14 +1,14 @@
-//! [`CacheStore`](nexus_store_api::CacheStore) on a server that speaks the protocol of Redis: Redis itself,
-//! Valkey, Dragonfly; one, several behind sentinels, or a cluster; with TLS or without.
-//! This crate is meant for users who embed Nexus.
+//! A [`CacheStore`](nexus_store_api::CacheStore) on a server that implements the Redis protocol,
+//! such as Redis, Valkey or Dragonfly. It supports single servers, sentinels and clusters, with or
+//! without TLS. This crate is meant for users who embed Nexus.
 //!
-//! | file | what |
+//! | module | contents |
 //! | --- | --- |
-//! | `config` | which server |
-//! | `driver` | [`RedisCacheStore`]: its calls, each one round trip |
-//! | `link` | a connection that is there or not, and never waited for |
-//! | `channels` | who listens to what, on a connection of its own |
-//! | `error` | why a call got no answer |
+//! | `config` | the server's URL and the timeout |
+//! | `driver` | [`RedisCacheStore`], whose calls each take one round trip |
+//! | `link` | a connection that fails fast while the server is unreachable |
+//! | `channels` | subscriptions, on a separate connection |
+//! | `error` | classification, counting and logging of failures |
 #![deny(missing_docs)]
 
 mod channels;

@@ -1,4 +1,5 @@
-//! A connection that is there or not, and never waited for.
+//! The connection to a Redis server. It reconnects in the background, and calls fail immediately
+//! while it is down.
 
 use std::time::Duration;
 
@@ -12,9 +13,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::error::{RedisStats, Tally, Trouble};
 
-/// After a call that was not answered in time, others don't wait for so long.
+/// After a timeout, further calls fail immediately for this long.
 const REST: Duration = Duration::from_secs(1);
-/// An address that still leads to a replica is tried again after so long.
+/// The interval between reconnections while the URL still leads to a replica.
 const SEEK_PRIMARY_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(nexus_macros::SendSync)]
@@ -27,7 +28,8 @@ pub(crate) struct Link {
     tally: Tally,
 }
 
-/// Why connecting fails. The client tells that only to listeners: see `reconnect_once` in fred's router.
+/// The most recent connection error. The client reports these errors only to subscribers; see
+/// `reconnect_once` in fred's router.
 struct Failures {
     told: Receiver<(Error, Option<Server>)>,
     last: Option<Error>,
@@ -46,7 +48,7 @@ impl Failures {
 }
 
 impl Link {
-    /// Begins to connect, and goes on with that for as long as it takes.
+    /// Starts connecting in the background, and retries indefinitely.
     pub(crate) fn new(client: Client, deadline: Duration) -> Self {
         let failures = Mutex::new(Failures {
             told: client.error_rx(),
@@ -63,7 +65,7 @@ impl Link {
         }
     }
 
-    /// Waits for the first connection, but not for long.
+    /// Waits up to one second for the first connection.
     pub(crate) async fn settle(&self) {
         const SETTLES_IN: Duration = Duration::from_secs(1);
         let connected = timeout(SETTLES_IN, self.client.wait_for_connect()).await;
@@ -72,7 +74,7 @@ impl Link {
         }
     }
 
-    /// The answer of a call, if there is one soon.
+    /// Runs a call and returns its response, or `None` if it fails or exceeds the deadline.
     pub(crate) async fn ask<T, F>(&self, call: impl FnOnce(Client) -> F) -> Option<T>
     where
         F: Future<Output = Result<T, Error>>,
@@ -96,8 +98,8 @@ impl Link {
                 let trouble = Trouble::of(&error);
                 self.tally.trouble(trouble, Some(&error));
                 if trouble == Trouble::Replica && self.takes_turn_to_seek_primary() {
-                    // After a failover the address leads to another server. fred's router goes on
-                    // connecting when nobody waits for it: see its `process_reconnect`.
+                    // After a failover, the URL leads to another server. fred's router continues to
+                    // connect even if this wait times out; see its `process_reconnect`.
                     let _ = timeout_at(end, self.client.force_reconnection()).await;
                 }
             }
@@ -132,20 +134,21 @@ impl Link {
     }
 
     pub(crate) async fn close(&self) {
-        // A server that is away has nothing to be told.
+        // An unreachable server does not need to be notified.
         let _ = timeout(self.deadline, self.client.quit()).await;
     }
 }
 
-/// The client connects anew by itself, but gives up at what it takes for a mistake in its settings. An
-/// operator can mend that at the server.
+/// Keeps a client connected. The client reconnects by itself, but stops after what it considers a
+/// configuration error. An operator can fix such an error on the server, so this function keeps
+/// retrying.
 pub(crate) async fn keep(client: Client) {
     const GIVEN_UP_FOR: Duration = Duration::from_secs(5);
     while let Ok(Err(error)) = client.connect().await {
         if error.is_canceled() {
             return;
         }
-        tracing::warn!(%error, "the cache store cannot be connected to; check its settings");
+        tracing::warn!(%error, "cannot connect to the cache store; check its settings");
         sleep(GIVEN_UP_FOR).await;
     }
 }

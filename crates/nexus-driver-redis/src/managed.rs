@@ -1,4 +1,4 @@
-//! The metrics of the store, and how a node closes it.
+//! The metrics and shutdown of the Redis cache store.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ impl Managed for RedisCacheStore {
         let s = self.stats();
         metrics! {
             "cache_store_connected" = Now(s.connected.into()), "Whether there is a connection to the cache store";
-            "cache_store_answered" = Total(s.answered), "Calls that the cache store answered";
-            "cache_store_away" = Total(s.away), "Calls that were not made, for the cache store was away";
-            "cache_store_slow" = Total(s.slow), "Calls that the cache store did not answer in time";
-            "cache_store_refused" = Total(s.refused), "Calls that the cache store refused";
+            "cache_store_answered" = Total(s.answered), "Calls to the cache store that succeeded";
+            "cache_store_away" = Total(s.away), "Calls that failed because the cache store was unreachable";
+            "cache_store_slow" = Total(s.slow), "Calls to the cache store that timed out";
+            "cache_store_refused" = Total(s.refused), "Calls that the cache store rejected";
         }
     }
 

@@ -1,4 +1,5 @@
-//! A bucket that is connected to, and what is asked of it. Both drivers stand on this.
+//! The connection to an S3 bucket, and the basic requests on which both `S3Store` and `S3Bucket`
+//! are built.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -28,11 +29,13 @@ use crate::config::S3Config;
 use crate::credentials::{Renewable, Source};
 use crate::transfer::ReportProgress;
 
-/// The metadata under which a put marks what it stores, so that it knows it again when its answer was lost.
+/// The metadata field that identifies the put that stored an object. A put uses it to recognise its
+/// own object after a lost response.
 pub(crate) const MARK: &str = "nexus-put";
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// Whoever starts a node with a wrong address wants to know soon.
+/// The deadline for opening a store. It is short, so that a wrong URL is reported soon after the
+/// node starts.
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Clone, nexus_macros::SendSync)]
@@ -41,24 +44,24 @@ pub(crate) struct Bucket {
     pub(crate) calls: Calls,
     pub(crate) config: S3Config,
     pub(crate) region: String,
-    /// `s3://bucket/prefix`
+    /// `s3://bucket/prefix`, for messages.
     pub(crate) address: String,
-    /// Empty, or ends with `/`.
+    /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) turns: Turns,
-    /// Whether this is a store of blobs, and not a mounted bucket.
+    /// Whether the bucket holds blobs, as opposed to being an attached store.
     pub(crate) holds_blobs: bool,
-    /// Whether the store checks conditions of deletes.
+    /// Whether the server supports conditional deletes.
     pub(crate) checks_deletes: bool,
-    /// Whether the `If-Match` of a change must be sent without quotes.
+    /// Whether the `If-Match` header of a write must be sent without quotes.
     pub(crate) bare_etags: bool,
     /// Whether uploads must carry `Content-MD5`.
     pub(crate) needs_checksums: Arc<AtomicBool>,
 }
 
 impl Bucket {
-    /// Nothing is asked of the bucket yet, and what is asked until [`opened`](Self::opened) has little
-    /// time.
+    /// Creates the client without sending a request to the bucket. Requests have a short deadline
+    /// until [`opened`](Self::opened) is called.
     pub(crate) async fn connect(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         config.check()?;
         let http = http_client(&config);
@@ -84,7 +87,8 @@ impl Bucket {
             .credentials_provider(source)
             .identity_cache(credentials.clone())
             .force_path_style(config.path_style.unwrap_or(config.endpoint.is_some()))
-            // `Calls` tries again: it has to know whether an attempt before may have been made.
+            // `Calls` handles retries, because it must know whether an earlier attempt may have
+            // been applied.
             .retry_config(RetryConfig::disabled())
             .timeout_config(
                 TimeoutConfig::builder()
@@ -92,10 +96,12 @@ impl Bucket {
                     .build(),
             )
             .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-            // Every body is signed by its SHA-256 already; other servers than S3 may not know more.
+            // The signature already covers each body's SHA-256, and other servers may not support
+            // more checksums.
             .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
             .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
-            // A wrong clock is told, for it also dates files wrong.
+            // Report a wrong clock instead of correcting for it, because it also gives files wrong
+            // times.
             .disable_clock_skew_correction(true);
         sdk.set_endpoint_url(config.endpoint.as_ref().map(|endpoint| endpoint.0.clone()));
         #[cfg(test)]
@@ -121,26 +127,28 @@ impl Bucket {
         })
     }
 
-    /// From here on every request has the time that was configured.
+    /// Switches to the configured deadline for all later requests.
     pub(crate) fn opened(mut self) -> Self {
         self.calls.deadline = self.config.deadline;
         self
     }
 
-    /// The whole name of an object.
+    /// Returns the object name for a key, including the store's prefix.
     pub(crate) fn name(&self, key: &str) -> Result<String> {
         check_key(key)?;
         let name = format!("{}{key}", self.prefix);
         if name.len() > KEY_BYTES_MAX {
             let error = Error::invalid(
-                "with the prefix of the store this name has more than 1,024 bytes; choose a shorter one",
+                "the name exceeds 1,024 bytes including the store's prefix; choose a \
+                 shorter name",
             );
             return Err(self.named(error.with("key", key.escape_debug())));
         }
         Ok(name)
     }
 
-    /// What is known of the object of this whole name, and the mark of who put it.
+    /// Fetches the properties and metadata of the object with this full name, or returns `None` if
+    /// it does not exist.
     pub(crate) async fn look(&self, name: &str) -> Result<Option<Seen>> {
         let request = self.s3.head_object().bucket(&self.config.bucket).key(name);
         let answer = match self.calls.ask(|| request.clone().send()).await {
@@ -155,7 +163,7 @@ impl Bucket {
         Ok(Some(Seen { object, answer }))
     }
 
-    /// What an answer of the store says of an object.
+    /// Builds an object's description from the fields of a response.
     pub(crate) fn object(
         &self,
         name: &str,
@@ -163,23 +171,25 @@ impl Bucket {
         modified: Option<DateTime>,
         etag: Option<String>,
     ) -> Result<ExternalObject> {
-        // Some servers list objects without etags, and blobs need none.
+        // Some servers list objects without etags, which blobs do not need.
         let etag = etag.or_else(|| self.holds_blobs.then(String::new));
         let (Ok(size), Some(modified), Some(etag)) = (u64::try_from(size), modified, etag) else {
             return Err(self.named(Error::unsupported(
-                "the store does not tell the size, time and etag of an object; use one that does",
+                "the S3 server does not report an object's size, time and etag; use a \
+                 server that does",
             )));
         };
         Ok(ExternalObject {
             key: name[self.prefix.len()..].to_owned(),
             size,
-            // Some servers tell parts of a second in lists, and only there.
+            // Use whole seconds, because some servers report fractions only in listings.
             modified: Timestamp(modified.secs().saturating_mul(1_000_000_000)),
             etag: quoted(etag),
         })
     }
 
-    /// Makes a change that ends by itself when the caller gives up, before the next one of the same key.
+    /// Runs a write to completion, even if the caller is cancelled, before the next write to the
+    /// same key starts.
     pub(crate) async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         name: &str,
@@ -188,28 +198,28 @@ impl Bucket {
         self.turns.run(name, change(self.clone())).await
     }
 
-    /// A number that marks what one put stores.
+    /// Returns a random token that identifies one put.
     pub(crate) fn mark(&self) -> String {
         format!("{:032x}", self.calls.entropy.id())
     }
 }
 
-/// An object as a look at it shows it.
+/// The result of a `HEAD` request for an object.
 pub(crate) struct Seen {
     pub(crate) object: ExternalObject,
-    /// What else is known, for who copies it.
+    /// The full response, whose other properties are needed for copying.
     pub(crate) answer: HeadObjectOutput,
 }
 
 impl Seen {
-    /// Whether the put with this mark stored it.
+    /// Returns whether the put with this token stored the object.
     pub(crate) fn is_marked(&self, mark: &str) -> bool {
         let metadata = self.answer.metadata.as_ref();
         metadata.and_then(|all| all.get(MARK)).map(String::as_str) == Some(mark)
     }
 }
 
-/// Conditions need the quotes, and some servers leave them out.
+/// Adds the quotes to an etag. Conditional requests need them, and some servers omit them.
 pub(crate) fn quoted(etag: String) -> String {
     match etag.ends_with('"') {
         true => etag,
@@ -217,7 +227,8 @@ pub(crate) fn quoted(etag: String) -> String {
     }
 }
 
-/// Certificates are read only for who needs them: credentials that are looked for may come over TLS.
+/// Creates the HTTP client. Certificates are loaded only if TLS may be needed, either for the
+/// endpoint or for discovering credentials.
 fn http_client(config: &S3Config) -> SharedHttpClient {
     let client = aws_smithy_http_client::Builder::new();
     let endpoint = config.endpoint.as_ref();

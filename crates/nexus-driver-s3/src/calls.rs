@@ -1,4 +1,4 @@
-//! One request, tried until it is answered or its time is over.
+//! Retries of a request to S3, with exponential backoff, until a deadline.
 
 use std::future::Future;
 use std::io;
@@ -16,7 +16,7 @@ use crate::credentials::Renewable;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
-/// Codes of errors that pass by themselves, whatever status comes with them.
+/// The codes of transient errors, which are retried regardless of the HTTP status.
 /// <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
 const PASSING: [&str; 8] = [
     "ConditionalRequestConflict",
@@ -29,7 +29,7 @@ const PASSING: [&str; 8] = [
     "ThrottlingException",
 ];
 
-/// Codes of errors that other credentials would mend.
+/// The codes of errors that different credentials could fix.
 const OF_CREDENTIALS: [&str; 7] = [
     "AuthFailure",
     "ExpiredToken",
@@ -40,7 +40,7 @@ const OF_CREDENTIALS: [&str; 7] = [
     "TokenRefreshRequired",
 ];
 
-/// Sends requests.
+/// Sends requests, with retries.
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Calls {
     pub(crate) deadline: Duration,
@@ -48,32 +48,33 @@ pub(crate) struct Calls {
     pub(crate) credentials: Renewable,
 }
 
-/// Why a request failed for good.
+/// A failed request.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble {
-    /// The status of the answer, if there was one.
+    /// The HTTP status, if there was a response.
     pub(crate) status: Option<u16>,
-    /// What the store calls it.
+    /// The server's error code.
     pub(crate) code: Option<String>,
-    /// The region that the bucket is in, if the store says that it is another.
+    /// The bucket's region, if the server reported it.
     pub(crate) region: Option<String>,
-    /// For logs.
+    /// The underlying error, for logs.
     pub(crate) detail: String,
-    /// Whether this attempt or one before may have done what was asked.
+    /// Whether this attempt or an earlier one may have been applied.
     pub(crate) maybe_done: bool,
-    /// Whether it may pass by itself.
+    /// Whether the failure is transient.
     pub(crate) passes: bool,
     retry_after: Option<Duration>,
 }
 
 impl Calls {
-    /// Sends a request, again and again while what goes wrong may pass, and once more with new credentials.
+    /// Sends a request, and retries it after transient failures until the deadline. If the
+    /// credentials are rejected, retries once with reloaded credentials.
     pub(crate) async fn ask<T, E, F>(&self, send: impl Fn() -> F) -> Result<T, Trouble>
     where
         F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
         E: ProvideErrorMetadata + std::error::Error + 'static,
     {
-        // A third: a request that was lost on the way is worth another two.
+        // Each attempt gets a third of the deadline, so that a lost request can be retried twice.
         let mut attempts = Attempts::new(self.deadline, self.deadline / 3);
         let mut maybe_done = false;
         let mut longest = FIRST_PAUSE;
@@ -92,7 +93,8 @@ impl Calls {
             {
                 tracing::info!(
                     answer = trouble.detail,
-                    "the store refused its credentials; new ones are used"
+                    "the S3 server rejected the credentials; retrying with reloaded \
+                     credentials"
                 );
                 continue;
             }
@@ -102,13 +104,14 @@ impl Calls {
             if !trouble.passes || Instant::now() + pause >= end {
                 return Err(trouble);
             }
-            tracing::debug!(?trouble, ?pause, "a request to the store is tried again");
+            tracing::debug!(?trouble, ?pause, "retrying a request to the S3 server");
             longest = (longest * 2).min(LONGEST_PAUSE);
             sleep(pause).await;
         }
     }
 
-    /// A random time, so that many who failed together don't come back together.
+    /// Returns a random delay of up to `longest`, so that requests that failed together do not
+    /// retry together.
     pub(crate) fn up_to(&self, longest: Duration) -> Duration {
         let mut bytes = [0; 4];
         self.entropy.fill(&mut bytes);
@@ -119,7 +122,7 @@ impl Calls {
 impl Trouble {
     fn silence() -> Self {
         Self {
-            detail: "no answer came in time".into(),
+            detail: "the request timed out".into(),
             maybe_done: true,
             passes: true,
             ..Self::default()
@@ -152,7 +155,8 @@ impl Trouble {
                 .or_else(|| expected_region(message))
                 .map(str::to_owned),
             detail: format!("{status} {}: {message}", code.as_deref().unwrap_or("-")),
-            // 200 comes with a body that the SDK cannot read, as moto sends one, or with an error in the body.
+            // Status 200 means that the body holds an error, or that the SDK cannot parse it, as
+            // with moto.
             maybe_done: status == 200 || status >= 500 && status != 501 && !refused,
             passes: named || refused || matches!(status, 500 | 502 | 504),
             retry_after: header("retry-after")
@@ -170,30 +174,32 @@ impl Trouble {
         OF_CREDENTIALS.iter().any(|code| self.is(code))
     }
 
-    /// The answer to a HEAD has no body, and so no code.
+    /// Returns whether the credentials may be the cause. A `HEAD` response has no body, and thus no
+    /// error code.
     fn may_refuse_credentials(&self) -> bool {
         self.refuses_credentials()
             || self.code.is_none() && matches!(self.status, Some(400 | 401 | 403))
     }
 
-    /// The server finds fault with the request itself.
+    /// Returns whether the server rejected the request itself as invalid.
     pub(crate) fn is_bad_request(&self) -> bool {
         self.status == Some(400) && !self.passes && !self.refuses_credentials()
     }
 
-    /// The condition of the request does not hold.
+    /// Returns whether the request's precondition failed.
     pub(crate) fn is_refusal(&self) -> bool {
         self.status == Some(412)
     }
 }
 
-/// From the message of `AuthorizationHeaderMalformed`: "... is wrong; expecting 'eu-west-1'".
+/// Extracts the region from an `AuthorizationHeaderMalformed` message, such as "... is wrong;
+/// expecting 'eu-west-1'".
 fn expected_region(message: &str) -> Option<&str> {
     let (_, rest) = message.split_once("expecting '")?;
     rest.split('\'').next()
 }
 
-/// Nobody listens there, so nobody has heard.
+/// Returns whether the connection was refused, in which case the server never received the request.
 fn never_heard(error: &(dyn std::error::Error + 'static)) -> bool {
     std::iter::successors(Some(error), |error| error.source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())

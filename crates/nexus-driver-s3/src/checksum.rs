@@ -1,7 +1,7 @@
-//! `Content-MD5`, which a bucket with Object Lock demands of every upload.
+//! The `Content-MD5` header, which a bucket with Object Lock requires on every upload.
 //!
-//! Other buckets don't get it: the signature covers each body already, MD5 is slow, and directory buckets
-//! refuse the header.
+//! The header is not sent to other buckets, because the signature already covers each body, MD5 is
+//! slow, and directory buckets reject the header.
 
 use std::sync::atomic::Ordering;
 
@@ -15,7 +15,8 @@ use crate::bucket::Bucket;
 use crate::calls::Trouble;
 
 impl Bucket {
-    /// Makes a request that uploads `body`. `send` gets the checksum, if the bucket needs one.
+    /// Sends a request that uploads `body`. `send` receives the checksum if the bucket requires
+    /// one.
     pub(crate) async fn upload<T, E, F>(
         &self,
         body: &[u8],
@@ -28,7 +29,7 @@ impl Bucket {
         let mut maybe_done = false;
         if !self.needs_checksums.load(Ordering::Relaxed) {
             match self.calls.ask(|| send(None)).await {
-                // Servers word this refusal differently, so the header is simply tried.
+                // Servers word this error differently, so retry any bad request with the header.
                 Err(trouble) if trouble.is_bad_request() => maybe_done = trouble.maybe_done,
                 answer => return answer,
             }

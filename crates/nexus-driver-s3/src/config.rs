@@ -1,4 +1,4 @@
-//! How a bucket is reached and used.
+//! The configuration of the S3 driver: the bucket's location, credentials, encryption and limits.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,15 +6,17 @@ use std::time::Duration;
 use http::Uri;
 use nexus_kernel::{Error, Result};
 
-/// Least bytes of a part that S3 takes, but for the last.
+/// The minimum size that S3 accepts for any part except the last.
 pub(crate) const PART_BYTES_MIN: usize = 5 << 20;
 pub(crate) const PART_BYTES_MAX: usize = 5 << 30;
-/// Most bytes of one object. <https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html>
+/// The maximum size of an object.
+/// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html>
 const OBJECT_BYTES_MAX: u64 = 5 << 40;
-/// Most parts of one object.
+/// The maximum number of parts in an object.
 pub(crate) const PARTS_MAX: u64 = 10_000;
 
-/// A bucket of S3, or of a server that speaks it. What is not set is usual.
+/// The settings for connecting to a bucket on Amazon S3 or a compatible server. Settings that are
+/// not given have default values.
 ///
 /// ```
 /// use nexus_driver_s3::S3Config;
@@ -44,16 +46,16 @@ pub struct S3Config {
     pub(crate) clock: Option<aws_smithy_async::time::SharedTimeSource>,
 }
 
-/// How the store encrypts what it keeps.
+/// The server-side encryption of stored objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Encryption {
-    /// As the bucket is set up.
+    /// The bucket's default encryption.
     #[default]
     Bucket,
-    /// With keys of S3 (SSE-S3).
+    /// Encryption with keys that S3 manages (SSE-S3).
     S3,
-    /// With the key of this id or ARN of the key management service (SSE-KMS).
+    /// Encryption with the Key Management Service key that has this id or ARN (SSE-KMS).
     Kms(String),
 }
 
@@ -64,7 +66,7 @@ pub(crate) struct Keys {
     pub(crate) session_token: Option<Secret>,
 }
 
-/// Text that is never printed.
+/// A string that is redacted in debug output.
 #[derive(Clone)]
 pub(crate) struct Secret(pub(crate) String);
 
@@ -74,7 +76,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// An address, which is not printed if somebody wrote a password into it.
+/// A server's URL, which is redacted in debug output if it may contain a password.
 #[derive(Clone)]
 pub(crate) struct Endpoint(pub(crate) String);
 
@@ -88,7 +90,8 @@ impl fmt::Debug for Endpoint {
 }
 
 impl S3Config {
-    /// The whole bucket of this name, on Amazon S3, with the credentials of the environment.
+    /// Creates a configuration for the whole bucket on Amazon S3, with credentials from the
+    /// environment.
     #[must_use]
     pub fn new(bucket: impl Into<String>) -> Self {
         Self {
@@ -109,37 +112,38 @@ impl S3Config {
         }
     }
 
-    /// Only what is below this folder of the bucket.
+    /// Restricts the store to the objects below this prefix of the bucket.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
     }
 
-    /// Where the bucket is. Else `AWS_REGION` or the profile says so, else it is `us-east-1`.
+    /// Sets the bucket's region. The default is `AWS_REGION`, then the profile's region, then
+    /// `us-east-1`.
     #[must_use]
     pub fn region(mut self, region: impl Into<String>) -> Self {
         self.region = Some(region.into());
         self
     }
 
-    /// The address of a server that is not Amazon's: `http://127.0.0.1:9000`.
+    /// Sets the URL of a server to use instead of Amazon's, such as `http://127.0.0.1:9000`.
     #[must_use]
     pub fn endpoint(mut self, endpoint: impl Into<String>) -> Self {
         self.endpoint = Some(Endpoint(endpoint.into()));
         self
     }
 
-    /// Whether the bucket is named in the path of a request and not in its host. It is with an
-    /// [`endpoint`](Self::endpoint), unless set otherwise.
+    /// Sets whether the bucket name goes in the path of a request instead of the host name. The
+    /// default is true if an [`endpoint`](Self::endpoint) is set.
     #[must_use]
     pub fn path_style(mut self, path_style: bool) -> Self {
         self.path_style = Some(path_style);
         self
     }
 
-    /// The credentials. Else they come from the environment, the profile (keys, a role,
-    /// `credential_process` or SSO) or a web identity.
+    /// Sets the access key and its secret. By default, credentials come from the environment, the
+    /// profile (keys, a role, `credential_process` or SSO) or a web identity.
     #[must_use]
     pub fn keys(mut self, access_key: impl Into<String>, secret: impl Into<String>) -> Self {
         self.keys = Some(Keys {
@@ -150,7 +154,8 @@ impl S3Config {
         self
     }
 
-    /// What belongs to [`keys`](Self::keys) that end by themselves; without those it has no effect.
+    /// Sets the session token for temporary credentials. It has no effect unless
+    /// [`keys`](Self::keys) was called first.
     #[must_use]
     pub fn session_token(mut self, token: impl Into<String>) -> Self {
         if let Some(keys) = &mut self.keys {
@@ -159,67 +164,73 @@ impl S3Config {
         self
     }
 
-    /// Lets the metadata service of the machine or the container be asked for credentials. It is
-    /// never asked otherwise, whatever the environment or a profile says.
+    /// Sets whether credentials may be fetched from the metadata service of the machine or
+    /// container. Without this setting, the service is never contacted, regardless of the
+    /// environment and the profile.
     #[must_use]
     pub fn metadata_service(mut self, ask: bool) -> Self {
         self.metadata_service = ask;
         self
     }
 
-    /// How the store encrypts.
+    /// Sets the server-side encryption of stored objects.
     #[must_use]
     pub fn encryption(mut self, encryption: Encryption) -> Self {
         self.encryption = encryption;
         self
     }
 
-    /// Whether the store checks conditions of puts (`If-None-Match`, `If-Match`), as S3 does. Without
-    /// that the driver looks first and then writes, which is safe as long as nobody else writes there.
+    /// Sets whether the server enforces conditional puts (`If-None-Match` and `If-Match`), as S3
+    /// does. If false, the driver checks the condition itself before it writes, which is safe only
+    /// if there are no other writers.
     #[must_use]
     pub fn conditional_puts(mut self, checked: bool) -> Self {
         self.conditional_puts = checked;
         self
     }
 
-    /// Bytes in a part of a large object: 5 MiB to 5 GiB. An object has at most 10,000 parts.
+    /// Sets the part size for multipart uploads, from 5 MiB to 5 GiB. An object has at most 10,000
+    /// parts.
     #[must_use]
     pub fn part_bytes(mut self, bytes: usize) -> Self {
         self.part_bytes = bytes;
         self
     }
 
-    /// How many parts of one object are on their way at once. That many and one more are in memory.
+    /// Sets how many parts of one object are uploaded concurrently. One more part than this is held
+    /// in memory.
     #[must_use]
     pub fn parts_at_once(mut self, parts: usize) -> Self {
         self.parts_at_once = parts;
         self
     }
 
-    /// How long one request is tried without progress, retries included. An attempt is abandoned after a third
-    /// of this time without progress. Time during which bytes move does not count.
+    /// Sets how long a request may go without progress, including its retries. An attempt is
+    /// abandoned after a third of this time without progress. Time during which bytes are
+    /// transferred does not count.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// The largest object that parts of the configured size make, and that S3 takes.
+    /// Returns the size of the largest object that S3 accepts with the configured part size.
     pub(crate) fn object_bytes_max(&self) -> u64 {
         OBJECT_BYTES_MAX.min(self.part_bytes as u64 * PARTS_MAX)
     }
 
-    /// Refuses what can't work with any server.
+    /// Rejects settings that cannot work with any server.
     pub(crate) fn check(&self) -> Result<()> {
         let wrong = if self.bucket.is_empty() || self.bucket.contains('/') {
-            "the name of a bucket is not empty and has no slash; write a folder as the prefix"
+            "the bucket name is empty or contains a slash; to use a folder in a bucket, \
+             set it as the prefix"
         } else if !(PART_BYTES_MIN..=PART_BYTES_MAX).contains(&self.part_bytes) {
-            "a part of an object has 5 MiB to 5 GiB; correct `part_bytes`"
+            "`part_bytes` must be between 5 MiB and 5 GiB"
         } else if self.parts_at_once == 0 {
-            "at least one part has to be on its way; correct `parts_at_once`"
+            "`parts_at_once` must be at least 1"
         } else if self.endpoint.as_ref().is_some_and(Endpoint::is_wrong) {
-            "the address of the store is like http://host:port, without a name or password; put \
-             credentials into their own settings"
+            "invalid S3 endpoint; use the form http://host:port, and configure \
+             credentials separately"
         } else {
             return Ok(());
         };

@@ -1,4 +1,4 @@
-//! Copies inside the store.
+//! Server-side copies of S3 objects.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,12 +16,13 @@ use crate::multipart::Upload;
 use crate::properties::Properties;
 use crate::upload::{Written, holds};
 
-/// Most bytes that one request copies. <https://docs.aws.amazon.com/AmazonS3/latest/API/API_CopyObject.html>
+/// The maximum size that one request can copy.
+/// <https://docs.aws.amazon.com/AmazonS3/latest/API/API_CopyObject.html>
 const COPY_BYTES_MAX: u64 = 5 << 30;
-/// Bytes of a part that is copied, unless the object is so large that its parts have to be larger.
+/// The part size of a multipart copy. Parts are larger if the object would otherwise have too many.
 const PIECE_BYTES: u64 = 1 << 30;
 
-/// What of a name stands as it is in the header that says what to copy.
+/// The characters that are percent-encoded in the `x-amz-copy-source` header.
 const AS_IT_IS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
@@ -29,12 +30,12 @@ const AS_IT_IS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'.')
     .remove(b'~');
 
-/// What came of a copy.
+/// The result of a copy.
 pub(crate) enum Copied {
     Made(Written),
     /// The condition did not hold.
     Refused,
-    /// There is nothing to copy.
+    /// The source object does not exist.
     Missing,
 }
 
@@ -52,7 +53,7 @@ impl Bucket {
         let (size, etag) = (seen.object.size, seen.object.etag.clone());
         let properties = self.properties_of(&from, seen.answer.clone()).await?;
         let made = if from == to {
-            // S3 refuses a copy that changes nothing.
+            // S3 rejects a copy that changes nothing.
             holds(condition, Some(&seen)).then_some(Written { size, etag })
         } else if *condition == Condition::None && size <= COPY_BYTES_MAX {
             Some(
@@ -69,7 +70,8 @@ impl Bucket {
         Ok(made.map_or(Copied::Refused, Copied::Made))
     }
 
-    /// The store copies headers, metadata and tags by itself, and the rest only if it is asked to.
+    /// Copies an object in one request. The server copies headers, metadata and tags automatically,
+    /// and the other properties only on request.
     async fn copy_at_once(
         self: &Arc<Self>,
         from: &str,
@@ -102,7 +104,8 @@ impl Bucket {
         })
     }
 
-    /// Not every server checks a condition of a copy; all that check any do so when an upload is completed.
+    /// Copies an object with a multipart upload. Not every server enforces conditions on a plain
+    /// copy, but all that support conditions enforce them when an upload is completed.
     async fn copy_in_parts(
         self: &Arc<Self>,
         from: &str,
@@ -127,7 +130,8 @@ impl Bucket {
             return self.archived(from);
         }
         if trouble.is_refusal() || trouble.is_missing() {
-            let error = "the object was replaced or removed while it was copied; copy it again";
+            let error =
+                "the object was replaced or removed while it was being copied; copy it again";
             return self.named(Error::conflict(error));
         }
         self.unchanged(trouble)

@@ -1,4 +1,4 @@
-//! Where credentials come from.
+//! Loading, caching and renewal of AWS credentials.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,17 +24,18 @@ use parking_lot::Mutex;
 
 use crate::config::{Keys, S3Config};
 
-/// A `credential_process` may wait for a person to approve.
+/// The timeout for loading credentials. A `credential_process` may wait for a person's approval.
 const LOAD_WITHIN: Duration = Duration::from_secs(60);
 
-/// The credentials that were given, or those that the surroundings have at the moment.
+/// Provides the configured credentials, or those that the environment currently has.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     keys: Option<Keys>,
     metadata_service: bool,
     http: SharedHttpClient,
     region: Region,
-    /// What was just read. The SDK's cache gets this, so that a `credential_process` does not run twice.
+    /// The credentials that were just loaded. They are passed to the SDK's cache, so that a
+    /// `credential_process` does not run twice.
     just_read: Arc<Mutex<Option<Credentials>>>,
 }
 
@@ -53,7 +54,8 @@ impl Source {
         if let Some(keys) = &self.keys {
             return future::ProvideCredentials::ready(Ok(keys.credentials()));
         }
-        // Each `ProviderConfig` reads the files once: see its `try_profile`.
+        // Create a new `ProviderConfig`, because each one reads the files only once; see its
+        // `try_profile`.
         let from = ProviderConfig::without_region()
             .with_http_client(self.http.clone())
             .with_region(Some(self.region.clone()));
@@ -75,7 +77,7 @@ impl ProvideCredentials for Source {
     }
 }
 
-/// The SDK's usual cache of credentials, which begins anew when their source has others.
+/// The SDK's default credentials cache, which is reset when the source has new credentials.
 #[derive(Clone, Debug)]
 pub(crate) struct Renewable {
     source: Source,
@@ -113,7 +115,7 @@ impl Renewable {
         self.loaded.lock().credentials.clone()
     }
 
-    /// Asks the source again. Says whether it has others than the refused ones.
+    /// Reloads the credentials, and returns whether they differ from the rejected ones.
     pub(crate) async fn renew(&self, refused: &Credentials) -> bool {
         match self.source.read().await {
             Ok(fresh) if fresh == *refused => false,
@@ -123,7 +125,8 @@ impl Renewable {
             }
             Err(error) => {
                 let cause = DisplayErrorContext(error);
-                tracing::warn!(%cause, "the store refuses its credentials, and no others can be read; renew them");
+                tracing::warn!(%cause, "the S3 server rejected the credentials, and reloading them failed; renew \
+                     the credentials");
                 false
             }
         }
@@ -133,10 +136,11 @@ impl Renewable {
 fn not_loaded(error: CredentialsError) -> Error {
     let message = match error {
         CredentialsError::CredentialsNotLoaded(_) => {
-            "there are no credentials for the store; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile"
+            "no credentials found for S3; set AWS_ACCESS_KEY_ID and \
+             AWS_SECRET_ACCESS_KEY, or configure an AWS profile"
         }
         _ => {
-            "the credentials for the store can't be loaded; check the AWS profile and its \
+            "cannot load the credentials for S3; check the AWS profile and its \
              `credential_process`, or run `aws sso login` if it uses SSO"
         }
     };
@@ -166,7 +170,7 @@ impl Keys {
     }
 }
 
-/// The usual order. Metadata services come last.
+/// Builds the chain of credential providers in the standard order, with the metadata services last.
 fn chain(from: &ProviderConfig, metadata_service: bool) -> CredentialsProviderChain {
     let environment = EnvironmentVariableCredentialsProvider::new();
     let profile = profile(from, metadata_service);
@@ -184,8 +188,9 @@ fn chain(from: &ProviderConfig, metadata_service: bool) -> CredentialsProviderCh
         .or_else("Ec2InstanceMetadata", machine.build())
 }
 
-/// A profile may name a metadata service as its `credential_source`. The SDK's provider asks it unless it
-/// gets another provider of that name: see `build` in `aws_config::profile::credentials`.
+/// Builds the profile provider. A profile may name a metadata service as its `credential_source`,
+/// and the SDK contacts that service unless it is given another provider of the same name. See
+/// `build` in `aws_config::profile::credentials`.
 fn profile(from: &ProviderConfig, metadata_service: bool) -> profile::Builder {
     let mut profile = ProfileFileCredentialsProvider::builder().configure(from);
     if !metadata_service {
@@ -196,7 +201,7 @@ fn profile(from: &ProviderConfig, metadata_service: bool) -> profile::Builder {
     profile
 }
 
-/// Stands where a metadata service would be asked.
+/// A provider that replaces a metadata service and always fails.
 #[derive(Debug)]
 struct NotAsked;
 
@@ -206,7 +211,8 @@ impl ProvideCredentials for NotAsked {
         Self: 'a,
     {
         future::ProvideCredentials::ready(Err(CredentialsError::not_loaded(
-            "the profile takes credentials from a metadata service, which `metadata_service` has to allow",
+            "the profile takes its credentials from a metadata service; enable \
+             `metadata_service` to allow this",
         )))
     }
 }

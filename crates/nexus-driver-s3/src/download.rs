@@ -1,4 +1,4 @@
-//! Reading an object: one request, and another from where it was whenever the connection ends.
+//! Downloads from S3, which resume with a range request if the connection is interrupted.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::bucket::Bucket;
 use crate::calls::Trouble;
 
-/// Headers count bytes in signed numbers.
+/// The largest offset in a `Range` header, whose numbers are treated as signed.
 const LAST_BYTE: u64 = i64::MAX as u64;
 
 impl Bucket {
-    /// Opens an object; none if there is none.
+    /// Opens an object, or returns `None` if it does not exist.
     pub(crate) async fn open(
         self: &Arc<Self>,
         key: &str,
@@ -26,7 +26,7 @@ impl Bucket {
         etag: Option<&str>,
     ) -> Result<Option<ExternalBlob>> {
         let name = self.name(key)?;
-        // HTTP has no word for a range without bytes, and S3 refuses one that begins at the end.
+        // HTTP cannot express an empty range, and S3 rejects a range that starts at the end.
         let asked = range.clone().unwrap_or(0..u64::MAX);
         if asked.is_empty() || asked.start > LAST_BYTE {
             return self.open_nothing(&name, range, etag).await;
@@ -65,7 +65,7 @@ impl Bucket {
         }))
     }
 
-    /// For a range that selects no byte, or none that is there.
+    /// Opens a range that is empty or lies beyond the end of the object.
     async fn open_nothing(
         &self,
         name: &str,
@@ -103,7 +103,8 @@ impl Bucket {
         self.calls.ask(|| request.clone().send()).await
     }
 
-    /// The size of the whole object, which an answer to a range tells beside it: `bytes 2-4/10`.
+    /// Returns the size of the whole object from the `Content-Range` of a response, such as
+    /// `bytes 2-4/10`.
     fn size_beside(&self, answer: &GetObjectOutput, start: u64) -> Result<i64> {
         let range = answer.content_range.as_deref().unwrap_or_default();
         let size = range
@@ -111,25 +112,26 @@ impl Bucket {
             .and_then(|rest| rest.split_once('/')?.1.parse().ok());
         size.ok_or_else(|| {
             self.named(Error::unsupported(
-                "the store does not answer ranges of objects; use one that does",
+                "the S3 server does not support range requests; use a server that does",
             ))
         })
     }
 
     fn changed(&self, key: &str) -> Error {
         let error =
-            Error::conflict("the object has changed since it was looked at; look at it again");
+            Error::conflict("the object has changed since its etag was read; read it again");
         self.named(error.with("key", key.escape_debug()))
     }
 }
 
 impl Trouble {
-    /// The second code is that of a copy: see the SDK's `CopyObjectError`.
+    /// Returns whether the object is archived. The second code comes from copies; see the SDK's
+    /// `CopyObjectError`.
     pub(crate) fn is_archived(&self) -> bool {
         self.is("InvalidObjectState") || self.is("ObjectNotInActiveTierError")
     }
 
-    /// There is no such object. An answer without a body has no code.
+    /// Returns whether the object does not exist. A response without a body has no error code.
     pub(crate) fn is_missing(&self) -> bool {
         self.status == Some(404) && !self.is("NoSuchBucket")
     }
@@ -176,7 +178,7 @@ impl Reading {
         }
     }
 
-    /// The next bytes on this connection; none if it gives no more.
+    /// Returns the next bytes from this connection, or `None` if it has ended, failed or stalled.
     async fn piece(&mut self) -> Option<Bytes> {
         let body = self.body.as_mut()?;
         let patience = self.bucket.calls.deadline / 3;
@@ -186,12 +188,14 @@ impl Reading {
         Some(piece)
     }
 
-    /// Asks for the rest, of the same content only.
+    /// Requests the remaining bytes, provided that the object's etag is unchanged.
     async fn resume(&mut self) -> Result<()> {
         self.body = None;
         let calls = &self.bucket.calls;
         if self.quiet_since.elapsed() > calls.deadline {
-            let error = Error::unavailable("the store breaks off again and again; try again later");
+            let error = Error::unavailable(
+                "the download from the S3 server keeps being interrupted; try again later",
+            );
             return Err(self.bucket.named(error.with("at byte", self.at)));
         }
         sleep(calls.up_to(calls.deadline / 100)).await;
@@ -204,7 +208,8 @@ impl Reading {
             }
             Err(trouble) if trouble.is_missing() || trouble.is_refusal() => {
                 let error = Error::unavailable(
-                    "the object was replaced or removed while it was read; read it again",
+                    "the object was replaced or removed while it was being read; read it \
+                     again",
                 );
                 return Err(self.bucket.named(error));
             }

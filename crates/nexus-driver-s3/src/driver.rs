@@ -1,4 +1,4 @@
-//! [`ObjectStore`] in a bucket.
+//! The implementation of [`ObjectStore`] that stores blobs in an S3 bucket.
 
 use std::fs::File;
 use std::ops::Range;
@@ -18,25 +18,25 @@ use crate::copy::Copied;
 use crate::listing::Page;
 use crate::probe::Needs;
 
-/// Blobs in a bucket, or below a prefix of one, which nobody else writes to.
+/// An object store in an S3 bucket, or below a prefix in one. No other program may write there.
 ///
-/// A put is durable when S3 has answered it, so both durabilities mean the same. A change that is dropped
-/// while its last request is on the way may still be made, whole, but not after a later one of the same
-/// key.
+/// A put is durable once S3 has acknowledged it, so both durability levels behave alike. A write
+/// that is cancelled while its last request is in flight may still be applied. It is then applied
+/// completely, and never after a later write to the same key.
 pub struct S3Store {
     pub(crate) bucket: Arc<Bucket>,
 }
 
 #[nexus_macros::compile_once]
 impl S3Store {
-    /// Connects, and tries whether blobs can be stored.
+    /// Connects to the bucket and checks that blobs can be stored.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for a configuration that can't work and for a bucket in another region,
-    /// `PermissionDenied` for credentials that the store does not take, `NotFound` for a missing bucket,
-    /// `Unsupported` for a server that lacks what S3 has, `Unavailable` for one that does not answer and for
-    /// clocks that differ.
+    /// Returns `InvalidArgument` if the configuration is invalid or the bucket is in another
+    /// region, `PermissionDenied` if the credentials are rejected, `NotFound` if the bucket does
+    /// not exist, `Unsupported` if the server lacks a required S3 feature, and `Unavailable` if the
+    /// server does not respond or its clock differs too much from this machine's.
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
         check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
@@ -47,11 +47,12 @@ impl S3Store {
         })
     }
 
-    /// Connects, and tries only whether blobs can be listed: for credentials that may only read.
+    /// Connects to the bucket and checks only that blobs can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
         check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
@@ -116,7 +117,7 @@ impl ObjectStore for S3Store {
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         match self.bucket.remove(key.as_str(), &Condition::None).await? {
             Changed::Made(there) => Ok(there),
-            Changed::Refused(_) => unreachable!("nothing was asked for"),
+            Changed::Refused(_) => unreachable!("the delete had no condition"),
         }
     }
 

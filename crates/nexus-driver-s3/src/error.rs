@@ -1,4 +1,4 @@
-//! From what the store answers to the kernel's errors.
+//! Conversion of S3 error responses to Nexus errors.
 
 use nexus_kernel::{Error, Kind};
 
@@ -6,10 +6,11 @@ use crate::bucket::Bucket;
 use crate::calls::Trouble;
 
 impl Bucket {
-    /// The error of a request that only reads.
+    /// Returns the error for a failed request that changes nothing.
     pub(crate) fn failed(&self, trouble: Trouble) -> Error {
         let (mut kind, message) = self.explain(&trouble);
-        // Whoever asks for a blob has not chosen the credentials: to them a refusal is an outage.
+        // A caller that reads a blob did not choose the credentials, so it sees a rejection as an
+        // outage.
         if self.holds_blobs && kind != Kind::LimitExceeded {
             kind = Kind::Unavailable;
         }
@@ -24,7 +25,7 @@ impl Bucket {
         self.named(error).because(trouble.detail)
     }
 
-    /// The bytes of the object of this whole name are in an archive like Glacier.
+    /// Returns the error for an object that is in an archive storage class, such as Glacier.
     pub(crate) fn archived(&self, name: &str) -> Error {
         let error = Error::unsupported(
             "the object is archived and must be restored before it can be read; use `aws s3api restore-object`",
@@ -33,17 +34,19 @@ impl Bucket {
         self.named(error.with("key", key).with("archived", true))
     }
 
-    /// The store answered 412, and the object still has the expected etag: no other writer is the cause.
+    /// Returns the error for a 412 response when the object still has the expected etag, so that a
+    /// concurrent write cannot be the cause.
     pub(crate) fn refused_unchanged(&self, name: &str, trouble: Trouble) -> Error {
         let error = Error::unsupported(
-            "the store refuses the change although the object has the expected etag; check the bucket's \
-             locks and policies",
+            "the S3 server rejected the change although the object has the expected etag; \
+             check the bucket's locks and policies",
         );
         let key = name[self.prefix.len()..].escape_debug();
         self.named(error.with("key", key)).because(trouble.detail)
     }
 
-    /// The error of a change, which may have been made.
+    /// Returns the error for a failed write. Its outcome is unknown if an attempt may have been
+    /// applied.
     pub(crate) fn unchanged(&self, trouble: Trouble) -> Error {
         let maybe_done = trouble.maybe_done;
         let error = self.failed(trouble);
@@ -53,7 +56,7 @@ impl Bucket {
         error
     }
 
-    /// Says in which store it happened.
+    /// Adds the store's URL and endpoint to an error.
     pub(crate) fn named(&self, error: Error) -> Error {
         let error = error.with("store", &self.address);
         match &self.config.endpoint {
@@ -62,7 +65,8 @@ impl Bucket {
         }
     }
 
-    /// A bucket answers from any region where it is. <https://docs.aws.amazon.com/AmazonS3/latest/userguide/Redirects.html>
+    /// Returns the bucket's region if the request was sent to the wrong one. Every region reports
+    /// where a bucket is. <https://docs.aws.amazon.com/AmazonS3/latest/userguide/Redirects.html>
     fn other_region<'a>(&self, trouble: &'a Trouble) -> Option<&'a str> {
         let region = trouble.region.as_deref()?;
         let redirected = matches!(trouble.status, Some(301 | 307 | 400));
@@ -73,51 +77,54 @@ impl Bucket {
         if self.other_region(trouble).is_some() {
             return (
                 Kind::InvalidArgument,
-                "the bucket is in another region; set `region` to that one",
+                "the bucket is in another region; set `region` to the bucket's region",
             );
         }
         let Some(status) = trouble.status else {
             return (
                 Kind::Unavailable,
-                "the store does not answer; check that it runs, its address and the network",
+                "the S3 server does not respond; check that it is running, and check its \
+                 URL and the network",
             );
         };
         match trouble.code.as_deref().unwrap_or_default() {
             "RequestTimeTooSkewed" => (
                 Kind::Unavailable,
-                "the clocks of this machine and of the store differ too much; set them right",
+                "the clocks of this machine and the S3 server differ too much; \
+                 synchronise them",
             ),
             "ExpiredToken" | "TokenRefreshRequired" => (
                 Kind::PermissionDenied,
-                "the credentials for the store have expired; renew their file, or start the node with new ones",
+                "the S3 credentials have expired; renew the credentials file, or restart \
+                 the node with new credentials",
             ),
             _ if trouble.refuses_credentials() => (
                 Kind::PermissionDenied,
-                "the store does not know these credentials; check the access key and its secret",
+                "the S3 server does not recognise the credentials; check the access key \
+                 and its secret",
             ),
             "NoSuchBucket" => (
                 Kind::NotFound,
-                "there is no such bucket; create it, or correct its name",
+                "the bucket does not exist; create it or correct its name",
             ),
-            "InvalidBucketName" => (
-                Kind::InvalidArgument,
-                "this is no name of a bucket; correct it",
-            ),
+            "InvalidBucketName" => (Kind::InvalidArgument, "invalid bucket name; correct it"),
             "KeyTooLongError" | "InvalidURI" | "XMinioInvalidObjectName" => (
                 Kind::InvalidArgument,
-                "the store can't hold an object of this name; choose another",
+                "the S3 server does not accept this object name; choose another name",
             ),
             "EntityTooLarge" => (
                 Kind::LimitExceeded,
-                "the object is larger than the store takes; store it in pieces",
+                "the object exceeds the S3 server's size limit; split it into smaller \
+                 objects",
             ),
             "MetadataTooLarge" => (
                 Kind::LimitExceeded,
-                "the object's metadata leaves no room for the entry `nexus-put`; shorten it in the store",
+                "the object's metadata is too large to add the entry `nexus-put`; shorten \
+                 the metadata in the bucket",
             ),
             "QuotaExceeded" | "XMinioStorageFull" => (
                 Kind::LimitExceeded,
-                "the store is full; remove something or raise its quota",
+                "the bucket is full; delete some objects or raise its quota",
             ),
             _ => of_status(status),
         }
@@ -128,27 +135,29 @@ fn of_status(status: u16) -> (Kind, &'static str) {
     match status {
         401 | 403 => (
             Kind::PermissionDenied,
-            "the store refuses this to these credentials; check them, and what they may do",
+            "the S3 server denied access; check the credentials and their permissions",
         ),
         404 => (
             Kind::NotFound,
-            "the store has no such thing; check its name",
+            "the S3 server did not find the bucket or object; check its name",
         ),
         501 => (
             Kind::Unsupported,
-            "the store does not implement this request; check which features of S3 it supports",
+            "the S3 server does not implement this request; check which S3 features it \
+             supports",
         ),
         507 => (
             Kind::LimitExceeded,
-            "the store is full; remove something or raise its quota",
+            "the bucket is full; delete some objects or raise its quota",
         ),
         429 | 500.. => (
             Kind::Unavailable,
-            "the store is busy or in trouble; try again later",
+            "the S3 server is overloaded or failing; try again later",
         ),
         _ => (
             Kind::InvalidArgument,
-            "the store refuses the request as wrong; check that its address is one of S3",
+            "the server rejected the request as invalid; check that the endpoint is an S3 \
+             server",
         ),
     }
 }

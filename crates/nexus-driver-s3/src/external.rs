@@ -1,4 +1,4 @@
-//! [`ExternalStore`]: a bucket as its owners see it.
+//! The implementation of [`ExternalStore`] for an S3 bucket that other programs also use.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,28 +18,29 @@ use crate::listing::{PAGE_NAMES_MAX, Page};
 use crate::probe::Needs;
 use crate::upload::Written;
 
-/// A bucket, or a folder of one, that others use, too.
+/// An S3 bucket, or a prefix in one, that other programs also use.
 ///
-/// What is put under a condition or in parts carries the metadata `nexus-put`, by which a put whose answer
-/// was lost knows its object again.
+/// Conditional puts and multipart uploads set the metadata field `nexus-put`. If a response is
+/// lost, the driver uses this field to recognise the object that it stored.
 pub struct S3Bucket {
     pub(crate) bucket: Arc<Bucket>,
 }
 
 #[nexus_macros::compile_once]
 impl S3Bucket {
-    /// Connects, and tries whether objects can be stored.
+    /// Connects to the bucket and checks that objects can be stored.
     ///
     /// # Errors
     ///
-    /// As [`S3Store::open`](crate::S3Store::open).
+    /// Returns the same errors as [`S3Store::open`](crate::S3Store::open).
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Arc::new(Bucket::connect(config, entropy).await?);
         let bucket = match bucket.probe(Needs::AbsentAndEtag).await {
             Err(refused) if refused.kind() == Kind::PermissionDenied => {
                 bucket.page(Page::default()).await?;
                 let error = Error::denied(
-                    "these credentials may list the store but not change it; mount it with --read-only, or let them put and delete objects",
+                    "the credentials can list the bucket but cannot write to it; attach \
+                     it with --read-only, or allow them to put and delete objects",
                 );
                 return Err(bucket.named(error).because(refused));
             }
@@ -50,11 +51,12 @@ impl S3Bucket {
         })
     }
 
-    /// Connects, and tries only whether the bucket can be listed: for credentials that may only read.
+    /// Connects to the bucket and checks only that it can be listed. Use this with read-only
+    /// credentials.
     ///
     /// # Errors
     ///
-    /// As [`open`](Self::open).
+    /// Returns the same errors as [`open`](Self::open).
     pub async fn open_to_read(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
         bucket.page(Page::default()).await?;
@@ -76,16 +78,18 @@ impl S3Bucket {
         }
     }
 
-    /// What a change has made, with the time that only the store knows.
+    /// Returns the object that a write stored. This takes another request, because only the server
+    /// knows the modification time.
     async fn made(&self, key: &str, written: Written) -> Result<Changed<ExternalObject>> {
         let seen = self.seen(key).await.map_err(Error::outcome_unknown)?;
         let Some(seen) = seen else {
-            let error =
-                "the object was removed by somebody right after it was stored; list the folder";
+            let error = "another writer removed the object just after it was stored; list the \
+                 folder to see its contents";
             let error = Error::conflict(error).with("key", key.escape_debug());
             return Err(self.bucket.named(error).outcome_unknown());
         };
-        // Somebody may have replaced it since. Their time is the nearest that is known.
+        // Another writer may have replaced the object. Its time is then the best available
+        // estimate.
         Ok(Changed::Made(ExternalObject {
             size: written.size,
             etag: written.etag,
@@ -99,7 +103,7 @@ impl S3Bucket {
     }
 
     fn missing(&self, key: &str) -> Error {
-        let error = Error::not_found("no such object; list the folder to see what is there");
+        let error = Error::not_found("no such object; list the folder to see its contents");
         self.bucket.named(error.with("key", key.escape_debug()))
     }
 }

@@ -1,28 +1,29 @@
-//! Content in a bucket of S3, or of a server that speaks it. This crate is meant for users who embed Nexus.
+//! The driver for Amazon S3 and compatible servers. This crate is meant for users who embed Nexus.
 //!
-//! [`S3Store`] keeps the blobs of a zone in a bucket of its own; [`S3Bucket`] is a bucket that its owners go
-//! on using, mounted in its own layout. Both stand on the same inside:
+//! [`S3Store`] stores the blobs of a zone in a dedicated bucket. [`S3Bucket`] gives access to an
+//! existing bucket that other programs also use, so that it can be attached to a zone with its
+//! layout unchanged. Both are built on the same modules:
 //!
-//! | file | what |
+//! | file | contents |
 //! | --- | --- |
-//! | `config.rs` | [`S3Config`]: which bucket, how it is reached and used |
-//! | `driver.rs` | [`S3Store`], the kernel's `ObjectStore` |
-//! | `external.rs` | [`S3Bucket`], the `ExternalStore` |
-//! | `bucket.rs` | the connection, and what both ask of a bucket |
-//! | `credentials.rs` | where credentials come from, and where never |
-//! | `probe.rs` | what is tried before a bucket is used |
-//! | `calls.rs` | one request, tried until it is answered or its time is over |
-//! | `transfer.rs` | the progress of bodies, by which `calls.rs` tells slow from stalled |
-//! | `checksum.rs` | `Content-MD5`, for buckets that demand it |
-//! | `upload.rs`, `parts.rs`, `multipart.rs` | storing, at once or in parts |
-//! | `properties.rs` | what an object has beside its bytes, and what of it a new one gets |
-//! | `download.rs`, `copy.rs`, `remove.rs`, `listing.rs` | the other requests |
-//! | `error.rs` | from what the store answers to the kernel's errors |
+//! | `config.rs` | [`S3Config`], the settings |
+//! | `driver.rs` | [`S3Store`], which implements `ObjectStore` |
+//! | `external.rs` | [`S3Bucket`], which implements `ExternalStore` |
+//! | `bucket.rs` | the connection and the basic requests |
+//! | `credentials.rs` | loading and renewal of credentials |
+//! | `probe.rs` | the checks of the server when a bucket is opened |
+//! | `calls.rs` | retries and deadlines |
+//! | `transfer.rs` | progress reports, which distinguish slow transfers from stalled ones |
+//! | `checksum.rs` | `Content-MD5`, for buckets that require it |
+//! | `upload.rs`, `parts.rs`, `multipart.rs` | single-request and multipart uploads |
+//! | `properties.rs` | preservation of headers, metadata and tags when an object is replaced |
+//! | `download.rs`, `copy.rs`, `remove.rs`, `listing.rs` | downloads, copies, deletes and listings |
+//! | `error.rs` | conversion of the server's errors to Nexus errors |
 //!
-//! What a server needs beside the usual requests: conditions of puts, which are tried when a store is
-//! opened, and lists in the order of keys. Those of SeaweedFS are in another order where one name is also a
-//! folder or continues it (`a`, `a-b`, `a/b`); the names of blobs are never like that, those of a mounted
-//! bucket may be.
+//! In addition to the basic requests, a server must support conditional puts, which are tested when
+//! a store is opened, and must list objects in key order. SeaweedFS uses a different order when one
+//! name is also a folder or a prefix of another name (`a`, `a-b`, `a/b`). Blob names never have
+//! that form, but the names in an attached bucket may.
 #![deny(missing_docs)]
 
 mod bucket;

@@ -1,4 +1,4 @@
-//! Lists, page by page.
+//! Paged listings of an S3 bucket.
 
 use std::borrow::Cow;
 
@@ -9,19 +9,19 @@ use percent_encoding::percent_decode_str;
 
 use crate::bucket::Bucket;
 
-/// Most names in a page of S3.
+/// The maximum number of names that S3 returns in one page.
 pub(crate) const PAGE_NAMES_MAX: usize = 1000;
 
-/// What to list.
+/// The parameters of a request for one page of a listing.
 #[derive(Default)]
 pub(crate) struct Page<'a> {
-    /// Below the prefix of the store.
+    /// The prefix to list, relative to the store's prefix.
     pub(crate) prefix: &'a str,
-    /// Only names after this one.
+    /// The name after which the listing starts.
     pub(crate) after: Option<&'a str>,
-    /// Where the page before says that this one begins.
+    /// The continuation token from the previous page.
     pub(crate) from: Option<&'a str>,
-    /// Whether what is in folders is told as the folder.
+    /// Whether to return subfolders instead of their contents.
     pub(crate) folders: bool,
     pub(crate) limit: usize,
 }
@@ -37,7 +37,7 @@ impl Bucket {
             .set_continuation_token(page.from.map(str::to_owned))
             .set_delimiter(page.folders.then(|| "/".to_owned()))
             .max_keys(page.limit.clamp(1, PAGE_NAMES_MAX) as i32)
-            // XML has no way to write some characters that names may have.
+            // XML cannot represent some characters that are valid in names.
             .encoding_type(EncodingType::Url);
         let answer = self.calls.ask(|| request.clone().send()).await;
         let answer = answer.map_err(|trouble| self.failed(trouble))?;
@@ -49,7 +49,7 @@ impl Bucket {
         };
         for object in answer.contents.unwrap_or_default() {
             let name = name(object.key)?;
-            // A store below a prefix may have an object that stands for its folder.
+            // Skip the folder marker that is named after the store's own prefix.
             if name.len() > self.prefix.len() {
                 let size = object.size.unwrap_or_default();
                 let object = self.object(&name, size, object.last_modified, object.e_tag)?;
@@ -70,13 +70,14 @@ impl Bucket {
         };
         let name = name.filter(|name| name.starts_with(&self.prefix));
         name.ok_or_else(|| {
-            let error = "the store lists names that were not asked for; check that it is one of S3";
+            let error = "the server listed names that are invalid or outside the requested prefix; \
+                 check that it is compatible with S3";
             self.named(Error::unsupported(error))
         })
     }
 }
 
-/// S3 writes a space as `+`, and a plus as `%2B`.
+/// Decodes a URL-encoded name. S3 encodes a space as `+` and a plus sign as `%2B`.
 fn decoded(name: &str) -> Option<String> {
     let name = name.replace('+', " ");
     let name = percent_decode_str(&name).decode_utf8().ok();

@@ -1,4 +1,5 @@
-//! An object in parts. It becomes visible when all are there and the upload is completed.
+//! Multipart uploads. The object becomes visible when all parts have arrived and the upload is
+//! completed.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
 use crate::upload::{Written, if_none_match};
 
-/// An upload that was begun. Unless it is completed the store removes its parts when this is dropped.
+/// A multipart upload in progress. Dropping it before completion aborts the upload, which removes
+/// its parts.
 pub(crate) struct Upload {
     bucket: Arc<Bucket>,
     name: String,
@@ -27,7 +29,7 @@ pub(crate) struct Upload {
     runtime: Handle,
 }
 
-/// The parts that arrived, and their bytes.
+/// The parts that have been uploaded, and their total size.
 #[derive(Default)]
 pub(crate) struct Sent {
     parts: Vec<CompletedPart>,
@@ -59,11 +61,12 @@ impl Upload {
                 runtime: Handle::current(),
             })
         };
-        // Who gives up before the answer does not know the id by which the upload is ended.
+        // Finish even if the caller is cancelled, because aborting the upload needs the id in the
+        // response.
         to_its_end(begin).await
     }
 
-    /// Sends a body, some parts at once.
+    /// Uploads a body, several parts at a time.
     pub(crate) async fn send(&self, first: Bytes, rest: Parts) -> Result<Sent> {
         let rest = stream::try_unfold(rest, |mut rest| async {
             if rest.is_done() {
@@ -100,7 +103,7 @@ impl Upload {
         Ok((completed(number, sent.e_tag), part.len() as u64))
     }
 
-    /// Takes pieces of an object that the store has.
+    /// Copies ranges of an existing object as the parts of this upload.
     pub(crate) async fn copy(
         &self,
         from: &str,
@@ -138,7 +141,8 @@ impl Upload {
         Ok((completed(number, etag), piece.end - piece.start))
     }
 
-    /// Makes the object visible; none if the condition does not hold.
+    /// Completes the upload, which makes the object visible. Returns `None` if the condition does
+    /// not hold.
     pub(crate) async fn complete(
         self,
         sent: Sent,
@@ -201,7 +205,8 @@ impl Drop for Upload {
                 tracing::warn!(
                     store = bucket.address,
                     ?trouble,
-                    "parts of an upload that was given up stay in the store; a lifecycle rule removes them"
+                    "could not abort a multipart upload; its parts stay in the bucket \
+                     until a lifecycle rule removes them"
                 );
             }
         });

@@ -1,4 +1,4 @@
-//! Cuts a body into the parts that S3 takes.
+//! Splitting of a body into parts for a multipart upload.
 
 use std::collections::VecDeque;
 
@@ -6,9 +6,9 @@ use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use nexus_kernel::{ByteStream, Result};
 
-/// What of a body was not sent yet. Holds at most one part and one piece of the body.
+/// The unsent remainder of a body. It buffers at most one part and one more chunk of the stream.
 pub(crate) struct Parts {
-    /// None after its end.
+    /// The stream, or `None` once it has ended.
     body: Option<ByteStream>,
     held: VecDeque<Bytes>,
     held_bytes: usize,
@@ -25,9 +25,9 @@ impl Parts {
         }
     }
 
-    /// The next part, which is only shorter than the others when it is the last.
+    /// Returns the next part. Only the last part can be shorter than the configured size.
     pub(crate) async fn next(&mut self) -> Result<Bytes> {
-        // One byte more tells whether there is another part.
+        // Read at least one more byte, to learn whether another part follows.
         while self.held_bytes <= self.part_bytes
             && let Some(body) = &mut self.body
         {
@@ -42,7 +42,7 @@ impl Parts {
         Ok(self.take(self.held_bytes.min(self.part_bytes)))
     }
 
-    /// Whether every part was taken.
+    /// Returns whether all parts have been taken.
     pub(crate) fn is_done(&self) -> bool {
         self.body.is_none() && self.held_bytes == 0
     }

@@ -1,4 +1,5 @@
-//! What is tried before a store is used: a bucket that is written to later should fail now.
+//! The checks of an S3 server when a store is opened, so that an unsuitable bucket fails
+//! immediately instead of at a later write.
 
 use std::sync::Arc;
 
@@ -17,16 +18,16 @@ use crate::upload::Written;
 const NO_ETAG: &str = "\"nexus-probe\"";
 const CONTENT: Bytes = Bytes::from_static(b"Nexus tries whether it can write here.");
 
-/// What has to be checked for the other writers of a store to be safe.
+/// The conditions that the server must enforce for concurrent writers to be safe.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Needs {
-    /// Blobs are created, and replaced by nobody who has read them.
+    /// Only `If-None-Match`, because blobs are never read and then replaced.
     Absent,
-    /// Objects are also edited.
+    /// Also `If-Match`, because objects are edited.
     AbsentAndEtag,
 }
 
-/// How an object is uploaded. Servers check conditions separately for each.
+/// The method of an upload. Servers implement conditions separately for each method.
 #[derive(Clone, Copy)]
 enum Way {
     AtOnce,
@@ -36,13 +37,15 @@ enum Way {
 const WAYS: [Way; 2] = [Way::AtOnce, Way::InParts];
 
 impl Bucket {
-    /// Stores a small object and removes it again. Returns the bucket, adapted to what the server accepts.
+    /// Stores and deletes a small object. Returns the bucket, adapted to the features that the
+    /// server supports.
     ///
     /// # Errors
     ///
-    /// Also when the store should check conditions of puts, and does not check them correctly.
+    /// Fails if a request fails, or if conditional puts are enabled and the server does not enforce
+    /// them correctly.
     pub(crate) async fn probe(self: &Arc<Self>, needs: Needs) -> Result<Self> {
-        // No blob has a `~` in its key, so no list of blobs shows it.
+        // Blob keys never contain `~`, so the probe never appears in a listing of blobs.
         let name = self.name(&format!(".nexus~probe-{}", self.mark()))?;
         self.put_at_once(&name, CONTENT, &Condition::None, Arc::default())
             .await?;
@@ -73,7 +76,7 @@ impl Bucket {
         })
     }
 
-    /// A condition that does not hold must stop a put.
+    /// Checks that a put is rejected if its condition does not hold.
     async fn check_refused(self: &Arc<Self>, name: &str, condition: &Condition) -> Result<()> {
         for way in WAYS {
             let written = self.put_by(way, name, condition).await;
@@ -82,29 +85,30 @@ impl Bucket {
                 .is_some()
             {
                 return Err(self.without_conditions(
-                    "ignores the conditions of puts, so that two writers could overwrite each other",
+                    "ignores the conditions on puts, so two writers could overwrite each \
+                     other's changes",
                 ));
             }
         }
         Ok(())
     }
 
-    /// `If-None-Match` must let a put create an object.
+    /// Checks that a put with `If-None-Match` can create an object.
     async fn check_created(self: &Arc<Self>, name: &str) -> Result<()> {
         for way in WAYS {
             let removed = self.delete(name, None).await;
             removed.map_err(|trouble| self.failed(trouble))?;
             if self.put_by(way, name, &Condition::Absent).await?.is_none() {
-                return Err(self.without_conditions("refuses `If-None-Match` for a new object"));
+                return Err(self.without_conditions("rejects `If-None-Match` for a new object"));
             }
         }
         Ok(())
     }
 
-    /// Finds the form of `If-Match` that lets a put replace an object. Ceph and DigitalOcean Spaces refuse the
-    /// quotes that HTTP prescribes.
+    /// Finds the form of `If-Match` with which a put can replace an object. Ceph and DigitalOcean
+    /// Spaces reject the quotes that HTTP requires.
     async fn with_accepted_etags(self: &Arc<Self>, name: &str) -> Result<Arc<Self>> {
-        let mut error = self.without_conditions("refuses `If-Match` even when the etag is right");
+        let mut error = self.without_conditions("rejects `If-Match` even when the etag is correct");
         for bare_etags in [false, true] {
             let bucket = Arc::new(Self {
                 bare_etags,
@@ -130,7 +134,7 @@ impl Bucket {
         Ok(true)
     }
 
-    /// Whether a delete is refused with a wrong etag, and succeeds with the right one.
+    /// Returns whether a delete fails with a wrong etag and succeeds with the correct one.
     async fn deletes_conditionally(&self, name: &str) -> Result<bool> {
         let stale = self.if_match(&Condition::Etag(NO_ETAG.into()));
         let answer = self.delete(name, stale).await;
@@ -141,11 +145,12 @@ impl Bucket {
         Ok(self.delete(name, current).await.is_ok())
     }
 
-    /// The condition that the object is as it is now.
+    /// Returns the condition that matches the object's current etag.
     async fn current(&self, name: &str) -> Result<Condition> {
         let seen = self.look(name).await?.ok_or_else(|| {
             self.named(Error::unavailable(
-                "the store does not show an object that was just stored; use one with read-after-write consistency",
+                "the S3 server does not return an object that was just stored; use a \
+                 server with read-after-write consistency",
             ))
         })?;
         Ok(Condition::Etag(seen.object.etag))
@@ -169,7 +174,8 @@ impl Bucket {
         upload.complete(sent, condition).await
     }
 
-    /// The put worked without a condition, so the condition is what the server rejects. Backblaze B2 does.
+    /// Reports a rejected put as lack of support for conditions, because the same put succeeded
+    /// without one. Backblaze B2 behaves this way.
     fn unimplemented(&self, error: Error) -> Error {
         if !is_about_the_request(&error) {
             return error;
@@ -180,13 +186,15 @@ impl Bucket {
 
     fn without_conditions(&self, fault: &str) -> Error {
         self.named(Error::unsupported(format!(
-            "the store {fault}; if this is the only writer, set `conditional_puts = false` \
-             (`?conditional_puts=false` in the store's URL): then Nexus looks before it writes"
+            "the S3 server {fault}; if Nexus is the only writer, set `conditional_puts = \
+             false` (`?conditional_puts=false` in the store's URL), and Nexus will check \
+             each condition itself before it writes"
         )))
     }
 }
 
-/// Whether the server rejects the request itself, as opposed to the credentials or being unavailable.
+/// Returns whether the server rejected the request itself, as opposed to rejecting the credentials
+/// or being unavailable.
 fn is_about_the_request(error: &Error) -> bool {
     matches!(error.kind(), Kind::Unsupported | Kind::InvalidArgument)
 }

@@ -1,4 +1,5 @@
-//! What an object has beside its bytes. A put replaces all of it, so what is to stay is sent again.
+//! The headers, metadata, tags and encryption of an S3 object. A put replaces all of them, so the
+//! driver sends again those that should be preserved.
 
 use std::collections::HashMap;
 
@@ -12,7 +13,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use crate::bucket::{Bucket, MARK};
 use crate::config::Encryption;
 
-/// What clients and stores fill in where nobody has named a type.
+/// The content types that clients and servers use when none was specified.
 const NO_TYPES: [&str; 2] = ["application/octet-stream", "binary/octet-stream"];
 
 #[derive(Default)]
@@ -25,13 +26,13 @@ pub(crate) struct Properties {
     pub(crate) expires: Option<DateTime>,
     pub(crate) redirect: Option<String>,
     pub(crate) metadata: Option<HashMap<String, String>>,
-    /// As the query of a URL.
+    /// The tags, encoded as a URL query string.
     pub(crate) tags: Option<String>,
     pub(crate) class: Option<StorageClass>,
     pub(crate) cipher: Cipher,
 }
 
-/// How the store encrypts one object.
+/// The server-side encryption settings of one object.
 #[derive(Clone, Default)]
 pub(crate) struct Cipher {
     pub(crate) algorithm: Option<ServerSideEncryption>,
@@ -39,7 +40,8 @@ pub(crate) struct Cipher {
     pub(crate) bucket_key: Option<bool>,
 }
 
-/// Gives properties to a request that stores an object. The SDK's builders have no trait in common.
+/// Sets the properties on a request that stores an object. This is a macro because the SDK's
+/// builders share no trait.
 macro_rules! with_properties {
     ($request:expr, $properties:expr, $bucket:expr) => {{
         let cipher = $bucket.cipher(&$properties.cipher);
@@ -67,7 +69,7 @@ impl Properties {
             metadata.remove(MARK);
         }
         let date = |text: String| DateTime::from_str(&text, DateTimeFormat::HttpDate).ok();
-        // What is stored in an archive cannot be read back.
+        // Do not preserve archive classes, because the new object could not be read back.
         let is_readable =
             |class: &_| !matches!(class, StorageClass::Glacier | StorageClass::DeepArchive);
         Self {
@@ -89,7 +91,9 @@ impl Properties {
         }
     }
 
-    /// Editors save by moving a new file over the old one, so what the moved one lacks stays.
+    /// Combines the properties of a moved object with those of the object that it replaces. Editors
+    /// save by renaming a new file over the old one, so properties that the moved object lacks are
+    /// preserved.
     fn moved_over(self, old: Self) -> Self {
         let content_type = self
             .content_type
@@ -110,7 +114,7 @@ impl Properties {
         }
     }
 
-    /// Adds to a refusal the rights that it takes to keep these.
+    /// Adds to a permission error the permissions that are needed to preserve these properties.
     pub(crate) fn explain(&self, mut error: Error) -> Error {
         if error.kind() != Kind::PermissionDenied {
             return error;
@@ -125,7 +129,8 @@ impl Properties {
     }
 }
 
-/// Whether content that begins so has this `Content-Encoding`; none if the encoding has no magic number.
+/// Returns whether content that starts with `beginning` has this `Content-Encoding`, or `None` if
+/// the encoding has no magic number.
 fn is_encoded(beginning: &[u8], encoding: &str) -> Option<bool> {
     let outermost = encoding.rsplit(',').next()?.trim().to_ascii_lowercase();
     let magic: &[u8] = match outermost.as_str() {
@@ -138,7 +143,8 @@ fn is_encoded(beginning: &[u8], encoding: &str) -> Option<bool> {
 }
 
 impl Bucket {
-    /// For new content of the object `name`, which may be moved here from the key `like`.
+    /// Returns the properties for new content of the object `name`. If the content is being moved,
+    /// `like` is its source key.
     pub(crate) async fn properties_to_put(
         &self,
         name: &str,
@@ -174,7 +180,7 @@ impl Bucket {
         }
     }
 
-    /// What an object that was looked at hands on. A blob has nothing.
+    /// Returns the properties to preserve from an object's `HEAD` response. Blobs have none.
     pub(crate) async fn properties_of(
         &self,
         name: &str,
@@ -186,7 +192,8 @@ impl Bucket {
         Ok(Properties::of(head, self.tags(name).await?))
     }
 
-    /// Not every server counts an object's tags in its head, so they are always asked for.
+    /// Fetches an object's tags. They are always requested, because some servers omit the tag count
+    /// from a `HEAD` response.
     async fn tags(&self, name: &str) -> Result<Option<String>> {
         let request = self
             .s3
@@ -198,7 +205,8 @@ impl Bucket {
             Err(trouble) if trouble.passes || trouble.refuses_credentials() => {
                 return Err(self.failed(trouble));
             }
-            // They may not be read, the server knows no tags, or the object has gone.
+            // The tags may not be read, the server does not support tags, or the object was
+            // deleted.
             Err(_) => return Ok(None),
         };
         let encoded = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
@@ -208,7 +216,8 @@ impl Bucket {
         Ok((!tags.is_empty()).then(|| pairs.collect::<Vec<_>>().join("&")))
     }
 
-    /// An object's own key says who may read it, so it goes before what is configured.
+    /// Returns the encryption settings for a write. An object's own KMS key controls who may read
+    /// it, so that key takes precedence over the configuration.
     pub(crate) fn cipher(&self, own: &Cipher) -> Cipher {
         let (algorithm, kms_key) = match (&own.kms_key, &self.config.encryption) {
             (Some(_), _) | (None, Encryption::Bucket) => return own.clone(),

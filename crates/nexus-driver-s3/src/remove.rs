@@ -1,4 +1,4 @@
-//! Removing an object.
+//! Conditional and unconditional deletion of S3 objects.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ impl Bucket {
     }
 
     async fn remove_in_turn(&self, name: &str, condition: &Condition) -> Result<Changed<bool>> {
-        // S3 answers a delete in the same way whether there was an object or not.
+        // Look the object up first, because the response to a delete does not show whether it
+        // existed.
         let seen = self.look(name).await?;
         if !holds(condition, seen.as_ref()) {
             return Ok(Changed::Refused(seen.map(|seen| seen.object)));

@@ -1,4 +1,4 @@
-//! Reports the progress of request and response bodies, which the SDK does not.
+//! Progress reports for request and response bodies, which the AWS SDK does not provide.
 
 use std::mem::replace;
 
@@ -34,7 +34,8 @@ impl Intercept for ReportProgress {
             return Ok(());
         };
         if matches!(request.method(), "PUT" | "POST") {
-            // Also without a body: some servers and proxies answer 411 otherwise.
+            // Set this even for an empty body, because some servers and proxies otherwise return
+            // 411.
             let headers = request.headers_mut();
             headers.insert("content-length", length.to_string());
         }
@@ -46,7 +47,8 @@ impl Intercept for ReportProgress {
         Ok(())
     }
 
-    /// A long listing arrives slowly, and S3 sends white space while it copies or completes an upload.
+    /// Reports the progress of a response. A long listing arrives slowly, and S3 sends white space
+    /// while it copies an object or completes an upload.
     fn modify_before_deserialization(
         &self,
         context: &mut BeforeDeserializationInterceptorContextMut<'_>,
@@ -63,7 +65,7 @@ impl Intercept for ReportProgress {
     }
 }
 
-/// Lends the bytes of a request body without copying them.
+/// Exposes the bytes of a request body without copying them.
 struct InMemory(SdkBody);
 
 impl AsRef<[u8]> for InMemory {

@@ -1,4 +1,4 @@
-//! Storing an object: one request for a small body, parts for a large one.
+//! Uploads to S3. A small body is sent in one request, and a large body as a multipart upload.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::multipart::Upload;
 use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
 
-/// What a change stored.
+/// The size and etag of the object that a write stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Written {
     pub(crate) size: u64,
@@ -22,7 +22,8 @@ pub(crate) struct Written {
 }
 
 impl Bucket {
-    /// Stores an object, which may be moved here from the key `like`; none if the condition does not hold.
+    /// Stores an object, or returns `None` if the condition does not hold. If the content is being
+    /// moved, `like` is its source key.
     pub(crate) async fn put(
         self: &Arc<Self>,
         key: &str,
@@ -56,7 +57,7 @@ impl Bucket {
         condition: &Condition,
         properties: &Properties,
     ) -> Result<Option<Written>> {
-        // Spares sending what would be refused at the end.
+        // Check first, to avoid uploading parts that would be rejected at the end.
         if !self.holds(name, condition).await? {
             return Ok(None);
         }
@@ -117,8 +118,8 @@ impl Bucket {
         }
     }
 
-    /// Finds out what became of a conditional change that was refused, perhaps because an attempt of it
-    /// had been made whose answer was lost.
+    /// Determines the outcome of a conditional write that the server rejected. The cause may be
+    /// that an earlier attempt succeeded and its response was lost.
     pub(crate) async fn settle(
         &self,
         name: &str,
@@ -128,9 +129,10 @@ impl Bucket {
     ) -> Result<Option<String>> {
         let has_etag = matches!(condition, Condition::Etag(_));
         let refused = trouble.is_refusal() && *condition != Condition::None
-            // `If-Match` where there is no object.
+            // The request had `If-Match`, and the object does not exist.
             || trouble.is_missing() && has_etag && !trouble.is("NoSuchUpload");
-        // Whoever mounts a bucket is told of conflicts, so none may be with oneself.
+        // Users of an attached bucket see conflicts, so a write must never conflict with its own
+        // retry.
         let maybe_own =
             trouble.maybe_done || trouble.is("NoSuchUpload") || refused && !self.holds_blobs;
         if let (true, Some(mark), Some(_)) = (maybe_own, mark, trouble.status) {
@@ -154,10 +156,11 @@ impl Bucket {
         }
     }
 
-    /// S3 ends an upload when another change of the same object comes between (`ConditionalRequestConflict`),
-    /// and wants all of it again, which a body can't give.
+    /// Returns the error for an upload that S3 ended because of a concurrent write
+    /// (`ConditionalRequestConflict`). S3 requires all parts again, but the body cannot be
+    /// replayed.
     fn was_ended(&self, trouble: &Trouble) -> Error {
-        let error = "somebody changed the object while it was stored; store it again";
+        let error = "another writer changed the object during the upload; store it again";
         let error = self.named(Error::unavailable(error));
         match trouble.maybe_done {
             true => error.outcome_unknown(),
@@ -165,8 +168,8 @@ impl Bucket {
         }
     }
 
-    /// What the store has to check of a condition; none if it does not hold. Where the store does not
-    /// check, this looks.
+    /// Returns the condition to send to the server. If the server does not enforce conditions,
+    /// checks the condition here, and returns `None` if it does not hold.
     pub(crate) async fn to_be_checked(
         &self,
         name: &str,
@@ -186,7 +189,7 @@ impl Bucket {
         })
     }
 
-    /// The `If-Match` of a change, in the form that this server accepts.
+    /// Returns the `If-Match` value for a write, in the form that this server accepts.
     pub(crate) fn if_match(&self, condition: &Condition) -> Option<String> {
         match condition {
             Condition::Etag(etag) if self.bare_etags => Some(etag.trim_matches('"').to_owned()),
@@ -197,7 +200,8 @@ impl Bucket {
 
     pub(crate) fn etag(&self, etag: Option<String>) -> Result<String> {
         etag.map(quoted).ok_or_else(|| {
-            let error = "the store does not tell the etag of what it stored; use one that does";
+            let error = "the S3 server does not report the etag of a stored object; use a server that \
+                 does";
             self.named(Error::unsupported(error)).outcome_unknown()
         })
     }

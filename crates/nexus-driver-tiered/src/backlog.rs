@@ -1,4 +1,5 @@
-//! Blobs that are nearby only and wait for their pack.
+//! The upload backlog: the blobs that are only in the local cache and are waiting to be uploaded in
+//! a pack. This module also holds the per-key locks.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::Bound;
@@ -13,13 +14,13 @@ use tokio::time::Instant;
 use crate::config::TieredConfig;
 use crate::nearby::has_name;
 
-/// All blobs of a pack go into the index in one transaction.
+/// The maximum number of blobs in a pack. All of them are added to the index in one transaction.
 const PACK_BLOBS_MAX: usize = 20_000;
 
-/// One content of a key.
+/// One content of a key: its sequence number, size and modification time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
-    /// A later content of the key has a larger number.
+    /// The sequence number. A later content of the same key has a higher number.
     pub(crate) number: u64,
     pub(crate) size: u64,
     pub(crate) modified: Timestamp,
@@ -28,32 +29,32 @@ pub(crate) struct Stored {
 #[derive(Default)]
 pub(crate) struct Backlog {
     state: Mutex<State>,
-    /// The next pack may be due earlier than it was.
+    /// Notified when the next pack may be due earlier than before.
     queued: Notify,
-    /// Something waits no more.
+    /// Notified when a blob leaves the backlog.
     gone: Notify,
-    /// A turn has ended, or blobs are in the index.
+    /// Notified when a key's lock is released, or when blobs have been added to the index.
     freed: Notify,
-    /// When an upload last moved bytes.
+    /// The time at which an upload last transferred bytes.
     pub(crate) progress: Progress,
 }
 
-/// The right to change a key, until it is dropped.
+/// An exclusive lock on a key, which is released on drop.
 pub(crate) struct Turn {
     backlog: Arc<Backlog>,
     key: ObjectKey,
 }
 
-/// What somebody who has the turn of a key does to it.
+/// The change that the holder of a key's lock is making.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Change {
     Put,
-    /// Nothing of the key goes into the index meanwhile.
+    /// While a key is being deleted, none of its contents is added to the index.
     Delete,
 }
 
-/// Blobs on their way into the index, until it is dropped. Nobody deletes them meanwhile: the index would
-/// have them again.
+/// A guard for blobs that are being added to the index. Deletes of these keys wait until it is
+/// dropped, because the index would otherwise restore the deleted blobs.
 pub(crate) struct Settling<'a> {
     backlog: &'a Backlog,
     pub(crate) blobs: Vec<(ObjectKey, Stored)>,
@@ -62,21 +63,21 @@ pub(crate) struct Settling<'a> {
 #[derive(Default)]
 struct State {
     blobs: BTreeMap<ObjectKey, Waiting>,
-    /// In the order in which they came; some may be gone or replaced.
+    /// The blobs to upload, in order of arrival. Some may since have been deleted or replaced.
     queue: VecDeque<(ObjectKey, Stored)>,
     queued_bytes: u64,
-    /// With so many bytes in the queue the next pack goes at once.
+    /// The number of queued bytes at which the next pack is uploaded immediately.
     enough_bytes: u64,
-    /// When the first one came since the queue was empty, and the last.
+    /// The times of the first and the last arrival since the queue was last empty.
     came: Option<(Instant, Instant)>,
-    /// Somebody waits for what is in the queue.
+    /// Whether a caller is waiting for a queued blob to be uploaded.
     hurry: bool,
     bytes: u64,
-    /// Keys that wait and leave no room for a name nearby.
+    /// The keys in the backlog that are too long to be part of a name in the local cache.
     nameless: HashSet<ObjectKey>,
-    /// Keys that somebody changes.
+    /// The keys that are locked.
     taken: HashMap<ObjectKey, Change>,
-    /// Keys that are on their way into the index.
+    /// The keys that are being added to the index.
     settling: HashSet<ObjectKey>,
 }
 
@@ -101,13 +102,13 @@ impl Backlog {
         state.blobs.get(key).map(|waiting| waiting.stored)
     }
 
-    /// How many blobs wait, and their bytes.
+    /// Returns the number and total size of the blobs in the backlog.
     pub(crate) fn size(&self) -> (usize, u64) {
         let state = self.state.lock();
         (state.blobs.len(), state.bytes)
     }
 
-    /// Up to `limit` blobs in the order of their keys.
+    /// Returns up to `limit` blobs, in key order.
     pub(crate) fn list(
         &self,
         prefix: &str,
@@ -125,7 +126,8 @@ impl Backlog {
         blobs.take(limit).collect()
     }
 
-    /// Lets a blob wait; answers the one that did in its place.
+    /// Adds a blob to the backlog, and returns the pending content of the same key that it
+    /// replaces.
     pub(crate) fn add(&self, key: &ObjectKey, stored: Stored) -> Option<Stored> {
         let mut state = self.state.lock();
         let is_first = state.came.is_none();
@@ -139,13 +141,14 @@ impl Backlog {
     }
 
     pub(crate) fn remove(&self, key: &ObjectKey) {
-        // Who waited for it finds that it is gone.
+        // Dropping the senders notifies the waiters that the blob was deleted.
         self.state.lock().remove(key);
         self.gone.notify_waiters();
     }
 
-    /// Tells when the far store has what this key has by then, and ends without a word if that was
-    /// deleted; none if it doesn't wait.
+    /// Requests an immediate upload of a key. The receiver completes when the remote store has the
+    /// key's latest content, and is closed if the key is deleted first. Returns `None` if the key
+    /// is not in the backlog.
     pub(crate) fn ask(&self, key: &ObjectKey) -> Option<oneshot::Receiver<()>> {
         let mut state = self.state.lock();
         let asked = state.blobs.get_mut(key)?.ask();
@@ -155,7 +158,7 @@ impl Backlog {
         Some(asked)
     }
 
-    /// The same of all keys.
+    /// Requests an immediate upload of all keys in the backlog.
     pub(crate) fn ask_all(&self) -> Vec<oneshot::Receiver<()>> {
         let mut state = self.state.lock();
         let asked: Vec<_> = state.blobs.values_mut().map(Waiting::ask).collect();
@@ -165,33 +168,34 @@ impl Backlog {
         asked
     }
 
-    /// The same of those that no later start would find nearby.
+    /// Requests an immediate upload of the keys that could not be recovered from the local cache
+    /// after a restart.
     pub(crate) fn ask_nameless(&self) -> Vec<oneshot::Receiver<()>> {
         let nameless: Vec<_> = self.state.lock().nameless.iter().cloned().collect();
         nameless.iter().filter_map(|key| self.ask(key)).collect()
     }
 
-    /// Waits until there is room for more; says whether there is.
+    /// Waits until the backlog is below its size limit. Returns false on timeout.
     pub(crate) async fn has_room(&self, config: &TieredConfig) -> bool {
         let enough = |state: &mut State| (state.bytes < config.waiting_bytes_max).then_some(());
         let room = self.until(&self.gone, enough);
         self.progress.timeout(config.patience, room).await.is_some()
     }
 
-    /// Waits until nobody else changes this key.
+    /// Waits for the lock on a key.
     pub(crate) async fn turn(self: &Arc<Self>, key: &ObjectKey) -> Turn {
         let free = |state: &mut State| state.begin(key, Change::Put).then_some(());
         self.until(&self.freed, free).await;
         self.turn_of(key)
     }
 
-    /// The same without waiting.
+    /// Takes the lock on a key if it is free.
     pub(crate) fn turn_at_once(self: &Arc<Self>, key: &ObjectKey) -> Option<Turn> {
         let free = self.state.lock().begin(key, Change::Put);
         free.then(|| self.turn_of(key))
     }
 
-    /// Waits also until nothing of this key is on its way into the index.
+    /// Waits for the lock on a key, and also until the key is not being added to the index.
     pub(crate) async fn turn_to_delete(self: &Arc<Self>, key: &ObjectKey) -> Turn {
         let free = |state: &mut State| {
             let idle = !state.settling.contains(key);
@@ -227,7 +231,7 @@ impl Backlog {
         }
     }
 
-    /// What goes into the next pack, once that is worth it.
+    /// Waits until a pack is due, and returns the blobs for it.
     pub(crate) async fn next(&self, config: &TieredConfig) -> Vec<(ObjectKey, Stored)> {
         loop {
             let due = |state: &mut State| state.came.map(|came| config.due(came));
@@ -237,7 +241,7 @@ impl Backlog {
             let has_enough = tokio::time::timeout_at(due_at, enough).await.is_ok();
             let mut state = self.state.lock();
             if !has_enough && due(&mut state).is_some_and(|due| due > due_at) {
-                // More came meanwhile.
+                // More blobs have arrived, which postponed the deadline.
                 continue;
             }
             let blobs = state.take(config.pack_bytes);
@@ -247,7 +251,8 @@ impl Backlog {
         }
     }
 
-    /// Those of the blobs that still wait go into the index, but for what somebody is deleting.
+    /// Marks blobs as being added to the index. Skips those that have left the backlog or are being
+    /// deleted.
     pub(crate) fn begin_to_settle(&self, blobs: &[(ObjectKey, Stored)]) -> Settling<'_> {
         let mut state = self.state.lock();
         let mut settling = Vec::new();
@@ -268,7 +273,7 @@ impl Backlog {
         self.state.lock().waits(key, number)
     }
 
-    /// Notes that blobs are in the index; answers those that waited until then.
+    /// Records that blobs are in the index, and returns those that were still in the backlog.
     pub(crate) fn settle(&self, blobs: &[(ObjectKey, Stored)]) -> Vec<(ObjectKey, Stored)> {
         let mut state = self.state.lock();
         let mut settled = Vec::new();
@@ -327,7 +332,7 @@ impl State {
         waiting.is_some_and(|waiting| waiting.stored.number == number)
     }
 
-    /// Says whether nobody else changes it.
+    /// Locks a key if it is free, and returns whether it was.
     fn begin(&mut self, key: &ObjectKey, change: Change) -> bool {
         let is_free = !self.taken.contains_key(key);
         if is_free {
@@ -343,7 +348,7 @@ impl State {
         self.queue.push_back((key, stored));
     }
 
-    /// After a delete that failed, an upload may have left the key out.
+    /// Queues a key again after a failed delete, during which an upload may have skipped it.
     fn queue_again(&mut self, key: &ObjectKey) {
         if let Some(waiting) = self.blobs.get(key)
             && !self.queue.iter().any(|(queued, _)| queued == key)
@@ -357,7 +362,7 @@ impl State {
         self.bytes += stored.size;
         self.enqueue(key.clone(), stored);
         let earlier = replaced.as_ref().map(|replaced| replaced.stored);
-        // An earlier content counts as stored only once a later one is.
+        // The waiters for a replaced content now wait for the upload of the new content.
         let told = replaced.map_or_else(Vec::new, |replaced| replaced.told);
         self.hurry |= !told.is_empty();
         if !has_name(&key) {

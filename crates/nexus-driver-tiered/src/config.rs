@@ -1,66 +1,74 @@
-//! Settings.
+//! The configuration of the tiered store.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Which store has to have a blob before its put is acknowledged as durable.
+/// The store that must have a blob before its put is acknowledged as durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acknowledge {
-    /// The far one: a machine that is lost takes no acknowledged blob with it.
+    /// The remote store. No acknowledged blob is lost if this machine is lost.
     #[default]
     Far,
-    /// The near one: as quick as the disk of this machine. What has not been uploaded is lost with
-    /// the machine.
+    /// The local cache. Puts are as fast as the local disk, but blobs that have not been uploaded
+    /// are lost if this machine is lost.
     Near,
 }
 
-/// How much is kept nearby, and how blobs go far away. [`TieredConfig::default`] has the usual values.
+/// The settings for the local cache and for uploads to the remote store. [`TieredConfig::default`]
+/// provides the default values.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TieredConfig {
-    /// Who acknowledges.
+    /// The store that must have a blob before its put is acknowledged as durable.
     pub acknowledge: Acknowledge,
-    /// Most bytes of blobs that are kept nearby although they are far away, too.
+    /// The maximum total size of the uploaded blobs that are kept in the local cache.
     pub kept_bytes_max: u64,
-    /// Most bytes of blobs that wait for their upload. Beyond it, puts wait.
+    /// The maximum total size of the blobs that are waiting for upload. Above it, puts wait.
     pub waiting_bytes_max: u64,
-    /// How long a put waits for the far store, while no upload makes progress, before it fails.
+    /// How long a put waits for the remote store while no upload makes progress. The put then
+    /// fails.
     pub patience: Duration,
-    /// A pack is closed when it has so many bytes. Larger blobs have one of their own.
+    /// The target size of a pack. A larger blob gets its own pack.
     pub pack_bytes: u64,
-    /// Blobs that nobody waits for go to the far store once nothing was stored for so long: uploads take the
-    /// processor and the disk from who writes.
+    /// Blobs that no caller is waiting for are uploaded after this long without a put. The delay
+    /// keeps uploads from competing with writers for processor and disk time.
     pub linger: Duration,
-    /// Or once the first of them has waited so long.
+    /// The longest time that the oldest queued blob waits for a pause in the puts.
     pub linger_max: Duration,
-    /// Or once so many bytes wait, with [`Acknowledge::Near`]. With [`Acknowledge::Far`] it is as soon as they
-    /// fill a pack, for somebody will wait.
+    /// With [`Acknowledge::Near`], uploads also start as soon as this many bytes are queued. With
+    /// [`Acknowledge::Far`], they start as soon as the blobs fill a pack, because a caller will
+    /// wait for them.
     pub resting_bytes_max: u64,
-    /// Most uploads at a time.
+    /// The maximum number of concurrent uploads.
     pub uploads_max: usize,
-    /// How long an upload that failed waits before the next attempt. Each further one waits twice as
-    /// long, up to thirty times this.
+    /// The pause before the first retry of a failed upload. It doubles with each retry, up to
+    /// thirty times this value.
     pub pause: Duration,
-    /// How often packs are looked through for those that hardly anything of is in use.
+    /// The interval between sweeps, which delete unused packs and repack those that are mostly
+    /// unused.
     pub sweep_every: Duration,
-    /// Takes over what another node, which is gone for good, stored in the far store.
+    /// Whether to take over a remote store that another node owned. Use this only if that node is
+    /// permanently gone.
     pub adopt: bool,
-    /// Whether adopted blobs are protected: they can be read, but are neither listed nor deleted, because
-    /// metadata that this node lacks may refer to them. One start with false ends the protection.
+    /// Whether adopted blobs are protected. Protected blobs can be read, but are neither listed nor
+    /// deleted, because metadata that this node lacks may refer to them. Starting once with `false`
+    /// ends the protection.
     pub keep_adopted: bool,
-    /// The metadata that refers to the stored blobs is missing, so all of them count as adopted.
+    /// Whether the metadata that refers to the stored blobs is missing. If so, all of the blobs
+    /// count as adopted.
     pub lacks_metadata: bool,
-    /// Reads the far store without owning it, and refuses changes. The store needs a near store and an index
-    /// that are used for nothing else.
+    /// Whether to read the remote store without owning it, and reject all changes. The store then
+    /// needs a local cache and an index that are used for nothing else.
     pub read_only: bool,
-    /// What tells the index from a copy of it, such as the inode of its file. After an unclean stop, only an
-    /// index with the same identity still owns the far store.
+    /// A value that distinguishes the index from a copy of it, such as the inode number of its
+    /// file. After an unclean shutdown, only an index with the same identity still owns the remote
+    /// store.
     pub identity: String,
 }
 
 impl TieredConfig {
-    /// So many bytes go to the far store at once.
+    /// Returns the number of queued bytes at which an upload starts immediately.
     pub(crate) fn enough_bytes(&self) -> u64 {
         match self.acknowledge {
             Acknowledge::Near => self.resting_bytes_max,
@@ -68,7 +76,7 @@ impl TieredConfig {
         }
     }
 
-    /// When blobs go at the latest, of which the first and the last came then.
+    /// Returns the deadline for uploading the queue, given the times of its first and last arrival.
     pub(crate) fn due(&self, (first, last): (Instant, Instant)) -> Instant {
         (last + self.linger).min(first + self.linger_max)
     }

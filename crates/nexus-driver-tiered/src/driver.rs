@@ -1,4 +1,4 @@
-//! The store.
+//! [`TieredStore`], the public interface of the tiered store, and the state that its tasks share.
 
 use std::fs::File;
 use std::ops::Range;
@@ -25,31 +25,32 @@ use crate::nearby::{Nearby, Removals, has_name};
 use crate::owner::{self, Survey, Verdict};
 use crate::{sweeper, uploads};
 
-/// Blobs in packs of a far store, and those in use nearby.
+/// An object store that keeps blobs in packs in a remote store, and recently used blobs in a local
+/// cache.
 pub struct TieredStore {
     core: Arc<Core>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// What a store did since it was opened, and how much is nearby.
+/// The store's activity since it was opened, and the contents of its local cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TieredStats {
-    /// Blobs that wait for their upload.
+    /// The number of blobs that are waiting for upload.
     pub waiting_blobs: u64,
-    /// Their bytes.
+    /// The total size of the blobs that are waiting for upload.
     pub waiting_bytes: u64,
-    /// Bytes of blobs that are far away and kept nearby, too.
+    /// The total size of the uploaded blobs that are also in the local cache.
     pub kept_bytes: u64,
-    /// Packs that were uploaded.
+    /// The number of packs uploaded.
     pub packs: u64,
-    /// Their bytes.
+    /// The total size of the packs uploaded.
     pub packs_bytes: u64,
-    /// Reads that were answered from nearby.
+    /// The number of reads served from the local cache.
     pub near_reads: u64,
-    /// Reads that went to the far store.
+    /// The number of reads served from the remote store.
     pub far_reads: u64,
-    /// Bytes of adopted packs that are [protected](TieredConfig::keep_adopted).
+    /// The total size of the adopted packs that are [protected](TieredConfig::keep_adopted).
     pub protected_bytes: u64,
 }
 
@@ -63,10 +64,10 @@ pub(crate) struct Core {
     pub(crate) backlog: Arc<Backlog>,
     pub(crate) nearby: Nearby,
     pub(crate) removals: Arc<Removals>,
-    /// What is nearby and should not, and could not be deleted yet.
+    /// The names of obsolete blobs in the local cache whose deletion failed and must be retried.
     pub(crate) leftovers: Mutex<Vec<ObjectKey>>,
     pub(crate) uploads: Arc<Semaphore>,
-    /// Whoever notes a pack in the index.
+    /// Held while a pack is added to the index.
     pub(crate) settling: tokio::sync::Mutex<()>,
     pub(crate) counters: Counters,
     pub(crate) numbers: AtomicU64,
@@ -98,13 +99,13 @@ impl Counters {
 
 #[compile_once]
 impl TieredStore {
-    /// Opens the store. `near` and `rows` belong to it alone; in `far` it touches only `packs/`,
-    /// `owners/` and `nexus-store`.
+    /// Opens the store. `near` is the local cache and `rows` holds the index; nothing else may use
+    /// them. In the remote store, `far`, it uses only `packs/`, `owners/` and `nexus-store`.
     ///
     /// # Errors
     ///
-    /// `Conflict` if another node owns `far` or `rows` are a stale copy, `Corrupt` if `far` has not what
-    /// this one stored there; whatever the three answer.
+    /// Returns `Conflict` if another node owns `far` or if `rows` is a stale copy, `Corrupt` if
+    /// `far` lacks the data that this node stored there, and any error of the three stores.
     pub async fn open(
         near: Arc<dyn ObjectStore>,
         far: Arc<dyn ObjectStore>,
@@ -142,11 +143,11 @@ impl TieredStore {
         Ok(Self { core, tasks })
     }
 
-    /// Whether the index in `rows` owns `far`. Changes neither.
+    /// Returns whether the index in `rows` owns the remote store `far`. Neither is modified.
     ///
     /// # Errors
     ///
-    /// Whatever the two answer.
+    /// Returns any error of the two stores.
     pub async fn owns(
         far: &dyn ObjectStore,
         rows: Arc<dyn Metastore>,
@@ -156,11 +157,14 @@ impl TieredStore {
         Ok(matches!(survey.verdict, Verdict::Own))
     }
 
-    /// Deletes every object in `far`, also those that no store wrote. No store may be open on it.
+    /// Deletes every object in `far`, including those that no tiered store wrote. No store may be
+    /// open on `far`.
     ///
     /// # Errors
     ///
-    /// `Conflict` if another index than that in `rows` owns it, unless `config` adopts; whatever the two answer.
+    /// Returns `Conflict` if an index other than the one in `rows` owns `far` and
+    /// [`TieredConfig::adopt`] is not set, `Unsupported` if `config` is read-only, and any error of
+    /// the two stores.
     pub async fn erase(
         far: &dyn ObjectStore,
         rows: Arc<dyn Metastore>,
@@ -173,20 +177,22 @@ impl TieredStore {
         }
     }
 
-    /// Asks the far store whether this store still owns it.
+    /// Checks in the remote store that this store is still its owner.
     ///
     /// # Errors
     ///
-    /// `Conflict` if another has taken it over, `Unsupported` if this one is read-only; whatever it answers.
+    /// Returns `Conflict` if another node has taken over the remote store, `Unsupported` if this
+    /// store is read-only, and any error of the remote store.
     pub async fn check_owner(&self) -> Result<()> {
         self.core.check_owner().await
     }
 
-    /// The same, but it asks the far store only if the last check found another owner.
+    /// Checks ownership like [`check_owner`](Self::check_owner), but only if the last check found
+    /// another owner.
     ///
     /// # Errors
     ///
-    /// As [`check_owner`](Self::check_owner).
+    /// Returns the same errors as [`check_owner`](Self::check_owner).
     pub async fn check_not_superseded(&self) -> Result<()> {
         let is_superseded = *self.core.tenure.is_superseded.borrow();
         match is_superseded {
@@ -195,16 +201,17 @@ impl TieredStore {
         }
     }
 
-    /// Waits until the far store has every blob that was put before, whoever [acknowledges](Acknowledge).
+    /// Waits until the remote store has every blob that was put earlier, regardless of the
+    /// [`Acknowledge`] setting.
     ///
     /// # Errors
     ///
-    /// `Unavailable` if that takes longer than [`TieredConfig::patience`].
+    /// Returns `Unavailable` if no upload makes progress for [`TieredConfig::patience`].
     pub async fn upload_all(&self) -> Result<()> {
         self.core.uploaded(self.core.backlog.ask_all()).await
     }
 
-    /// What the store did so far.
+    /// Returns the store's counters and current sizes.
     #[must_use]
     pub fn stats(&self) -> TieredStats {
         let (blobs, bytes) = self.core.backlog.size();
@@ -222,16 +229,16 @@ impl TieredStore {
         }
     }
 
-    /// Makes everything durable that was acknowledged, and stops. What still waits for its upload waits
-    /// for the next start.
+    /// Makes all acknowledged changes durable and stops the store. Blobs that are still waiting for
+    /// upload are uploaded after the next start.
     ///
     /// # Errors
     ///
-    /// Those of the stores.
+    /// Returns any error of the underlying stores.
     pub async fn close(&self) -> Result<()> {
         let uploads = &self.core.uploads;
         let all = u32::try_from(self.core.config.uploads_max.max(1)).unwrap_or(u32::MAX);
-        // Those under way may end, which they never do after a takeover.
+        // Let the uploads in progress finish, except after a takeover, when they never will.
         let idle = tokio::time::timeout(self.core.config.patience, uploads.acquire_many(all));
         let mut is_superseded = self.core.tenure.is_superseded.subscribe();
         tokio::select! {
@@ -265,7 +272,7 @@ impl Core {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether a blob that waits is safe only once it is uploaded.
+    /// Returns whether a blob in the backlog counts as durable only after it is uploaded.
     pub(crate) fn needs_upload(&self, key: &ObjectKey) -> bool {
         self.config.acknowledge == Acknowledge::Far || !has_name(key)
     }
@@ -330,7 +337,7 @@ impl ObjectStore for TieredStore {
         let wanted = limit.saturating_add(1);
         let mut blobs = self.core.backlog.list(prefix, after, wanted);
         blobs.extend(self.core.list_packed(prefix, after, wanted).await?);
-        // Of a key in both, the one that waits is the later, and comes first.
+        // If a key is in both lists, the backlog's entry is newer. The stable sort keeps it first.
         blobs.sort_by(|(one, _), (other, _)| one.cmp(other));
         blobs.dedup_by(|(one, _), (other, _)| one == other);
         let more = blobs.len() > limit;

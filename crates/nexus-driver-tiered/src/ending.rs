@@ -1,4 +1,4 @@
-//! Work that ends by itself when its caller gives up.
+//! A future wrapper that runs work to completion even if its caller is cancelled.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -7,8 +7,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 
-/// Work that is done where its caller is: a task of its own would cost each put a way through another
-/// thread. Only what is left when the caller gives up becomes one.
+/// Polls the work in the caller's task, because spawning it would cost each put a switch to another
+/// thread. The remaining work is spawned only if the caller drops this future.
 pub(crate) struct ToItsEnd<T: Send + 'static>(Option<BoxFuture<'static, T>>);
 
 impl<T: Send + 'static> ToItsEnd<T> {
@@ -21,8 +21,11 @@ impl<T: Send + 'static> Future for ToItsEnd<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        // Taken out, so that work that panics is not gone on with.
-        let mut work = self.0.take().expect("nobody asks again after the end");
+        // Take the future out, so that it is not resumed on drop if it panics.
+        let mut work = self
+            .0
+            .take()
+            .expect("the future is not polled after it has completed");
         let polled = work.poll_unpin(context);
         if polled.is_pending() {
             self.0 = Some(work);
@@ -33,7 +36,7 @@ impl<T: Send + 'static> Future for ToItsEnd<T> {
 
 impl<T: Send + 'static> Drop for ToItsEnd<T> {
     fn drop(&mut self) {
-        // Without a runtime the process ends, or the store does.
+        // If there is no runtime, the process or the store is shutting down.
         if let (Some(rest), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
             runtime.spawn(rest);
         }

@@ -1,15 +1,17 @@
-//! What is told of trouble.
+//! The errors that the tiered store returns.
 
 use std::time::Duration;
 
 use nexus_kernel::{Error, ObjectKey};
 
-const WAYS_ON: &str = "start the newest data folder instead, or read this one with --set \
-    read_only=true. If the other node is gone for good, start once with --set object_adopt=true";
+const WAYS_ON: &str = "start the node on the newest data folder instead, or open this folder with --set \
+     read_only=true. If the other node is permanently gone, start once with --set \
+     object_adopt=true";
 
 pub(crate) fn damaged(what: &'static str) -> Error {
     Error::corrupt(
-        "a pack of the far store is damaged; restore it there, from a version or a backup",
+        "a pack in the bucket is damaged; restore the pack from an earlier object version \
+         or a backup",
     )
     .with("problem", what)
 }
@@ -18,18 +20,20 @@ pub(crate) fn missing(key: &ObjectKey) -> Error {
     Error::not_found("no such blob; check the key").with("key", key)
 }
 
-/// Of a put that found no room to wait in.
+/// Returns the error for a put that timed out waiting for space in the backlog.
 pub(crate) fn falls_behind(waited: Duration) -> Error {
     Error::unavailable(
-        "the far store takes nothing, and too much waits for it; check that it can be reached",
+        "uploads to the bucket are failing and the backlog is full; check that the bucket \
+         is reachable",
     )
     .with("waited", format_args!("{} s", waited.as_secs()))
 }
 
-/// Of a put whose upload did not end in time. It goes on.
+/// Returns the error for a put whose upload timed out. The upload continues in the background.
 pub(crate) fn not_uploaded(waited: Duration) -> Error {
     Error::unavailable(
-        "the far store has not taken this yet; check that it can be reached, then try again",
+        "the upload to the bucket has not finished; check that the bucket is reachable, \
+         then try again",
     )
     .with("waited", format_args!("{} s", waited.as_secs()))
     .outcome_unknown()
@@ -37,16 +41,17 @@ pub(crate) fn not_uploaded(waited: Duration) -> Error {
 
 pub(crate) fn moved_wrong(key: &ObjectKey) -> Error {
     Error::corrupt(
-        "the new store gives back something else than it got; look into that store first",
+        "a blob read back from the new store differs from the original; check the new \
+         store before continuing the move",
     )
     .with("key", key)
 }
 
 pub(crate) fn of_another() -> Error {
     Error::conflict(
-        "this bucket prefix has the contents of another node, and this data folder lacks their \
-         metadata; choose another prefix, or restore that node's backup. If that node is gone for \
-         good, start once with --set object_adopt=true",
+        "this bucket prefix holds the contents of another node, and this data folder \
+         lacks their metadata; choose another prefix, or restore that node's backup. If \
+         that node is permanently gone, start once with --set object_adopt=true",
     )
 }
 
@@ -65,8 +70,8 @@ pub(crate) fn copied_while_running() -> Error {
 
 pub(crate) fn superseded() -> Error {
     Error::conflict(
-        "another node has taken over this node's bucket prefix, or the owner record was deleted; \
-         stop this node, and use the other one",
+        "another node has taken over this node's bucket prefix, or the owner record was \
+         deleted; stop this node and use the other node",
     )
 }
 
@@ -76,6 +81,7 @@ pub(crate) fn read_only() -> Error {
 
 pub(crate) fn emptied() -> Error {
     Error::corrupt(
-        "the far store has nothing of what this node stored there; check its address and prefix",
+        "the bucket has none of the data that this node stored there; check the bucket's \
+         URL and prefix",
     )
 }

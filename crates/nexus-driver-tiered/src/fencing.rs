@@ -1,4 +1,4 @@
-//! Keeps an open store from changing a far store that it no longer owns.
+//! Fencing, which prevents an open store from changing a remote store that it no longer owns.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,28 +11,28 @@ use crate::error::read_only;
 use crate::owner::Record;
 use crate::pack::PackId;
 
-/// How long a stop waits for the far store to take a new owner record.
+/// How long a shutdown waits for the remote store to accept the final owner record.
 const STOP_WITHIN: Duration = Duration::from_secs(5);
 
-/// What an open store holds of the far store.
+/// An open store's ownership of the remote store.
 #[derive(Default)]
 pub(crate) struct Tenure {
-    /// The record that names this store as the owner. None if it is read-only.
+    /// The record that names this store as the owner, or `None` if the store is read-only.
     pub(crate) record: parking_lot::Mutex<Option<Record>>,
-    /// The token of the record that a clean stop writes.
+    /// The token of the record that a clean shutdown writes.
     pub(crate) last_token: u128,
-    /// The numbers of the packs that nothing is deleted from.
+    /// The numbers of the packs that are protected from deletion.
     pub(crate) protected: Range<u64>,
-    /// The bytes in those packs.
+    /// The total size of the protected packs.
     pub(crate) protected_bytes: u64,
     /// Whether the last check found another owner.
     pub(crate) is_superseded: watch::Sender<bool>,
-    /// The highest pack number that the index has announced.
+    /// The highest pack number that has been announced in the index.
     pub(crate) announced: Mutex<u64>,
 }
 
 impl Core {
-    /// Asks the far store whether this store still owns it.
+    /// Checks in the remote store that this store is still its owner.
     pub(crate) async fn check_owner(&self) -> Result<()> {
         let record = self.tenure.record.lock().clone().ok_or_else(read_only)?;
         let checked = record.check(&*self.far).await;
@@ -47,7 +47,8 @@ impl Core {
         checked
     }
 
-    /// The same, but it asks only if the last check failed: a rival may have withdrawn since.
+    /// Checks that the store may be written to. Queries the remote store only if the last check
+    /// failed, because a competing node may have withdrawn since.
     pub(crate) async fn check_writable(&self) -> Result<()> {
         let is_superseded = *self.tenure.is_superseded.borrow();
         match is_superseded || self.config.read_only {
@@ -56,8 +57,8 @@ impl Core {
         }
     }
 
-    /// Notes durably that a pack is about to be uploaded. A pack beyond those announced proves at a later start
-    /// that the index is a stale copy.
+    /// Durably records that a pack is about to be uploaded. If a later start finds a pack with a
+    /// higher number than any announced, the index is a stale copy.
     pub(crate) async fn announce(&self, pack: PackId) -> Result<()> {
         let mut announced = self.tenure.announced.lock().await;
         if pack.0 > *announced {
@@ -72,7 +73,8 @@ impl Core {
         self.tenure.protected.contains(&pack.0)
     }
 
-    /// Writes a last owner record, which makes the copies stale that were taken while the store was open.
+    /// Writes a final owner record, which invalidates the copies of the index that were taken while
+    /// the store was open.
     pub(crate) async fn end_tenure(&self) -> Result<()> {
         let Some(held) = self.tenure.record.lock().clone() else {
             return Ok(());
@@ -90,8 +92,10 @@ impl Core {
         };
         match tokio::time::timeout(STOP_WITHIN, renewal).await {
             Ok(Ok(())) => *self.tenure.record.lock() = Some(last),
-            Ok(Err(failure)) => tracing::warn!(%failure, "the owner record was not renewed"),
-            Err(_) => tracing::warn!("the owner record was not renewed: the bucket is too slow"),
+            Ok(Err(failure)) => tracing::warn!(%failure, "could not write the final owner record"),
+            Err(_) => tracing::warn!(
+                "could not write the final owner record: the bucket did not respond in time"
+            ),
         }
         Ok(())
     }

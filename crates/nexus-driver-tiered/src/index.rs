@@ -1,22 +1,22 @@
-//! Which blob is in which pack.
+//! The index, which records in a metastore which pack holds each blob.
 //!
-//! | row | value |
+//! | row key | value |
 //! | --- | --- |
-//! | `b` + key | where the blob is: [`Place`] |
-//! | `p` + number of a pack | a [`PackState`] and the bytes of its blobs |
-//! | `l` + number of a pack | how many of these are in use: a counter |
+//! | `b` + blob key | the blob's [`Place`] |
+//! | `p` + pack number | the pack's [`PackState`] and the total size of its blobs |
+//! | `l` + pack number | a counter of the pack's bytes that are in use |
 //!
-//! Each blob counts for one byte more than it has, so that those without any count, too.
+//! Each blob counts as one byte more than its size, so that empty blobs also count as in use.
 //!
-//! | row | value |
+//! | row key | value |
 //! | --- | --- |
-//! | `w` | its [`Ownership`] of the far store, as JSON |
+//! | `w` | the index's [`Ownership`] of the remote store, as JSON |
 //! | `h` | the highest number of a pack whose upload may have begun |
-//! | `r` | the number of the last run |
-//! | `o`, `c` | the id that versions without owner records marked the far store with, or were about to |
+//! | `r` | the generation of the store's last start |
+//! | `o`, `c` | the id with which a Nexus version without owner records marked the remote store, or was about to mark it |
 //!
-//! Rows are committed without a flush; who needs them durable calls [`sync`](Index::sync). Nobody relies on
-//! a pack before its rows are.
+//! Rows are committed without a flush, and callers that need them durable call
+//! [`sync`](Index::sync). Nothing depends on a pack until its rows are durable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,13 +42,13 @@ const PAGE: usize = 5_000;
 
 pub(crate) struct Index {
     rows: Arc<dyn Metastore>,
-    /// How many blobs were removed.
+    /// The number of blobs that have been removed.
     removed: AtomicU64,
-    /// How many of them no crash brings back.
+    /// The number of removals that are durable.
     removed_for_good: AtomicU64,
 }
 
-/// Where a blob is.
+/// The location of a blob in a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) pack: PackId,
@@ -60,11 +60,11 @@ pub(crate) struct Place {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PackState {
-    /// It is there, and does not tell what is in it.
+    /// The pack exists, but its table of contents cannot be read.
     Unreadable,
-    /// It is there.
+    /// The pack exists and is intact.
     Whole,
-    /// Nobody was told that it is there, and what it has is or will be in others.
+    /// The pack's upload was never acknowledged. Its blobs are, or will be, in other packs.
     GivenUp,
 }
 
@@ -104,10 +104,10 @@ impl Place {
     fn decode(bytes: &[u8]) -> Result<Self> {
         let (numbers, rest) = bytes.as_chunks::<8>();
         let [pack, number, offset, size, modified] = numbers else {
-            return Err(damaged("a row of its index"));
+            return Err(damaged("invalid row in the pack index"));
         };
         if !rest.is_empty() {
-            return Err(damaged("a row of its index"));
+            return Err(damaged("invalid row in the pack index"));
         }
         Ok(Self {
             pack: PackId(u64::from_be_bytes(*pack)),
@@ -130,7 +130,7 @@ fn pack_row(kind: u8, pack: PackId) -> Bytes {
 fn number(bytes: &[u8]) -> Result<u64> {
     let bytes = bytes
         .try_into()
-        .map_err(|_| damaged("a row of its index"))?;
+        .map_err(|_| damaged("invalid row in the pack index"))?;
     Ok(u64::from_be_bytes(bytes))
 }
 
@@ -147,7 +147,7 @@ impl Index {
         Ok(self.find_row(key).await?.map(|(place, _)| place))
     }
 
-    /// Where blobs are, in the order of `keys`.
+    /// Returns the locations of blobs, in the order of `keys`.
     pub(crate) async fn find_many(
         &self,
         keys: impl Iterator<Item = &str>,
@@ -169,7 +169,7 @@ impl Index {
         Ok(Some((Place::decode(&value.bytes)?, value.revision)))
     }
 
-    /// Blobs in the order of their keys, at most `limit`.
+    /// Returns up to `limit` blobs, in key order.
     pub(crate) async fn list(
         &self,
         prefix: &str,
@@ -205,11 +205,11 @@ impl Index {
         Ok(rows)
     }
 
-    /// All packs, in the order of their age.
+    /// Returns all packs, oldest first.
     pub(crate) async fn packs(&self) -> Result<Vec<PackRow>> {
         let rows = self.rows(KeyRange::prefix(&b"p"[..]), usize::MAX).await?;
         let pack = |entry: &Entry| {
-            let wrong = || damaged("a row of its index");
+            let wrong = || damaged("invalid row in the pack index");
             let (state, bytes) = entry.value.bytes.split_first().ok_or_else(wrong)?;
             Ok(PackRow {
                 id: PackId(number(&entry.key[1..])?),
@@ -225,7 +225,8 @@ impl Index {
         rows.iter().map(pack).collect()
     }
 
-    /// How many bytes of each pack are in use; 0 says that no blob is.
+    /// Returns the number of bytes in use in each pack. Zero means that none of the pack's blobs is
+    /// in use.
     pub(crate) async fn bytes_in_use(&self) -> Result<Vec<(PackId, u64)>> {
         let rows = self.rows(KeyRange::prefix(&b"l"[..]), usize::MAX).await?;
         let pack = |entry: &Entry| {
@@ -249,7 +250,8 @@ impl Index {
         .await
     }
 
-    /// Notes a pack that is there, and those of its blobs that are in use and in no later pack.
+    /// Records an uploaded pack, and those of its blobs that are in use and have no newer content
+    /// in another pack.
     pub(crate) async fn add_pack(
         &self,
         pack: PackId,
@@ -279,7 +281,7 @@ impl Index {
         self.apply(ops).await
     }
 
-    /// Answers where it was.
+    /// Removes a blob from the index, and returns its former location.
     pub(crate) async fn remove(&self, key: &ObjectKey) -> Result<Option<Place>> {
         loop {
             let Some((place, revision)) = self.find_row(key).await? else {
@@ -302,7 +304,8 @@ impl Index {
         }
     }
 
-    /// What a version without owner records may have marked the far store with.
+    /// Returns the ids with which a Nexus version without owner records may have marked the remote
+    /// store.
     pub(crate) async fn legacy_ids(&self) -> Result<Vec<Bytes>> {
         let keys = [OWNER.into(), CLAIM.into()];
         let rows = self.rows.get_many(&keys, Freshness::Linearizable).await?;
@@ -313,14 +316,16 @@ impl Index {
         let Some(row) = self.rows.get(OWNERSHIP, Freshness::Linearizable).await? else {
             return Ok(Ownership::default());
         };
-        serde_json::from_slice(&row.bytes).map_err(|why| damaged("a row of its index").because(why))
+        serde_json::from_slice(&row.bytes)
+            .map_err(|why| damaged("invalid row in the pack index").because(why))
     }
 
     pub(crate) async fn set_ownership(&self, ownership: &Ownership) -> Result<()> {
         self.apply(vec![set_ownership(ownership)]).await
     }
 
-    /// The last pack whose upload may have begun. None before the first run with an owner record.
+    /// Returns the last pack whose upload may have begun, or `None` before the first start with an
+    /// owner record.
     pub(crate) async fn announced(&self) -> Result<Option<PackId>> {
         let row = self.rows.get(ANNOUNCED, Freshness::Linearizable).await?;
         row.map(|row| number(&row.bytes).map(PackId)).transpose()
@@ -330,14 +335,15 @@ impl Index {
         self.apply(vec![set_number(ANNOUNCED, pack.0)]).await
     }
 
-    /// The number of the last run.
+    /// Returns the generation of the store's last start.
     pub(crate) async fn last_run(&self) -> Result<u32> {
         let last = self.rows.get(RUNS, Freshness::Linearizable).await?;
         let last = last.map_or(Ok(0), |value| number(&value.bytes))?;
-        u32::try_from(last).map_err(|_| damaged("a row of its index"))
+        u32::try_from(last).map_err(|_| damaged("invalid row in the pack index"))
     }
 
-    /// Makes everything before durable, and that this run has begun.
+    /// Records that the store has started with this generation, and makes this and all earlier
+    /// changes durable.
     pub(crate) async fn begin_run(&self, run: u32, ownership: &Ownership) -> Result<()> {
         self.apply(vec![
             set_number(RUNS, run.into()),
@@ -355,7 +361,7 @@ impl Index {
         Ok(())
     }
 
-    /// Makes sure that no crash brings back what was removed.
+    /// Makes all removals durable, so that a crash cannot restore a removed blob.
     pub(crate) async fn sync_removals(&self) -> Result<()> {
         let removed = self.removed.load(Ordering::Acquire);
         match removed > self.removed_for_good.load(Ordering::Acquire) {
@@ -371,7 +377,7 @@ impl Index {
             ..Txn::default()
         };
         let Commit::Applied(_) = self.rows.commit(txn).await? else {
-            unreachable!("there is no guard");
+            unreachable!("the transaction has no guard");
         };
         Ok(())
     }
@@ -392,7 +398,7 @@ fn set_number(row: &'static [u8], number: u64) -> Op {
 }
 
 fn set_ownership(ownership: &Ownership) -> Op {
-    let value = serde_json::to_vec(ownership).expect("it is plain data");
+    let value = serde_json::to_vec(ownership).expect("ownership always serialises");
     Op::Put(OWNERSHIP.into(), value.into())
 }
 

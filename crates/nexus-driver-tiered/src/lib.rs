@@ -1,33 +1,35 @@
-//! Blobs that lie far away, in a bucket, and nearby as long as they are in use.
-//! This crate is meant for users who embed Nexus.
+//! An object store that keeps blobs in a remote bucket, with a local cache. This crate is meant for
+//! users who embed Nexus.
 //!
-//! [`TieredStore`] stands on two other stores, one near and one far, and on a metastore that says
-//! which blob is where. A blob is first written nearby; from there many go to the far store in one
-//! object, a pack. What is read comes from nearby, or from its pack and then stays nearby, within a
-//! bound.
+//! [`TieredStore`] is built on two other object stores, the local cache (`near` in the API) and the
+//! remote store (`far`), and on a metastore that holds the index of blob locations. A blob is first
+//! written to the local cache. Many blobs are then uploaded together as one object, called a pack.
+//! A read is served from the local cache if possible. Otherwise the blob is read from its pack and
+//! added to the cache, which has a size limit.
 //!
-//! | file | what |
+//! | file | contents |
 //! | --- | --- |
-//! | `driver.rs` | the store: the `ObjectStore` trait and its parts |
-//! | `writing.rs`, `reading.rs` | what it does with each part |
-//! | `opening.rs` | what an earlier run left: packs, blobs that wait, blobs that are kept |
-//! | `owner.rs`, `fencing.rs` | which index owns the far store, and the checks of an open store |
-//! | `backlog.rs` | blobs that are nearby only and wait for their pack |
-//! | `uploads.rs` | makes packs of them |
-//! | `pack.rs` | what a pack looks like |
-//! | `index.rs` | which blob is in which pack, in a metastore |
-//! | `nearby.rs` | what contents are called nearby, and which are kept there although they are far away |
-//! | `scrubbing.rs` | replaces every pack that still holds a deleted blob |
-//! | `ending.rs` | work that ends by itself when its caller gives up |
-//! | `sweeper.rs` | takes away packs that are dead, and packs anew those that mostly are |
+//! | `driver.rs` | [`TieredStore`], which implements `ObjectStore` |
+//! | `writing.rs`, `reading.rs` | puts, deletes and reads |
+//! | `opening.rs` | recovery of the packs, the backlog and the cache at start |
+//! | `owner.rs`, `fencing.rs` | ownership of the remote store, and its checks while the store is open |
+//! | `backlog.rs` | the blobs that are waiting for upload |
+//! | `uploads.rs` | the task that uploads the backlog in packs |
+//! | `pack.rs` | the format of a pack |
+//! | `index.rs` | the index of which pack holds each blob |
+//! | `local_cache.rs` | names in the local cache, and eviction |
+//! | `scrubbing.rs` | replacement of every pack that still holds a deleted blob |
+//! | `completion.rs` | work that completes even if its caller is cancelled |
+//! | `sweeper.rs` | deletion of unused packs, and repacking of mostly unused ones |
 //!
-//! [`MovingStore`] (`moving.rs`) is another thing: two stores as one, while what is in the old one moves to
-//! the new one.
+//! [`MovingStore`] (`moving.rs`) is independent of the rest. It presents two stores as one while
+//! the blobs of the old store are moved to the new store.
 //!
-//! **What a crash leaves.** Nobody is told of a pack before the index has it for good. So one that the index
-//! does not know has nothing that counts, also when a bucket completes its upload long after, and the next
-//! start lets it go. A blob that waited is found nearby, and waits again. Packs tell what is in them, for a
-//! node that has no index of them yet.
+//! **Crash recovery.** No put is acknowledged on the basis of a pack until the pack is durably in
+//! the index. A pack that is missing from the index therefore holds no data that is needed, even if
+//! the bucket completes its upload much later, and the next start discards it. Blobs that were
+//! waiting for upload are found in the local cache and queued again. Each pack has its own table of
+//! contents, from which a node without an index can rebuild one.
 #![deny(missing_docs)]
 
 mod backlog;

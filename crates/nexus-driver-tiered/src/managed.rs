@@ -1,4 +1,4 @@
-//! The metrics of a move between stores, and how a node stops it.
+//! The metrics and shutdown of a move between two stores.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ impl Managed for MovingStore {
     fn metrics(&self) -> Vec<Metric> {
         let moved = self.moved();
         metrics! {
-            "objects_moved" = Total(moved.blobs), "Contents that have moved to the new store";
-            "objects_moved_bytes" = Total(moved.bytes), "Their bytes";
+            "objects_moved" = Total(moved.blobs), "Blobs moved to the new store";
+            "objects_moved_bytes" = Total(moved.bytes), "Bytes moved to the new store";
         }
     }
 

@@ -1,4 +1,4 @@
-//! Blobs on their way from one store to another, while they are in use.
+//! Online migration of blobs from one object store to another.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,10 +19,11 @@ use tokio::task::JoinHandle;
 use crate::error::moved_wrong;
 
 const PAGE: usize = 1_000;
-/// So long after trouble the moving goes on.
+/// The pause before the move resumes after a failure.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// Two stores as one: what is new goes to one of them, and what is in the other moves there.
+/// An object store that combines an old store and a new store. New blobs are written to the new
+/// store, and a background task moves the existing blobs there.
 pub struct MovingStore {
     stores: Arc<Stores>,
     moving: JoinHandle<()>,
@@ -31,27 +32,27 @@ pub struct MovingStore {
 struct Stores {
     from: Arc<dyn ObjectStore>,
     to: Arc<dyn ObjectStore>,
-    /// Held by the mover while it has a blob in its hands; shared by those who remove some.
+    /// Held exclusively while a blob is being moved, and shared by deletes.
     moving: RwLock<()>,
     moved: AtomicU64,
     moved_bytes: AtomicU64,
     done: AtomicBool,
 }
 
-/// How far the blobs are.
+/// The progress of a move.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Moved {
-    /// Blobs that were moved since the start.
+    /// The number of blobs moved since the store was started.
     pub blobs: u64,
-    /// Their bytes.
+    /// The total size of the blobs moved.
     pub bytes: u64,
-    /// Whether none is left where they come from.
+    /// Whether the old store is now empty.
     pub all: bool,
 }
 
 impl MovingStore {
-    /// Begins to move what is in `from` to `to`.
+    /// Starts moving the blobs in `from` to `to`.
     #[must_use]
     pub fn start(from: Arc<dyn ObjectStore>, to: Arc<dyn ObjectStore>) -> Self {
         let stores = Arc::new(Stores {
@@ -65,19 +66,20 @@ impl MovingStore {
         let mover = Arc::clone(&stores);
         let moving = tokio::spawn(async move {
             while let Err(failure) = mover.move_all().await {
-                tracing::warn!(%failure, "contents stay where they are for now, and are in use there");
+                tracing::warn!(%failure, "could not move contents to the new store; they are served from the old \
+                     store until a retry succeeds");
                 tokio::time::sleep(PAUSE).await;
             }
             let blobs = mover.moved.load(Ordering::Relaxed);
             tracing::info!(
                 blobs,
-                "all contents are in the new store; the old one is needed no more"
+                "all contents are in the new store; the old store is no longer needed"
             );
         });
         Self { stores, moving }
     }
 
-    /// How far it is.
+    /// Returns the progress of the move.
     #[must_use]
     pub fn moved(&self) -> Moved {
         let stores = &self.stores;
@@ -88,7 +90,7 @@ impl MovingStore {
         }
     }
 
-    /// Stops. What has not moved does so after the next start.
+    /// Stops the move. The remaining blobs are moved after the next start.
     pub fn stop(&self) {
         self.moving.abort();
     }
@@ -118,7 +120,8 @@ impl Stores {
         Ok(())
     }
 
-    /// The blob goes only when the new store has given it back as it was.
+    /// Moves one blob. After copying it, deletes the original only if the copy reads back with the
+    /// same checksum.
     async fn move_one(&self, key: &ObjectKey) -> Result<()> {
         let _alone = self.moving.write().await;
         let blob = match self.from.get(key, None).await {
@@ -143,7 +146,8 @@ impl Stores {
         Ok(())
     }
 
-    /// Asks the new store, then the old one, and the new one again: it may have moved meanwhile.
+    /// Tries the new store, then the old store, and then the new store again, because the blob may
+    /// have moved meanwhile.
     async fn find<T, F>(&self, ask: impl Fn(Arc<dyn ObjectStore>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -195,7 +199,7 @@ impl ObjectStore for MovingStore {
                 }
                 return Ok(PutOutcome::AlreadyExists);
             }
-            // What is replaced has to be in one store only.
+            // Move the blob before replacing it, so that the key is in only one store.
             Ok(_) => stores.move_one(key).await?,
             Err(error) if error.kind() == Kind::NotFound => {}
             Err(error) => return Err(error),
@@ -237,10 +241,12 @@ impl ObjectStore for MovingStore {
         after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<ObjectPage> {
-        // In this order one that moves meanwhile is in one of them, or in both.
+        // List the old store first, so that a blob that moves meanwhile appears in at least one
+        // listing.
         let old = self.stores.from.list(prefix, after, limit).await?;
         let new = self.stores.to.list(prefix, after, limit).await?;
-        // Beyond the end of a page that goes on, others may come first.
+        // Stop at the end of any truncated page, because that store may have further keys that sort
+        // earlier.
         let ends = [&old, &new].into_iter().filter(|page| page.more);
         let end = ends
             .filter_map(|page| page.objects.last())

@@ -1,4 +1,5 @@
-//! Blobs that are far away and kept nearby, too, those read last.
+//! The local cache: the names under which it stores contents, and the eviction of uploaded blobs
+//! that were not read recently.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,9 +11,9 @@ use quick_cache::{DefaultHashBuilder, Lifecycle, Weighter};
 
 use crate::backlog::Stored;
 
-/// Room that a blob takes beside its bytes.
+/// The overhead that is charged for each blob, in addition to its size.
 const BLOB_BYTES: u64 = 512;
-/// From here on the cache itself grows.
+/// The initial capacity of the cache's table, which grows as needed.
 const BLOBS_EXPECTED: usize = 10_000;
 
 pub(crate) struct Nearby(Cache<ObjectKey, Stored, Sizes, DefaultHashBuilder, Evicted>);
@@ -26,7 +27,7 @@ impl Weighter<ObjectKey, Stored> for Sizes {
     }
 }
 
-/// Collects what has to make room.
+/// Collects the entries that an insertion evicts.
 #[derive(Clone)]
 struct Evicted;
 
@@ -61,7 +62,7 @@ impl Nearby {
         self.0.get(key)
     }
 
-    /// Notes one, and answers what has to go for it.
+    /// Records a cached blob, and returns the entries that were evicted to make room.
     pub(crate) fn keep(&self, key: ObjectKey, stored: Stored) -> Vec<(ObjectKey, Stored)> {
         self.0.insert_with_lifecycle(key, stored)
     }
@@ -71,8 +72,9 @@ impl Nearby {
     }
 }
 
-/// Lets the index become durable only after what was removed nearby before: it may no longer have the
-/// later content that makes an earlier one outdated.
+/// A barrier that makes earlier removals from the local cache durable before the index is flushed.
+/// Otherwise a crash could restore an obsolete content after the index has dropped the newer
+/// content that superseded it.
 pub(crate) struct Removals {
     near: Arc<dyn ObjectStore>,
     waiting: AtomicBool,
@@ -86,7 +88,7 @@ impl Removals {
         }
     }
 
-    /// Notes that something was removed.
+    /// Records that a blob was removed from the local cache.
     pub(crate) fn note(&self) {
         self.waiting.store(true, Ordering::Release);
     }
@@ -109,8 +111,8 @@ impl FlushBarrier for Removals {
 }
 
 impl Stored {
-    /// What a content is called nearby. A key that leaves no room for the number is left out; then only
-    /// this process knows which one it is.
+    /// Returns the name of this content in the local cache. If the key is too long to append the
+    /// number, the name omits the key, and only this process knows which key it belongs to.
     pub(crate) fn name(&self, key: &ObjectKey) -> ObjectKey {
         let named = ObjectKey::new(format!("{key}.{:x}", self.number));
         named.unwrap_or_else(|_| unnamed(self.number))
@@ -125,17 +127,19 @@ impl Stored {
     }
 }
 
-/// The name of a content that no later start takes up.
+/// Returns a name without a key. A content with such a name is not recovered after a restart.
 pub(crate) fn unnamed(number: u64) -> ObjectKey {
     ObjectKey::new(format!(".{number:x}")).expect("a number is a legal key")
 }
 
-/// Whether the names of this key's contents tell the key, whatever their numbers.
+/// Returns whether a key is short enough to be part of its contents' names, for any sequence
+/// number.
 pub(crate) fn has_name(key: &ObjectKey) -> bool {
     key.as_str().len() + 17 <= ObjectKey::BYTES_MAX
 }
 
-/// The key and the number behind a name; no key if it had no room.
+/// Parses a name in the local cache into its key and sequence number. The key is `None` if the name
+/// omits it.
 pub(crate) fn parse_name(name: &ObjectKey) -> Option<(Option<ObjectKey>, u64)> {
     let (key, number) = name.as_str().rsplit_once('.')?;
     let number = u64::from_str_radix(number, 16).ok()?;

@@ -1,4 +1,5 @@
-//! What an earlier run left.
+//! Startup of the tiered store: claiming the remote store, and recovering the packs, the backlog
+//! and the local cache.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -44,7 +45,8 @@ impl Core {
         self.take_up_nearby().await
     }
 
-    /// Becomes the owner of the far store. Two owners would each delete what the other stored.
+    /// Claims ownership of the remote store. If there were two owners, each would delete the
+    /// other's packs.
     async fn claim(&self, entropy: &dyn Entropy) -> Result<(Ownership, Record)> {
         let survey = Survey::of(&*self.far, &self.index, &self.config).await?;
         let mut ownership = survey.ownership;
@@ -67,10 +69,11 @@ impl Core {
         Ok((ownership, record))
     }
 
-    /// Brings the index up to date with the packs before `first`, and protects those that other metadata than
-    /// this node's may refer to.
+    /// Updates the index with the packs before `first`, and protects the packs that another node's
+    /// metadata may refer to.
     async fn take_up_packs(&self, ownership: &mut Ownership, first: PackId) -> Result<()> {
-        // After the claim: a previous owner acknowledges nothing that is uploaded later.
+        // List after the claim, because a previous owner acknowledges nothing that it uploads
+        // later.
         let packs = owner::packs(&*self.far, None).await?;
         let own_until = match self.index.announced().await? {
             _ if ownership.is_taking_over => PackId(0),
@@ -98,8 +101,8 @@ impl Core {
         self.read_packs(unread).await
     }
 
-    /// The packs whose tables have to be read. An unknown pack up to `own_until` is an upload of this index
-    /// that was never acknowledged, whenever it arrived, and is given up.
+    /// Returns the packs whose tables must be read. An unknown pack numbered up to `own_until` is
+    /// an unacknowledged upload of this index, whenever it arrived, and is marked as abandoned.
     async fn unread(
         &self,
         packs: &[(PackId, u64)],
@@ -120,8 +123,8 @@ impl Core {
         Ok(unread)
     }
 
-    /// Forgets the blobs of packs that the previous owner deleted. A later put of the same key would otherwise
-    /// be skipped as a duplicate, and lost.
+    /// Removes from the index the blobs in packs that the previous owner deleted. Otherwise a later
+    /// put of the same key would be skipped as a duplicate, and lost.
     async fn forget_vanished(&self, packs: &[(PackId, u64)]) -> Result<()> {
         let present: HashSet<_> = packs.iter().map(|(pack, _)| *pack).collect();
         let mut after = None;
@@ -139,17 +142,18 @@ impl Core {
         }
     }
 
-    /// Adds the blobs of packs to the index, from the packs' own tables.
+    /// Adds the blobs of packs to the index, using each pack's table of contents.
     async fn read_packs(&self, unread: Vec<(PackId, u64)>) -> Result<()> {
         let read = |(pack, size)| async move { (pack, self.read_table(pack, size).await) };
         let mut tables = stream::iter(unread.into_iter().map(read)).buffered(TABLES_AT_A_TIME);
         while let Some((pack, blobs)) = tables.next().await {
             match blobs {
                 Err(failure) if failure.kind() == Kind::Corrupt => {
-                    tracing::error!(%failure, "what only this pack has is lost; it stays for a closer look");
+                    tracing::error!(%failure, "a pack is unreadable, and blobs that exist only in it are lost; the \
+                         pack is kept for inspection");
                     self.index.set_pack(pack, PackState::Unreadable, 0).await?;
                 }
-                // Its owner deleted it after it was listed.
+                // The pack's owner deleted it after it was listed.
                 Err(failure) if failure.kind() == Kind::NotFound => {}
                 blobs => {
                     let blobs = blobs?;
@@ -161,9 +165,10 @@ impl Core {
         Ok(())
     }
 
-    /// Finds what waits for its upload, and what is kept.
+    /// Scans the local cache to rebuild the backlog and the set of cached blobs.
     async fn take_up_nearby(&self) -> Result<()> {
-        // Nothing goes for a later content that is not durable yet.
+        // Flush first, so that no content is deleted in favour of a newer one that is not yet
+        // durable.
         self.near.sync().await?;
         let mut after = None;
         loop {
@@ -182,7 +187,8 @@ impl Core {
                             },
                         ));
                     }
-                    // Its put was never acknowledged.
+                    // The name has no key, so its put was never acknowledged on the basis of this
+                    // copy.
                     _ => drop(self.near.delete(&blob.key).await?),
                 }
             }

@@ -1,12 +1,14 @@
-//! Which index owns the far store.
+//! The protocol that determines which index owns the remote store.
 //!
-//! The far store has empty objects `owners/GENERATION-TOKEN`, and the one with the highest generation names the
-//! owner. The index remembers the records that it wrote. Each start and each clean stop writes a new record, so
-//! a copy of the index goes stale as soon as the original is used, and the other way round.
+//! The remote store holds empty objects named `owners/GENERATION-TOKEN`, and the one with the
+//! highest generation identifies the owner. The index remembers the records that it wrote. Each
+//! start and each clean shutdown writes a new record, so a copy of the index becomes stale as soon
+//! as the original is used, and vice versa.
 //!
-//! A claim needs no conditional write. The claimant writes a record under a name of its own and then lists all
-//! records. If it sees a rival, it withdraws. Of two claimants at least one sees the other. The generation is
-//! also the upper half of the owner's pack numbers, so two owners never write the same object.
+//! A claim needs no conditional write. The claimant writes a record with a unique name, lists all
+//! records, and withdraws if it sees a competing claim. Of two concurrent claimants, at least one
+//! sees the other. The generation is also the upper half of the owner's pack numbers, so two owners
+//! never write the same object.
 
 use std::ops::Range;
 
@@ -23,50 +25,52 @@ use crate::index::Index;
 use crate::pack::{self, PackId};
 
 const RECORDS: &str = "owners/";
-/// Versions without owner records keep the id of their index in this object, and refuse any other content.
+/// Nexus versions without owner records store the id of their index in this object, and refuse to
+/// start if it holds anything else.
 const MARK: &str = "nexus-store";
 const MARK_TEXT: &[u8] = b"Nexus: see owners/ for the owner";
-/// Most records that an index remembers while its claims keep failing.
+/// The maximum number of records that an index remembers while its claims keep failing.
 const REMEMBERED_MAX: usize = 32;
 const PAGE: usize = 1_000;
 
-/// An object below `owners/`.
+/// An owner record, which is an object below `owners/`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) generation: u32,
     token: String,
 }
 
-/// What an index remembers about its ownership.
+/// The ownership state that an index stores.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Ownership {
-    /// The records that it wrote or was about to write, oldest first.
+    /// The records that this index wrote or was about to write, oldest first.
     records: Vec<Record>,
-    /// The [identity](TieredConfig::identity) of the index from a start until a clean stop.
+    /// The [identity](TieredConfig::identity) of the index. It is set at start and cleared by a
+    /// clean shutdown.
     pub(crate) running_as: Option<String>,
-    /// A takeover has begun, and the packs of the previous owner are not all in the index yet.
+    /// Whether a takeover has begun and the previous owner's packs are not all in the index yet.
     pub(crate) is_taking_over: bool,
-    /// The numbers of the packs that nothing is deleted from.
+    /// The numbers of the packs that are protected from deletion.
     pub(crate) protected: Range<u64>,
 }
 
-/// Whose the far store is.
+/// The owner of the remote store.
 pub(crate) enum Verdict {
-    /// Nobody's yet.
+    /// The remote store has no owner yet.
     Vacant,
-    /// This index's.
+    /// This index is the owner.
     Own,
-    /// Another's, with the reason.
+    /// Another index is the owner. The error explains the conflict.
     Foreign(Error),
 }
 
-/// What the far store and the index say about the owner.
+/// The result of comparing the remote store's owner records with the index.
 pub(crate) struct Survey {
     pub(crate) verdict: Verdict,
     pub(crate) ownership: Ownership,
-    /// The highest generation of a record in the far store.
+    /// The highest generation of any record in the remote store.
     pub(crate) newest: u32,
-    /// A generation that nobody has used.
+    /// The next unused generation.
     pub(crate) next: u32,
     pub(crate) is_marked: bool,
 }
@@ -89,7 +93,7 @@ impl Record {
         })
     }
 
-    /// Fails unless this record still names the owner.
+    /// Fails unless this record still identifies the owner.
     pub(crate) async fn check(&self, far: &dyn ObjectStore) -> Result<()> {
         let records = records(far).await?;
         match records.contains(self) && newest(&records) == self.generation {
@@ -100,7 +104,7 @@ impl Record {
 }
 
 impl Survey {
-    /// Changes nothing.
+    /// Determines the owner, without modifying the remote store or the index.
     pub(crate) async fn of(
         far: &dyn ObjectStore,
         index: &Index,
@@ -147,10 +151,11 @@ impl Survey {
 }
 
 impl Ownership {
-    /// Makes `record` the owner, unless somebody else has written a record of a generation after `seen`.
+    /// Claims ownership with `record`. Fails if another node has written a record with a generation
+    /// after `seen`.
     ///
-    /// The index remembers the record before the far store has it, so a crash at any point leaves this index
-    /// the owner.
+    /// The record is stored in the index before it is written to the remote store, so a crash at
+    /// any point leaves this index the owner.
     pub(crate) async fn claim(
         &mut self,
         far: &dyn ObjectStore,
@@ -171,7 +176,9 @@ impl Ownership {
         if records.iter().any(is_rival) || !records.contains(record) {
             far.delete(&record.key()?).await?;
             return Err(Error::conflict(
-                "another node claimed this bucket prefix at the same moment, or the bucket does not list new objects at once; stop the other node, and start again",
+                "another node claimed this bucket prefix at the same time, or the bucket \
+                 does not list new objects immediately; stop the other node, then start \
+                 this node again",
             ));
         }
         for old in records
@@ -179,24 +186,25 @@ impl Ownership {
             .filter(|old| old.generation < record.generation)
         {
             if let Err(failure) = far.delete(&old.key()?).await {
-                tracing::warn!(%failure, "an outdated owner record stays in the bucket");
+                tracing::warn!(%failure, "could not delete an outdated owner record from the bucket");
             }
         }
         Ok(())
     }
 }
 
-/// Makes versions without owner records refuse the far store.
+/// Writes the marker that makes Nexus versions without owner records refuse the remote store.
 pub(crate) async fn write_mark(far: &dyn ObjectStore) -> Result<()> {
     write(far, &ObjectKey::new(MARK)?, MARK_TEXT).await
 }
 
-/// Fails unless some node has stored contents here.
+/// Fails unless a node has used this remote store.
 pub(crate) async fn check_used(far: &dyn ObjectStore) -> Result<()> {
     read_mark(far).await?.map(drop).ok_or_else(emptied)
 }
 
-/// Deletes every object. Those that name the owner go last, so that the owner can repeat this after a crash.
+/// Deletes every object. The objects that identify the owner are deleted last, so that the owner
+/// can repeat this after a crash.
 pub(crate) async fn erase(far: &dyn ObjectStore) -> Result<()> {
     let mut after = None;
     loop {
@@ -218,7 +226,7 @@ pub(crate) async fn erase(far: &dyn ObjectStore) -> Result<()> {
     Ok(())
 }
 
-/// The packs in the order of their age, with their sizes.
+/// Returns the packs and their sizes, oldest first.
 pub(crate) async fn packs(
     far: &dyn ObjectStore,
     after: Option<PackId>,

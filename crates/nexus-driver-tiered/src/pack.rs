@@ -1,5 +1,5 @@
-//! A pack: blobs one after the other, then a table of them as JSON, then 16 bytes that tell the length
-//! of the table and its checksum.
+//! The format of a pack: the concatenated blobs, a table of contents in JSON, and a 16-byte footer
+//! with the table's length and checksum.
 
 use bytes::Bytes;
 use nexus_kernel::{ObjectKey, Result, Timestamp};
@@ -8,20 +8,21 @@ use serde::{Deserialize, Serialize};
 use crate::backlog::Stored;
 use crate::error::damaged;
 
-/// Where packs lie in the far store.
+/// The prefix of the packs in the remote store.
 pub(crate) const PREFIX: &str = "packs/";
 
 const MARK: [u8; 4] = *b"NXP1";
 pub(crate) const END_BYTES: u64 = 16;
-/// A table has a row for each blob; a blob of no bytes has one, too.
+/// The maximum size of a table of contents. It has a row for every blob, including empty ones.
 const TABLE_BYTES_MAX: u64 = 256 << 20;
 
-/// The number of a pack, which orders them by age.
+/// The number of a pack. Later packs have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PackId(pub(crate) u64);
 
 impl PackId {
-    /// The first number of a run. Numbers have the run in their upper half.
+    /// Returns the first pack number of a generation. The generation is the upper half of the
+    /// number.
     pub(crate) fn first_of(run: u32) -> Self {
         Self(u64::from(run) << u32::BITS)
     }
@@ -40,15 +41,15 @@ impl PackId {
     }
 }
 
-/// A blob in a pack.
+/// An entry in a pack's table of contents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Packed {
     pub(crate) key: String,
-    /// Which content of the key: a later one has a larger number.
+    /// The sequence number. A later content of the same key has a higher number.
     pub(crate) number: u64,
     pub(crate) offset: u64,
     pub(crate) size: u64,
-    /// When it was stored, in nanoseconds since 1970.
+    /// The time at which the blob was stored, in nanoseconds since 1970.
     pub(crate) modified: i64,
 }
 
@@ -66,7 +67,7 @@ impl Packed {
     }
 }
 
-/// What follows the blobs.
+/// Encodes the table of contents and the footer, which follow the blobs.
 pub(crate) fn table(blobs: &[Packed]) -> Bytes {
     let mut table = serde_json::to_vec(blobs).expect("a table is plain data");
     let (length, checksum) = (table.len() as u64, crc32fast::hash(&table));
@@ -76,24 +77,27 @@ pub(crate) fn table(blobs: &[Packed]) -> Bytes {
     table.into()
 }
 
-/// How long the table is, out of the last bytes of a pack.
+/// Reads the length of the table from the last bytes of a pack.
 pub(crate) fn table_length(end: &[u8]) -> Result<u64> {
-    let end: &[u8; END_BYTES as usize] = end.last_chunk().ok_or_else(|| damaged("no end"))?;
+    let end: &[u8; END_BYTES as usize] = end
+        .last_chunk()
+        .ok_or_else(|| damaged("the footer is missing"))?;
     let length = u64::from_be_bytes(end[..8].try_into().expect("8 bytes"));
     if end[12..] != MARK || length > TABLE_BYTES_MAX {
-        return Err(damaged("no table"));
+        return Err(damaged("the table of contents is missing"));
     }
     Ok(length)
 }
 
-/// The blobs of a pack, out of its table and the end.
+/// Parses a pack's table of contents and footer, and returns its blobs.
 pub(crate) fn parse_table(table: &[u8]) -> Result<Vec<Packed>> {
     let (rows, end) = table
         .split_at_checked(table.len().saturating_sub(END_BYTES as usize))
-        .expect("it was cut at its own length");
+        .expect("the split point is within the slice");
     if table_length(end)? != rows.len() as u64 || end[8..12] != crc32fast::hash(rows).to_be_bytes()
     {
-        return Err(damaged("its table"));
+        return Err(damaged("the table of contents is invalid"));
     }
-    serde_json::from_slice(rows).map_err(|why| damaged("its table").because(why))
+    serde_json::from_slice(rows)
+        .map_err(|why| damaged("the table of contents is invalid").because(why))
 }

@@ -1,4 +1,4 @@
-//! Reading, from nearby or from afar.
+//! Reads and listings of blobs, from the local cache or from packs in the remote store.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,10 +14,11 @@ use crate::error::{damaged, missing};
 use crate::index::Place;
 use crate::pack::{self, END_BYTES, PackId, Packed};
 
-/// Larger blobs are not kept nearby when they are read.
+/// Larger blobs are not added to the local cache when they are read.
 const KEPT_BLOB_BYTES_MAX: u64 = 16 << 20;
 
-/// So much of the end of a pack usually has its whole table.
+/// The number of bytes read from the end of a pack, which usually includes the whole table of
+/// contents.
 const TAIL_BYTES: u64 = 256 << 10;
 
 impl Core {
@@ -29,7 +30,7 @@ impl Core {
         Ok(place.map(|place| place.stored()))
     }
 
-    /// Up to `limit` uploaded blobs that are not protected, in the order of their keys.
+    /// Returns up to `limit` uploaded blobs that are not protected, in key order.
     pub(crate) async fn list_packed(
         &self,
         prefix: &str,
@@ -65,7 +66,7 @@ impl Core {
                         if waiting.is_some() && self.backlog.find(key) == waiting {
                             return Err(error);
                         }
-                        // It was replaced, or had to make room.
+                        // The content was replaced or evicted.
                         self.nearby.forget(key);
                         continue;
                     }
@@ -83,7 +84,7 @@ impl Core {
                 return Err(missing(key));
             };
             match self.fetch(key, place, range.clone()).await {
-                // It was packed anew.
+                // The blob may have been repacked meanwhile.
                 Err(error) if error.kind() == Kind::NotFound => {
                     if self.index.find(key).await? == Some(place) {
                         return Err(error);
@@ -94,13 +95,13 @@ impl Core {
         }
     }
 
-    /// What the far store has of a blob that is nearby, too.
+    /// Opens the remote copy of a blob that is also in the local cache.
     pub(crate) async fn open_afar(self: &Arc<Self>, key: &ObjectKey) -> Result<Option<Blob>> {
         let (Some(_), Some(place)) = (self.nearby.find(key), self.index.find(key).await?) else {
             return Ok(None);
         };
         match self.fetch(key, place, None).await {
-            // It was packed anew.
+            // The blob was repacked meanwhile.
             Err(_) if self.index.find(key).await? != Some(place) => Ok(None),
             fetched => fetched.map(Some),
         }
@@ -124,17 +125,17 @@ impl Core {
             .read(place.pack, place.offset..place.offset + place.size)
             .await?;
         let (core, name, kept) = (Arc::clone(self), key.clone(), bytes.clone());
-        // Whoever gives up reading leaves no half-done change of the key.
+        // Finish caching even if the reader is cancelled, so that the key is not left half updated.
         let keeping = ToItsEnd::new(async move { core.keep(&name, place, kept).await });
         if let Err(failure) = keeping.await {
-            tracing::debug!(%failure, "a blob that was read is not kept nearby");
+            tracing::debug!(%failure, "could not add a blob to the local cache after reading it");
         }
         let part = bytes.slice(range.start as usize..range.end as usize);
         let body = stream::iter([Ok(part)]).boxed();
         Ok(Blob { meta, range, body })
     }
 
-    /// Keeps what was read nearby, unless somebody changes it.
+    /// Adds a blob that was read to the local cache, unless its key is being changed.
     async fn keep(self: &Arc<Self>, key: &ObjectKey, place: Place, bytes: Bytes) -> Result<()> {
         let Some(_turn) = self.backlog.turn_at_once(key) else {
             return Ok(());
@@ -155,24 +156,24 @@ impl Core {
         }
         let length = (range.end - range.start) as usize;
         let bytes = match self.far.get(&pack.key(), Some(range)).await {
-            // The range begins beyond the end of a pack that was cut short.
+            // The range begins beyond the end of a truncated pack.
             Err(error) if error.kind() == Kind::InvalidArgument => Bytes::new(),
             opened => collect(opened?.body).await?,
         };
         match bytes.len() == length {
             true => Ok(bytes),
-            false => Err(damaged("it is too short").with("pack", pack.key())),
+            false => Err(damaged("the pack is truncated").with("pack", pack.key())),
         }
     }
 
-    /// The blobs of a pack of so many bytes, as it tells itself.
+    /// Reads the table of contents of a pack of `size` bytes.
     pub(crate) async fn read_table(&self, pack: PackId, size: u64) -> Result<Vec<Packed>> {
         let table = async {
             let tail = size.saturating_sub(TAIL_BYTES)..size;
             let tail = self.read(pack, tail).await?;
             let length = pack::table_length(&tail)? + END_BYTES;
             let begin = size.checked_sub(length);
-            let begin = begin.ok_or_else(|| damaged("no table"))?;
+            let begin = begin.ok_or_else(|| damaged("the table of contents is missing"))?;
             if let Some(before) = tail.len().checked_sub(length as usize) {
                 return pack::parse_table(&tail[before..]);
             }
@@ -182,7 +183,8 @@ impl Core {
         table.map_err(|error| error.with("pack", pack.key()))
     }
 
-    /// Notes that a blob of the far store is nearby, too. What had to make room for it goes.
+    /// Records that an uploaded blob is also in the local cache, and deletes the blobs that this
+    /// evicts.
     pub(crate) fn keep_nearby(self: &Arc<Self>, key: ObjectKey, stored: Stored) {
         for (key, evicted) in self.nearby.keep(key, stored) {
             let core = Arc::clone(self);
@@ -190,15 +192,16 @@ impl Core {
         }
     }
 
-    /// If this fails, it is done when the blob is replaced or deleted, or by the next start.
+    /// Deletes an evicted blob from the local cache. If that fails, the copy is deleted when the
+    /// blob is replaced or deleted, or at the next start.
     async fn evict(&self, key: &ObjectKey, evicted: Stored) {
         let _turn = self.backlog.turn(key).await;
         if self.nearby.find(key) == Some(evicted) {
-            // It was read again meanwhile.
+            // The blob was cached again meanwhile.
             return;
         }
         if let Err(failure) = self.near.delete(&evicted.name(key)).await {
-            tracing::warn!(%failure, "a blob that has to make room stays nearby");
+            tracing::warn!(%failure, "could not evict a blob from the local cache");
         }
     }
 }
@@ -206,7 +209,7 @@ impl Core {
 pub(crate) async fn collect(mut body: ByteStream) -> Result<Bytes> {
     let mut bytes = BytesMut::new();
     while let Some(piece) = body.try_next().await? {
-        // Most come in one piece.
+        // Most bodies arrive in one chunk, which need not be copied.
         if bytes.is_empty() && body.size_hint().1 == Some(0) {
             return Ok(piece);
         }

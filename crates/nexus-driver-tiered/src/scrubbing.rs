@@ -1,4 +1,5 @@
-//! Takes deleted blobs out of the far store at once. The sweeper waits until half of a pack is dead.
+//! Scrubbing, which removes deleted blobs from the remote store immediately. The sweeper, in
+//! contrast, waits until more than half of a pack is unused.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,7 +16,7 @@ impl Core {
         let stale = self.packs_with_dead_blobs().await?;
         for (pack, _) in stale.iter().filter(|(_, used)| *used > 0) {
             self.pack_anew(pack).await?;
-            // One pack at a time, so that its copies fit on the local disk.
+            // Upload after each pack, so that the copies of its blobs fit on the local disk.
             self.uploaded(self.backlog.ask_all()).await?;
         }
         self.sweep().await?;
@@ -30,13 +31,16 @@ impl Core {
         }
         if self.tenure.protected_bytes > 0 {
             remains.push(
-                "contents from before this node restored or took over its bucket prefix are protected, and stay there; start the node once with --set object_keep_adopted=false, and erase again".into(),
+                "contents stored before this node restored or took over its bucket prefix \
+                 are protected and remain in the bucket; start the node once with --set \
+                 object_keep_adopted=false, then erase again"
+                    .into(),
             );
         }
         Ok(remains)
     }
 
-    /// Waits for the uploads under way, which may have read a blob before it was deleted.
+    /// Waits for the uploads in progress, which may have read a blob before it was deleted.
     async fn finish_uploads(&self) -> Result<()> {
         let all = u32::try_from(self.config.uploads_max.max(1)).unwrap_or(u32::MAX);
         let idle = self.uploads.acquire_many(all);
@@ -47,7 +51,7 @@ impl Core {
         }
     }
 
-    /// Each with its bytes that are still in use.
+    /// Returns the packs that may hold deleted blobs, each with its number of bytes in use.
     async fn packs_with_dead_blobs(&self) -> Result<Vec<(PackRow, u64)>> {
         let packs = self.index.packs().await?;
         let used: HashMap<_, _> = self.index.bytes_in_use().await?.into_iter().collect();

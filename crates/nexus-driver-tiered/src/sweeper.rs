@@ -1,5 +1,5 @@
-//! Takes packs away that have nothing in use, and packs anew what is left of those that mostly have
-//! not.
+//! The sweeper, a background task that deletes unused packs and repacks the remaining blobs of
+//! mostly unused packs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ pub(crate) async fn run(core: Arc<Core>) {
     loop {
         tokio::time::sleep(core.config.sweep_every).await;
         if let Err(failure) = core.sweep().await {
-            tracing::warn!(%failure, "packs without use stay for now");
+            tracing::warn!(%failure, "could not sweep unused packs; the next sweep will retry");
         }
     }
 }
 
 impl Core {
     pub(crate) async fn sweep(&self) -> Result<()> {
-        // In this order: a pack that is there loses blobs, and never gains any.
+        // Read the packs first. An indexed pack can lose blobs but never gains any.
         let packs = self.index.packs().await?;
         let used: HashMap<_, _> = self.index.bytes_in_use().await?.into_iter().collect();
         let mut dead = Vec::new();
@@ -42,7 +42,7 @@ impl Core {
         if dead.is_empty() {
             return Ok(());
         }
-        // A crash must not bring back rows that refer to them.
+        // A crash must not restore index rows that refer to the deleted packs.
         self.index.sync().await?;
         for pack in dead {
             self.check_owner().await?;
@@ -52,7 +52,7 @@ impl Core {
         Ok(())
     }
 
-    /// Lets what is in use of a pack wait for another.
+    /// Queues the blobs of a pack that are still in use for upload in a new pack.
     pub(crate) async fn pack_anew(&self, pack: &PackRow) -> Result<()> {
         let size = self.far.head(&pack.id.key()).await?.size;
         for blob in self.read_table(pack.id, size).await? {
@@ -74,7 +74,7 @@ impl Core {
             let copy = self.put_nearby(&key, copy, body, false).await?;
             if copy.size != place.size {
                 self.remove_nearby(&key, Some(copy)).await;
-                return Err(damaged("it is too short").with("pack", pack.id.key()));
+                return Err(damaged("the pack is truncated").with("pack", pack.id.key()));
             }
             self.backlog.add(&key, copy);
             self.nearby.forget(&key);

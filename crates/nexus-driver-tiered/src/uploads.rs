@@ -1,4 +1,4 @@
-//! Makes packs of the blobs that wait.
+//! The background task that uploads the backlog to the remote store in packs.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::driver::Core;
 use crate::index::PackState;
 use crate::pack::{self, PackId, Packed};
 
-/// Uploads for as long as the store is open.
+/// Uploads packs until the store is closed.
 pub(crate) async fn run(core: Arc<Core>) {
-    // Blobs gather while no slot is free. None is held while there is nothing to upload: closing the store
-    // waits for all slots, and then closes them.
+    // Blobs accumulate while no upload slot is free. No slot is held while there is nothing to
+    // upload, because closing the store waits for all slots before it closes the semaphore.
     while core.uploads.acquire().await.is_ok() {
         let blobs = core.backlog.next(&core.config).await;
         let Ok(slot) = Arc::clone(&core.uploads).acquire_owned().await else {
@@ -33,10 +33,12 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 impl Core {
-    /// Goes on until it has succeeded: the blobs were acknowledged, or somebody waits.
+    /// Uploads blobs, retrying until it succeeds or the store closes. The blobs have been
+    /// acknowledged, or a caller is waiting for them.
     async fn upload(self: &Arc<Self>, blobs: &[(ObjectKey, Stored)]) {
         let mut pause = self.config.pause;
-        // Only the first try keeps writers waiting: an upload that fails again and again is no progress.
+        // Only the first attempt extends the writers' timeout, because repeated failures are not
+        // progress.
         let mut first = Some(self.backlog.progress.clone());
         while !self.uploads.is_closed() {
             let progress = first.take().unwrap_or_default();
@@ -44,7 +46,8 @@ impl Core {
                 return;
             };
             let blobs = blobs.len();
-            tracing::warn!(%failure, blobs, "the far store did not take them; they wait nearby");
+            tracing::warn!(%failure, blobs, "an upload to the bucket failed; the blobs stay in the local cache and will \
+                 be retried");
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(self.config.pause * 30);
         }
@@ -69,14 +72,15 @@ impl Core {
         };
         let upload = async {
             let outcome = self.far.put(&pack.key(), body, options).await?;
-            // A node that took over before the pack arrived would delete it.
+            // If another node took over before the pack arrived, that node would delete the pack.
             self.check_owner().await.map(|()| outcome)
         };
         match upload.await {
             Ok(PutOutcome::Stored { size }) => self.counters.uploaded(size),
             Ok(PutOutcome::AlreadyExists) => {
                 return Err(Error::conflict(
-                    "somebody else stores packs at this place; give each node a prefix of its own",
+                    "another node is storing packs at this bucket prefix; give each node \
+                     its own prefix",
                 )
                 .with("pack", pack.key()));
             }
@@ -90,7 +94,8 @@ impl Core {
         Ok(())
     }
 
-    /// Blobs that were replaced by now are left out, and those that this machine has lost.
+    /// Streams the bytes of a pack. Omits blobs that have since been replaced, and blobs that the
+    /// local cache has lost.
     fn body(&self, blobs: Vec<(ObjectKey, Stored)>, packed: Arc<Mutex<Vec<Packed>>>) -> ByteStream {
         let near = Arc::clone(&self.near);
         let body = async_stream::try_stream! {
@@ -99,7 +104,7 @@ impl Core {
                 let mut blob = match near.get(&stored.name(&key), None).await {
                     Err(error) if error.kind() == Kind::NotFound => continue,
                     Err(failure) if failure.kind() == Kind::Corrupt => {
-                        tracing::error!(%failure, %key, "a blob can't be uploaded");
+                        tracing::error!(%failure, %key, "cannot upload a blob that is damaged in the local cache");
                         continue;
                     }
                     opened => opened?,
@@ -123,15 +128,17 @@ impl Core {
         body
     }
 
-    /// The blobs of a pack wait no more; those that were replaced or deleted meanwhile are not in use. Goes
-    /// on until the index has them, and would after a crash: a pack that it does not know is dead.
+    /// Adds an uploaded pack to the index and removes its blobs from the backlog. Blobs that were
+    /// replaced or deleted meanwhile count as unused. Retries until the index is durable, because
+    /// recovery discards a pack that the index does not have.
     async fn settle(self: &Arc<Self>, pack: PackId, packed: &[Packed]) {
         let keyed = packed
             .iter()
             .filter_map(|blob| Some((blob.key().ok()?, blob.stored())));
         let keyed: Vec<_> = keyed.collect();
         while !self.uploads.is_closed() {
-            // Two contents of a key, in two packs, go into the index one after the other.
+            // Serialise index updates, because two packs may hold different contents of the same
+            // key.
             let turn = self.settling.lock().await;
             let settling = self.backlog.begin_to_settle(&keyed);
             let numbers = settling.blobs.iter().map(|(_, stored)| stored.number);
@@ -149,7 +156,7 @@ impl Core {
                 return;
             };
             drop((settling, turn));
-            tracing::warn!(%failure, pack = %pack.key(), "the index did not take a pack");
+            tracing::warn!(%failure, pack = %pack.key(), "could not add a pack to the index; retrying");
             tokio::time::sleep(self.config.pause).await;
         }
     }

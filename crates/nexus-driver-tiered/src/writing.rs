@@ -1,7 +1,8 @@
-//! Storing and deleting.
+//! Puts, deletes and flushes of the tiered store.
 //!
-//! Contents of a key are numbered in the order in which they replace each other, and the start goes by
-//! these numbers. So one change of a key follows the other, and each has what it needs at hand.
+//! The contents of a key are numbered in the order in which they replace each other, and recovery
+//! depends on these numbers. Changes to one key are therefore serialised by a lock, and a put
+//! receives its whole body before it takes the lock.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::ending::ToItsEnd;
 use crate::error::{falls_behind, not_uploaded, superseded};
 use crate::nearby::unnamed;
 
-/// More of a body is not held in memory.
+/// The largest body that is buffered in memory. A larger body is spooled to the local cache.
 const GATHERED_BYTES_MAX: usize = 8 << 20;
 
 const RELAXED: PutOptions = PutOptions {
@@ -35,7 +36,8 @@ impl Core {
     ) -> Result<PutOutcome> {
         self.check_writable().await?;
         if options.mode == PutMode::IfAbsent {
-            // Spares the body, and sees a delete that is on its way as done.
+            // This check avoids reading the body. Taking the lock first waits for any pending
+            // delete.
             drop(self.backlog.turn(key).await);
             if self.find(key).await?.is_some() {
                 return self.taken(key, options).await;
@@ -47,7 +49,8 @@ impl Core {
         let body = self.gather(body).await?;
         let turn = self.backlog.turn(key).await;
         let (core, name) = (Arc::clone(self), key.clone());
-        // Once begun it goes on, though its caller may not, and the next change of the key waits for it.
+        // Once started, the put completes even if its caller is cancelled. The key's next change
+        // waits for it.
         let placed = ToItsEnd::new(async move {
             let _turn = turn;
             core.place(&name, body, options).await
@@ -60,7 +63,7 @@ impl Core {
         Ok(outcome)
     }
 
-    /// A body that nobody waits for any more.
+    /// Receives a whole body, and returns a stream that no longer depends on the sender.
     async fn gather(&self, mut body: ByteStream) -> Result<ByteStream> {
         let (mut pieces, mut size) = (Vec::new(), 0);
         while let Some(piece) = body.try_next().await? {
@@ -71,7 +74,7 @@ impl Core {
                 let whole = stream::iter(pieces).chain(body).boxed();
                 self.near.put(&name, whole, RELAXED).await?;
                 let body = self.near.get(&name, None).await?.body;
-                // What is open outlives this.
+                // The open stream stays readable after the blob is deleted.
                 self.near.delete(&name).await?;
                 return Ok(body);
             }
@@ -79,7 +82,7 @@ impl Core {
         Ok(stream::iter(pieces).boxed())
     }
 
-    /// For who has the turn of the key.
+    /// Stores a new content of a key. The caller must hold the key's lock.
     async fn place(
         &self,
         key: &ObjectKey,
@@ -97,8 +100,8 @@ impl Core {
             size: 0,
             modified: self.clock.now(),
         };
-        // What waits may be durable nearby, as all is that a start has found, and then goes only for
-        // something that is, too.
+        // A content in the backlog may be durable locally, as every recovered content is. It may
+        // then be replaced only by a content that is also durable.
         let durable_near = waiting.is_some() || durable && !far;
         let stored = self.put_nearby(key, stored, body, durable_near).await?;
         self.backlog.add(key, stored);
@@ -110,7 +113,7 @@ impl Core {
         Ok((PutOutcome::Stored { size: stored.size }, told))
     }
 
-    /// Stores a content nearby, for who has the turn of its key.
+    /// Writes a content to the local cache. The caller must hold the key's lock.
     pub(crate) async fn put_nearby(
         &self,
         key: &ObjectKey,
@@ -127,16 +130,17 @@ impl Core {
         };
         match self.near.put(&stored.name(key), body, options).await {
             Ok(PutOutcome::Stored { size }) => Ok(Stored { size, ..stored }),
-            Ok(PutOutcome::AlreadyExists) => unreachable!("it was to be replaced"),
+            Ok(PutOutcome::AlreadyExists) => unreachable!("the put overwrites"),
             Err(error) => {
-                // Some of these are there all the same.
+                // A failed put may still have stored the content.
                 self.remove_nearby(key, Some(stored)).await;
                 Err(error)
             }
         }
     }
 
-    /// The answer to a put that found its key taken.
+    /// Returns the outcome of a put whose key already exists. A durable put first waits until the
+    /// existing blob is durable.
     async fn taken(&self, key: &ObjectKey, options: PutOptions) -> Result<PutOutcome> {
         if options.durability == Durability::Sync && self.backlog.find(key).is_some() {
             if self.needs_upload(key) {
@@ -148,7 +152,7 @@ impl Core {
         Ok(PutOutcome::AlreadyExists)
     }
 
-    /// Waits until the far store has what somebody asked for.
+    /// Waits until the requested uploads have reached the remote store.
     pub(crate) async fn uploaded(
         &self,
         asked: impl IntoIterator<Item = oneshot::Receiver<()>>,
@@ -163,7 +167,8 @@ impl Core {
         };
         let all = all.ok_or_else(|| not_uploaded(patience))?;
         if all.iter().any(Result::is_err) {
-            // It was deleted, and what it had replaced may not come back.
+            // A blob was deleted instead. Flush the index, so that a crash cannot restore its
+            // earlier content.
             self.index.sync().await?;
         }
         Ok(())
@@ -186,13 +191,13 @@ impl Core {
         removal.await
     }
 
-    /// For who has the turn to delete the key.
+    /// Removes a key. The caller must hold the key's lock for deletion.
     async fn remove(&self, key: &ObjectKey) -> Result<bool> {
         self.nearby.forget(key);
         let place = self.index.remove(key).await?;
         let waiting = self.backlog.find(key);
         if waiting.is_some() {
-            // Else a crash could bring back what came before the one that waits.
+            // Otherwise a crash could restore the content that preceded the one in the backlog.
             self.index.sync_removals().await?;
         }
         self.backlog.remove(key);
@@ -202,8 +207,8 @@ impl Core {
         Ok(place.is_some() || waiting.is_some())
     }
 
-    /// Removes a content nearby that must not be found there by a later start. If that fails,
-    /// [`sync`](Self::sync) has to do it.
+    /// Removes from the local cache a content that must not be recovered after a restart. If that
+    /// fails, [`sync`](Self::sync) retries it.
     pub(crate) async fn remove_nearby(&self, key: &ObjectKey, stored: Option<Stored>) {
         let Some(name) = stored.map(|stored| stored.name(key)) else {
             return;
@@ -211,13 +216,14 @@ impl Core {
         match self.near.delete(&name).await {
             Ok(_) => self.removals.note(),
             Err(failure) => {
-                tracing::warn!(%failure, "a blob that is of no use stays nearby for now");
+                tracing::warn!(%failure, "could not remove an obsolete blob from the local cache; the next flush \
+                     will retry");
                 self.leftovers.lock().push(name);
             }
         }
     }
 
-    /// Makes everything durable that was done before.
+    /// Makes all earlier changes durable.
     pub(crate) async fn sync(&self) -> Result<()> {
         let waiting = match self.config.acknowledge {
             Acknowledge::Far => self.backlog.ask_all(),

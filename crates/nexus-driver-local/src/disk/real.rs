@@ -1,5 +1,5 @@
-//! The machine's own disk. Linux only: `syncfs` makes many files durable at once, and `preadv2` can
-//! tell whether a read would wait.
+//! The implementation of the disk traits on the real filesystem. It needs Linux, for `syncfs`,
+//! which flushes many files at once, and `preadv2`, which can read without blocking.
 
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -32,12 +32,12 @@ const DIR_MODE: Mode = Mode::RWXU;
 #[derive(Debug)]
 pub(crate) struct RealDisk {
     root: Root,
-    /// Locked for as long as the store is open.
+    /// The lock file, which is held while the store is open.
     _lock: File,
 }
 
 impl RealDisk {
-    /// Opens the folder, which is made if it does not exist, for this process alone.
+    /// Opens the folder, creating it if necessary, and locks it against other processes.
     pub(crate) fn open(root: &Path) -> Result<Self> {
         let opened = Self::create_root(root).and_then(|()| open_dir(CWD, root));
         let fd = opened
@@ -49,7 +49,7 @@ impl RealDisk {
         })
     }
 
-    /// As where the kernel has no `openat2`.
+    /// Makes the disk behave as it does on a kernel without `openat2`.
     #[cfg(test)]
     pub(crate) fn step_by_step(self) -> Self {
         let root = self.root.step_by_step();
@@ -67,7 +67,7 @@ impl RealDisk {
         Ok(())
     }
 
-    /// The directory of `path`, and its name there.
+    /// Opens the parent directory of `path`, and returns it with the file name.
     fn at<'a>(&self, path: &'a str) -> io::Result<(OwnedFd, &'a str)> {
         let dir = parent(path);
         let fd = self.root.open(dir, OFlags::PATH | OFlags::DIRECTORY)?;
@@ -118,7 +118,7 @@ impl Disk for RealDisk {
         let mut items = Vec::new();
         for entry in Dir::read_from(&fd)? {
             let entry = entry?;
-            // Names that are not UTF-8 were not made here.
+            // The store never creates names that are not UTF-8.
             let Ok(name) = entry.file_name().to_str() else {
                 continue;
             };
@@ -172,7 +172,7 @@ struct RealFile(File);
 
 impl DiskFile for RealFile {
     fn write_at(&self, mut pieces: &mut [IoSlice<'_>], mut at: u64) -> io::Result<()> {
-        // One call takes at most this many pieces (IOV_MAX of Linux).
+        // The maximum number of buffers in one call (`IOV_MAX` on Linux).
         const PIECES_MAX: usize = 1024;
         while !pieces.is_empty() {
             let few = &pieces[..pieces.len().min(PIECES_MAX)];
@@ -264,7 +264,8 @@ fn lock(root: &OwnedFd) -> Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(std::fs::TryLockError::WouldBlock) => Err(Error::unavailable(
-            "the object store is in use by another process; stop that one or choose another folder",
+            "the object store is in use by another process; stop that process or choose \
+             another folder",
         )),
         Err(std::fs::TryLockError::Error(cause)) => Err(Failure::from(cause).into()),
     }

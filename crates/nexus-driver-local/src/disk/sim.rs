@@ -1,13 +1,13 @@
-//! A disk that forgets.
+//! A simulated disk for crash tests, which can lose unsynced data and inject faults.
 //!
-//! What was not synced may be lost at power loss, in any combination: each write to a file whole or
-//! by sectors, each change of a directory by itself. Kept is only this: what happens to one
-//! name happens in order, a rename happens at both ends or not at all, and nothing is in a directory
-//! that is lost. Every journaling file system keeps that.
+//! On power loss, any combination of unsynced changes may be lost: whole writes or single sectors
+//! of a file, and individual changes to a directory. Only three guarantees hold: changes to one
+//! name are applied in order, a rename is atomic, and a lost directory has no entries. Every
+//! journalling filesystem provides these.
 //!
-//! What could not be written back is lost as on Linux: see [`Trouble::SyncFails`], `errseq_t` in the
-//! kernel's documentation, and Rebello and others, "Can Applications Recover from fsync Failures?",
-//! ATC 2020.
+//! Data whose write-back fails is lost as it is on Linux. See [`Trouble::SyncFails`], `errseq_t` in
+//! the kernel's documentation, and Rebello and others, "Can Applications Recover from fsync
+//! Failures?", ATC 2020.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
@@ -30,34 +30,35 @@ mod state;
 pub use power::Power;
 use state::{Change, Inode, Node, State};
 
-/// How a disk may betray its owner.
+/// A fault that can be injected into a simulated disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Trouble {
-    /// It does not.
+    /// The disk works normally.
     #[default]
     None,
-    /// No space for anything new.
+    /// The disk has no free space.
     Full,
-    /// Writes fail half-way.
+    /// Writes fail after half of their bytes.
     WriteFails,
-    /// By chance writes fail, and any part of them may be there.
+    /// Writes fail at random, after any number of their bytes.
     SomeWritesFail,
-    /// Nothing is written back any more: it stays readable until the machine stops. Who had the file
-    /// open before is told by its next flush, once; later flushes say yes.
+    /// All write-back fails, although the data stays readable until the machine stops. The next
+    /// flush of a file that was already open reports the error once, and later flushes report
+    /// success.
     SyncFails,
-    /// By chance what is written back is lost, and any part of it may be there.
+    /// Write-back fails at random, and any part of the data may have reached the disk.
     SomeSyncsFail,
-    /// Flushing a directory fails, and its changes are lost with the power.
+    /// Flushing a directory fails, and its changes are lost on power loss.
     SyncDirFails,
-    /// Flushing a file does nothing, and says that it did.
+    /// Flushing a file does nothing but reports success.
     SyncLies,
-    /// The same for directories.
+    /// Flushing a directory does nothing but reports success.
     SyncDirLies,
-    /// The same for the whole disk.
+    /// Flushing the whole disk does nothing but reports success.
     SyncAllLies,
 }
 
-/// A disk in memory. Clones are the same disk.
+/// A simulated disk in memory. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk(Arc<Mutex<State>>);
 
@@ -68,20 +69,21 @@ impl Default for SimDisk {
 }
 
 impl SimDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new() -> Self {
         Self::of(State::new())
     }
 
-    /// From now on it goes off with the other disks of this machine.
+    /// Connects the disk to a shared power supply, so that it stops together with the other disks
+    /// on that supply.
     #[must_use]
     pub fn powered_by(self, power: &Power) -> Self {
         self.0.lock().power = power.clone();
         self
     }
 
-    /// From now on a flush of the whole disk does not tell what was lost, as on overlayfs.
+    /// Stops flushes of the whole disk from reporting write-back errors, as on overlayfs.
     #[must_use]
     pub fn that_hides_losses(self) -> Self {
         self.0.lock().tells_losses = false;
@@ -92,34 +94,35 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// How many operations were done that change or sync something.
+    /// Returns the number of operations so far that modified or flushed something.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.0.lock().power.operations()
     }
 
-    /// Turns the power off instead of doing the operation after `operations` more.
+    /// Allows `operations` more operations, then cuts the power at the next one.
     pub fn power_off_after(&self, operations: u64) {
         self.0.lock().power.off_after(operations);
     }
 
-    /// Whether the power is off.
+    /// Returns whether the power is off.
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.0.lock().power.is_off()
     }
 
-    /// Says from now on that so many bytes are free.
+    /// Sets the number of free bytes that the disk reports.
     pub fn set_free(&self, bytes: u64) {
         self.0.lock().free = bytes;
     }
 
-    /// Begins or ends to betray. A new start ends it.
+    /// Sets the fault to inject. A restart clears it.
     pub fn set_trouble(&self, trouble: Trouble) {
         self.0.lock().trouble = trouble;
     }
 
-    /// What a new start finds after power loss: what was synced, and by chance some of the rest.
+    /// Returns the disk as it would be after power loss, with all synced data and a random part of
+    /// the rest.
     #[must_use]
     pub fn after_power_loss(&self, seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
@@ -129,7 +132,8 @@ impl SimDisk {
         Self::of(state)
     }
 
-    /// What a new start finds when only the process died.
+    /// Returns the disk as it would be after the process was killed, with the machine still
+    /// running.
     #[must_use]
     pub fn after_kill(&self) -> Self {
         let mut state = self.0.lock().clone();
@@ -137,11 +141,11 @@ impl SimDisk {
         Self::of(state)
     }
 
-    /// Changes one byte of a file, durably.
+    /// Durably flips one bit in the byte at offset `at` of a file.
     ///
     /// # Panics
     ///
-    /// When there is no such file.
+    /// Panics if the file does not exist.
     pub fn damage(&self, path: &str, at: usize) {
         let mut state = self.0.lock();
         let inode = state.find(path).expect("the file to damage exists");
@@ -274,7 +278,8 @@ impl Disk for SimDisk {
 #[derive(Debug)]
 struct SimLossListener {
     disk: SimDisk,
-    /// Of how many losses it has told, or is too young to.
+    /// The number of write-back errors that this listener has reported or that preceded its
+    /// creation.
     heard: AtomicU64,
 }
 
@@ -304,7 +309,8 @@ impl LossListener for SimLossListener {
 struct SimFile {
     disk: SimDisk,
     inode: Inode,
-    /// Of how many failures to write the file back this descriptor has told, or is too young to.
+    /// The number of the file's write-back errors that this descriptor has reported or that
+    /// preceded its opening.
     heard: AtomicU64,
 }
 
@@ -317,7 +323,7 @@ impl DiskFile for SimFile {
         let trouble = state.trouble;
         let file = state.file_mut(self.inode)?;
         if begun.is_err() && !was_off {
-            // The power goes off in the middle: any part of it may be there.
+            // The power fails during the write, so any part of it may reach the disk.
             file.write(at, bytes);
             return begun;
         }
@@ -386,7 +392,8 @@ impl DiskFile for SimFile {
     }
 }
 
-/// How much of a write a disk in trouble does before it fails; `None` if it does not fail.
+/// Returns how many bytes of a write succeed before the injected fault, or `None` if the write does
+/// not fail.
 fn written_before_failing(trouble: Trouble, bytes: &[u8], at: u64) -> Option<usize> {
     match trouble {
         Trouble::WriteFails => (bytes.len() > HEADER_BYTES).then_some(bytes.len() / 2),

@@ -1,4 +1,4 @@
-//! Changes on their way into the journal together.
+//! Batches of records that are appended to the write-ahead log together.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use crate::staging::StagedFile;
 
 pub(super) type Reply = oneshot::Sender<Result<Done>>;
 
-/// A staged file that becomes a blob without a record.
+/// A staged file that becomes visible as a blob before it has a log record.
 pub(super) type Unlogged = (ObjectKey, StagedFile, Arc<UnflushedFile>);
 
-/// Changes that will be appended in one write.
+/// The changes that will be appended in one write.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     pub(super) records: Vec<Record>,
     pub(super) bytes: u64,
     pub(super) keys: HashSet<ObjectKey>,
-    /// Whether a staged file has to have a durable name first.
+    /// Whether a record refers to a staged file, whose directory entry must be made durable first.
     pub(super) places: bool,
     pub(super) unlogged: Vec<Unlogged>,
     pub(super) answers: Vec<(Reply, bool, Done)>,
@@ -43,12 +43,12 @@ pub(super) struct Record {
 pub(super) struct Place {
     pub(super) id: u64,
     pub(super) size: u64,
-    /// Absent if an earlier change owns the file.
+    /// The file, or `None` if an earlier change owns it.
     pub(super) file: Option<StagedFile>,
 }
 
 impl Run {
-    /// Whether a change depends on what this run has not made visible yet.
+    /// Returns whether a change depends on changes in this batch, which are not visible yet.
     pub(super) fn meets(&self, change: &Change) -> bool {
         match change {
             Change::Put { key, .. } | Change::Place { key, .. } | Change::Delete { key, .. } => {
@@ -102,7 +102,7 @@ impl Record {
         Self::names(key, Place { id, size, file }, modified)
     }
 
-    /// The record that a staged blob still lacks.
+    /// Returns the log record for a staged blob that does not have one yet.
     pub(super) fn log(key: &ObjectKey, entry: &Entry) -> Option<Self> {
         let &Entry::Staged {
             id, size, modified, ..
@@ -128,7 +128,7 @@ impl Record {
         file.into_iter().for_each(StagedFile::keep);
     }
 
-    /// What the record says, when its data begins at byte `at` of `segment`.
+    /// Returns the overlay entry for this record, whose data begins at byte `at` of `segment`.
     pub(super) fn entry(self, segment: &Arc<Segment>, at: u64) -> (ObjectKey, Entry) {
         let modified = self.header.modified;
         let entry = match (self.header.kind, self.place) {

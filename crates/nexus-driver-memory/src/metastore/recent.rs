@@ -1,11 +1,13 @@
+//! The ids of recently applied transactions, which make a retried commit idempotent.
+
 use std::collections::{HashMap, VecDeque};
 
 use nexus_kernel::{Revision, TxnId};
 
-/// How many applied transactions are remembered by id.
+/// The number of applied transactions whose ids are remembered.
 const REMEMBERED_MAX: usize = 4096;
 
-/// The transactions applied last that had an id, and their revisions.
+/// The ids and revisions of the most recently applied transactions that had an id.
 #[derive(Default)]
 pub(super) struct Recent {
     revisions: HashMap<TxnId, Revision>,

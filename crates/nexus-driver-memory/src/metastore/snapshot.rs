@@ -1,3 +1,5 @@
+//! Snapshots of the in-memory metastore.
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -6,7 +8,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::state::{Rows, page};
 
-/// The rows as they were. The first change after it was taken copies them, values aside.
+/// The rows at one revision. The first write after the snapshot copies the map, but shares the
+/// values' bytes.
 pub(super) struct MemorySnapshot {
     rows: Arc<Rows>,
     revision: Revision,

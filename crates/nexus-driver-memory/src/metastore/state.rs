@@ -1,3 +1,5 @@
+//! The rows of the in-memory metastore, and the application of transactions to them.
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,18 +14,18 @@ use super::recent::Recent;
 
 pub(super) type Rows = BTreeMap<Bytes, Value>;
 
-/// All rows, the revision they are at, and what was applied last.
+/// The rows, their revision, and the recently applied transactions.
 #[derive(Default)]
 pub(super) struct State {
-    /// Shared with snapshots; copied once when it changes under one.
+    /// Shared with snapshots, and copied on write.
     rows: Arc<Rows>,
     revision: Revision,
     recent: Recent,
-    /// Where a restore ends, and the note of its last step.
+    /// During a restore, its target revision and the note of its last step.
     restoring: Option<(Revision, Bytes)>,
 }
 
-/// What rows held before a transaction touched them, oldest first.
+/// The values that rows had before a transaction changed them, oldest first.
 type Undo = Vec<(Bytes, Option<Value>)>;
 
 impl State {
@@ -43,7 +45,7 @@ impl State {
         self.rows.clone()
     }
 
-    /// Refuses while a restore has begun and not ended.
+    /// Fails while a restore is in progress.
     pub(super) fn check_whole(&self) -> Result<()> {
         match self.restoring {
             Some(_) => Err(Restoring::refusal()),
@@ -60,7 +62,7 @@ impl State {
         })
     }
 
-    /// Takes a step that was checked.
+    /// Applies a restore step that the caller has validated.
     pub(super) fn restore(&mut self, step: RestoreStep) {
         match step {
             RestoreStep::Begin { revision, note } => self.restoring = Some((revision, note)),
@@ -78,7 +80,7 @@ impl State {
         }
     }
 
-    /// Applies a transaction within limits, whole or not at all.
+    /// Atomically applies a transaction whose limits the caller has checked.
     pub(super) fn commit(&mut self, txn: &Txn) -> Result<Commit> {
         if let Some(first) = txn.id.and_then(|id| self.recent.revision_of(id)) {
             return Ok(Commit::Applied(first));
@@ -165,7 +167,7 @@ impl State {
     }
 }
 
-/// What a scan answers of some rows.
+/// Returns the page of `rows` that a scan selects.
 pub(super) fn page(rows: &Rows, revision: Revision, scan: &Scan) -> Page {
     let rows = rows.range(bounds(&scan.range));
     let (entries, more) = match scan.direction {
@@ -210,8 +212,11 @@ fn add(now: Option<&Value>, key: &[u8], amount: i64) -> Result<Bytes> {
     let now = match now {
         None => 0,
         Some(value) => i64::from_be_bytes((*value.bytes).try_into().map_err(|_| {
-            Error::invalid("only an 8-byte counter can be added to; put one there first")
-                .with("key", key.escape_ascii())
+            Error::invalid(
+                "cannot add to a value that is not an 8-byte counter; store a counter at this \
+                 key first",
+            )
+            .with("key", key.escape_ascii())
         })?),
     };
     let sum = now.checked_add(amount).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! How this machine tells of what it could not store.
+//! Flushing of many files on Linux, and detection of write-back errors.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -9,13 +9,13 @@ use rustix::fs::fstatfs;
 
 use super::LossListener;
 
-/// Filesystems whose `syncfs` fails when any file could not be written back: ext2 to ext4, XFS,
-/// Btrfs and F2FS record it in their superblock (`mapping_set_error` in the kernel's pagemap.h), and
-/// tmpfs has nothing to write back. overlayfs does not ask the filesystem below it, and FUSE
-/// servers are not asked at all unless they want to be.
+/// The filesystems whose `syncfs` fails if any file could not be written back. ext2 to ext4, XFS,
+/// Btrfs and F2FS record the error in their superblock (`mapping_set_error` in the kernel's
+/// pagemap.h), and tmpfs has no write-back. overlayfs does not check the underlying filesystem, and
+/// FUSE servers receive the call only if they opt in.
 const THAT_TELL: [u64; 5] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010, 0x0102_1994];
 
-/// Since when `syncfs` does: see syncfs(2).
+/// The first kernel version whose `syncfs` reports write-back errors; see syncfs(2).
 const KERNEL_THAT_TELLS: (u32, u32) = (5, 8);
 
 #[derive(Debug)]
@@ -25,7 +25,8 @@ pub(super) struct RealLossListener {
 }
 
 impl RealLossListener {
-    /// `root` has to be opened for this listener alone: it is told each loss once.
+    /// `root` must be opened only for this listener, because each error is reported once per open
+    /// file.
     pub(super) fn new(root: OwnedFd) -> Self {
         let hears_all = kernel().is_some_and(|version| version >= KERNEL_THAT_TELLS)
             && fstatfs(&root).is_ok_and(|fs| THAT_TELL.contains(&(fs.f_type as u64 & 0xFFFF_FFFF)));
@@ -53,8 +54,8 @@ fn kernel() -> Option<(u32, u32)> {
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
-/// Does something for each number below `count`, many at a time: who waits for the device together
-/// shares its flushes.
+/// Calls `work` for each index below `count`, on several threads. Concurrent flushes can share one
+/// flush of the device.
 pub(super) fn side_by_side<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     const THREADS_MAX: usize = 32;
     let next = AtomicUsize::new(0);
@@ -67,7 +68,7 @@ pub(super) fn side_by_side<T: Send>(count: usize, work: impl Fn(usize) -> T + Sy
     };
     let mut done = thread::scope(|scope| {
         let helpers = 1..count.min(THREADS_MAX);
-        // With fewer threads it takes longer.
+        // If a thread cannot be started, the remaining threads do its work.
         let helpers = helpers.map_while(|_| thread::Builder::new().spawn_scoped(scope, take).ok());
         let helpers: Vec<_> = helpers.collect();
         let mut done = take();

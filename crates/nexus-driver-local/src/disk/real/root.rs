@@ -1,4 +1,4 @@
-//! The store's folder, which no path leaves.
+//! The store's root folder, and path resolution that cannot escape from it.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -16,13 +16,13 @@ const INSIDE: ResolveFlags = ResolveFlags::BENEATH
     .union(ResolveFlags::NO_SYMLINKS)
     .union(ResolveFlags::NO_MAGICLINKS);
 
-/// How a path is followed without ever leaving the folder or taking a symbolic link.
+/// The method for resolving a path without leaving the folder or following a symbolic link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Walk {
-    /// The kernel sees to it.
+    /// The kernel enforces the restrictions in one `openat2` call.
     AtOnce,
-    /// Directory by directory, where the kernel has no `openat2`: gVisor, and seccomp profiles that
-    /// are older than the call.
+    /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as in
+    /// gVisor and under older seccomp profiles.
     StepByStep,
 }
 
@@ -42,14 +42,14 @@ impl Root {
         Self { fd, walk }
     }
 
-    /// As where the kernel has no `openat2`.
+    /// Makes the root behave as it does on a kernel without `openat2`.
     #[cfg(test)]
     pub(super) fn step_by_step(self) -> Self {
         let walk = Walk::StepByStep;
         Self { walk, ..self }
     }
 
-    /// Opens what is at `path`; the empty path is the folder itself.
+    /// Opens the file or directory at `path`. The empty path is the root.
     pub(super) fn open(&self, path: &str, flags: OFlags) -> io::Result<OwnedFd> {
         let path = if path.is_empty() { "." } else { path };
         let flags = flags | OFlags::CLOEXEC | OFlags::NOFOLLOW;
@@ -91,7 +91,7 @@ fn step(at: BorrowedFd<'_>, name: &str, flags: OFlags, mode: Mode) -> io::Result
         return Err(Errno::XDEV.into());
     }
     match rustix::fs::openat(at, name, flags, mode) {
-        // That is what a link is where a directory is wanted.
+        // A symbolic link in place of a directory also produces `ENOTDIR`.
         Err(Errno::NOTDIR) if is_link(at, name) => Err(Errno::LOOP.into()),
         opened => Ok(opened?),
     }

@@ -1,11 +1,13 @@
+//! The power supply of simulated disks, which can be cut at a chosen operation.
+
 use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
 
-/// What the disks of one machine live on, so that they all stop at the same moment. Clones are
-/// the same power.
+/// A simulated power supply. All disks that share it stop at the same moment. Clones refer to the
+/// same supply.
 #[derive(Clone, Debug, Default)]
 pub struct Power(Arc<Mutex<Meter>>);
 
@@ -17,34 +19,34 @@ struct Meter {
 }
 
 impl Power {
-    /// How many operations it was drawn for.
+    /// Returns the number of operations counted so far.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.0.lock().operations
     }
 
-    /// Goes off instead of being drawn for the operation after `operations` more.
+    /// Allows `operations` more operations, then cuts the power at the next one.
     pub fn off_after(&self, operations: u64) {
         let mut meter = self.0.lock();
         meter.off_at = Some(meter.operations + operations);
     }
 
-    /// Goes off now.
+    /// Cuts the power immediately.
     pub fn off(&self) {
         self.0.lock().is_off = true;
     }
 
-    /// Whether it has gone off.
+    /// Returns whether the power is off.
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.0.lock().is_off
     }
 
-    /// Counts an operation that changes or syncs something.
+    /// Counts an operation that modifies or flushes something.
     ///
     /// # Errors
     ///
-    /// When the power is off, or goes off at this very operation.
+    /// Fails if the power is off or is cut at this operation.
     pub fn draw(&self) -> io::Result<()> {
         let mut meter = self.0.lock();
         meter.is_off |= meter.off_at.is_some_and(|at| meter.operations >= at);

@@ -1,4 +1,5 @@
-//! What the disk shows, what it would show after power loss, and what is between.
+//! The state of a simulated disk: its visible contents, its durable contents, and the changes that
+//! are not yet durable.
 
 use super::*;
 
@@ -8,19 +9,19 @@ const ROOT: Inode = Inode(0);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Inode(usize);
 
-/// A place in a directory.
+/// A directory and a name in it.
 pub(super) type Name = (Inode, String);
 
 #[derive(Clone, Debug)]
 pub(super) struct State {
     nodes: Vec<Node>,
-    /// Changes of directories that are not durable, oldest first.
+    /// The directory changes that are not yet durable, oldest first.
     changes: Vec<Change>,
     pub(super) power: Power,
     pub(super) trouble: Trouble,
-    /// How many bytes it says are free.
+    /// The number of free bytes that the disk reports.
     pub(super) free: u64,
-    /// Whether a flush of the whole disk says what was lost.
+    /// Whether a flush of the whole disk reports write-back errors.
     pub(super) tells_losses: bool,
 }
 
@@ -34,11 +35,11 @@ pub(super) enum Node {
 pub(super) struct FileNode {
     pub(super) now: Vec<u8>,
     pub(super) durable: Vec<u8>,
-    /// What is on its way from `now` to `durable`, oldest first.
+    /// The writes that are in `now` but not yet in `durable`, oldest first.
     writes: Vec<(usize, Vec<u8>)>,
-    /// How often some of that was lost.
+    /// The number of failed write-backs of this file.
     pub(super) failures: u64,
-    /// How much can be written even to a full disk.
+    /// The preallocated length, up to which writes succeed even on a full disk.
     pub(super) reserved: u64,
     pub(super) modified: Timestamp,
 }
@@ -49,7 +50,7 @@ pub(super) struct DirNode {
     durable: BTreeMap<String, Inode>,
 }
 
-/// A change of one name, or of two at once.
+/// An atomic change to one name, or to two in a rename.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) unlink: Option<Name>,
@@ -68,7 +69,7 @@ impl State {
         }
     }
 
-    /// Counts an operation, unless the power goes off before it.
+    /// Counts an operation, or fails if the power is off.
     pub(super) fn begin(&mut self) -> io::Result<()> {
         self.power.draw()
     }
@@ -133,7 +134,7 @@ impl State {
         })
     }
 
-    /// Writes a file back, unless that fails; says how often it has.
+    /// Attempts to write a file back, and returns its total number of failed write-backs.
     pub(super) fn write_back(&mut self, inode: Inode) -> io::Result<u64> {
         let (trouble, moment) = (self.trouble, self.power.operations());
         let file = self.file_mut(inode)?;
@@ -141,7 +142,7 @@ impl State {
         Ok(file.failures)
     }
 
-    /// How often anything was lost on its way to the disk.
+    /// Returns the number of failed write-backs of all files.
     pub(super) fn failures(&self) -> u64 {
         let failures = self.nodes.iter().map(|node| match node {
             Node::File(file) => file.failures,
@@ -157,7 +158,8 @@ impl State {
         }
     }
 
-    /// Lets go of changes that will never be durable. Here they show all the same.
+    /// Discards the chosen changes, so that they never become durable. They stay visible until
+    /// power loss.
     pub(super) fn drop_changes(&mut self, chosen: impl Fn(&Change) -> bool) {
         self.changes.retain(|change| !chosen(change));
     }
@@ -189,8 +191,8 @@ impl State {
         }
     }
 
-    /// Makes the chosen changes durable, and every earlier one of the same names and of the
-    /// directories they are in.
+    /// Makes the chosen changes durable, together with every earlier change to the same names and
+    /// to their directories.
     pub(super) fn keep_changes(&mut self, chosen: impl Fn(&Change) -> bool) {
         let mut needed: HashSet<Name> = HashSet::new();
         let mut needed_dirs: HashSet<Inode> = HashSet::new();
@@ -214,7 +216,7 @@ impl State {
         self.changes = left;
     }
 
-    /// Power loss: by chance some of what is not durable stays.
+    /// Simulates power loss, which keeps a random part of the data that is not durable.
     pub(super) fn lose(&mut self, random: &mut StdRng) {
         let chance = random.random_range(0..=4);
         let mut stays = move || random.random_ratio(chance, 4);
@@ -281,7 +283,7 @@ impl FileNode {
         self.writes.push((at, bytes));
     }
 
-    /// What fails to get to the disk is not tried again: for the machine it is done.
+    /// Writes the pending data back. As on Linux, a failed write-back is not retried.
     fn write_back(&mut self, trouble: Trouble, seed: u64) {
         if self.writes.is_empty() {
             return;
@@ -300,7 +302,7 @@ impl FileNode {
         self.now.clone_from(&self.durable);
     }
 
-    /// Ends what is on its way; only the sectors that stay get to the disk.
+    /// Ends all pending writes. Only the sectors for which `stays` returns true reach the disk.
     fn store(&mut self, mut stays: impl FnMut() -> bool) {
         for (at, bytes) in std::mem::take(&mut self.writes) {
             for (start, sector) in sectors(at, &bytes) {
@@ -321,7 +323,7 @@ fn place(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     content[at..end].copy_from_slice(bytes);
 }
 
-/// The parts of a write that a disk writes whole.
+/// Splits a write into sectors, each of which the disk writes atomically.
 fn sectors(at: usize, bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let first = (SECTOR_BYTES - at % SECTOR_BYTES).min(bytes.len());
     let (head, rest) = bytes.split_at(first);
