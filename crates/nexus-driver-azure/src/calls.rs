@@ -6,20 +6,20 @@ use nexus_store_api::Attempts;
 use rand::Rng;
 use tokio::time::{Instant, sleep};
 
-use crate::error::{Refusal, Trouble};
+use crate::error::{FailureReason, RequestError};
 
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Calls {
+pub(crate) struct Retrier {
     pub(crate) deadline: Duration,
     pub(crate) first_pause: Duration,
 }
 
-impl Calls {
+impl Retrier {
     /// Sends a request. Retries after a transient failure, and after a quarter of the deadline
     /// passes without progress.
-    pub(crate) async fn ask<T, F>(&self, call: impl Fn() -> F) -> Result<T, Trouble>
+    pub(crate) async fn ask<T, F>(&self, call: impl Fn() -> F) -> Result<T, RequestError>
     where
         F: Future<Output = azure_core::Result<T>>,
     {
@@ -28,14 +28,18 @@ impl Calls {
 
     /// Sends an upload, with retries. It may go without progress for half of the deadline, because
     /// the progress of the last bytes in the socket's send buffer cannot be observed.
-    pub(crate) async fn send<T, F>(&self, call: impl Fn() -> F) -> Result<T, Trouble>
+    pub(crate) async fn send<T, F>(&self, call: impl Fn() -> F) -> Result<T, RequestError>
     where
         F: Future<Output = azure_core::Result<T>>,
     {
         self.ask_for(self.deadline / 2, call).await
     }
 
-    async fn ask_for<T, F>(&self, silence: Duration, call: impl Fn() -> F) -> Result<T, Trouble>
+    async fn ask_for<T, F>(
+        &self,
+        silence: Duration,
+        call: impl Fn() -> F,
+    ) -> Result<T, RequestError>
     where
         F: Future<Output = azure_core::Result<T>>,
     {
@@ -43,15 +47,17 @@ impl Calls {
         let mut pause_max = self.first_pause;
         loop {
             // The future is boxed because the SDK's futures are large.
-            let trouble = match attempts.run(Box::pin(call())).await {
+            let failure = match attempts.run(Box::pin(call())).await {
                 Some(Ok(answer)) => return Ok(answer),
-                Some(Err(error)) => Trouble::from(error),
-                None => Trouble::silence(),
+                Some(Err(error)) => RequestError::from(error),
+                None => RequestError::silence(),
             };
-            let asked_for = Duration::from_secs(trouble.retry_after.unwrap_or_default());
+            let asked_for = Duration::from_secs(failure.retry_after.unwrap_or_default());
             let pause = pause_max.mul_f64(rand::rng().random()).max(asked_for);
-            if trouble.refusal != Refusal::Passing || Instant::now() + pause >= attempts.until() {
-                return Err(trouble);
+            if failure.reason != FailureReason::Transient
+                || Instant::now() + pause >= attempts.until()
+            {
+                return Err(failure);
             }
             sleep(pause).await;
             pause_max = (pause_max * 2).min(PAUSE_MAX);

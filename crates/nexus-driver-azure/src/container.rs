@@ -19,9 +19,9 @@ use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
 use nexus_store_api::{Condition, ExternalObject, Turns, folder_prefix, is_loopback};
 
-use crate::calls::Calls;
-use crate::credentials::Proof;
-use crate::error::{Asked, Refusal, Trouble};
+use crate::calls::Retrier;
+use crate::credentials::AuthMethod;
+use crate::error::{FailureReason, RequestClass, RequestError};
 use crate::transport::transport;
 use crate::{AzureConfig, AzureCredentials};
 
@@ -44,13 +44,13 @@ pub(crate) struct Container {
     pub(crate) address: String,
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
-    pub(crate) calls: Calls,
+    pub(crate) calls: Retrier,
     turns: Turns,
 }
 
 /// The name and properties of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct ObjectInfo {
     pub(crate) name: String,
     pub(crate) size: u64,
     pub(crate) modified: Timestamp,
@@ -58,7 +58,7 @@ pub(crate) struct Found {
     pub(crate) metadata: HashMap<String, String>,
 }
 
-impl Found {
+impl ObjectInfo {
     /// Returns whether this object is a folder marker.
     pub(crate) fn is_folder(&self) -> bool {
         let says_so = |(name, value): (&String, &String)| {
@@ -70,7 +70,7 @@ impl Found {
 
 /// The result of a conditional write: the stored object or, if the condition failed, the object
 /// that currently has the name.
-pub(crate) type Change = Result<Found, Option<Found>>;
+pub(crate) type Change = Result<ObjectInfo, Option<ObjectInfo>>;
 
 impl Container {
     /// Connects and checks that the container can be listed. If `to_write` is set, also stores and
@@ -88,15 +88,15 @@ impl Container {
         let address = format!("az://{}/{}/{prefix}", config.account, config.container);
         let mut url = endpoint(config)?;
         let mut options = ClientOptions {
-            // `Calls` handles retries, because it knows the deadline.
+            // `Retrier` handles retries, because it knows the deadline.
             retry: RetryOptions::none(),
             transport: Some(transport(&url)?),
             ..ClientOptions::default()
         };
         let mut policies: Vec<Arc<dyn Policy>> = Vec::new();
         let mut token = None;
-        match Proof::find(config, |name| std::env::var_os(name)?.into_string().ok())? {
-            Proof::Token(found) => {
+        match AuthMethod::find(config, |name| std::env::var_os(name)?.into_string().ok())? {
+            AuthMethod::Token(found) => {
                 let scope = vec!["https://storage.azure.com/.default"];
                 policies.push(Arc::new(BearerTokenAuthorizationPolicy::new(
                     found.clone(),
@@ -104,9 +104,9 @@ impl Container {
                 )));
                 token = Some(found);
             }
-            Proof::Signed(policy) => options.per_try_policies.push(policy),
-            Proof::Query(signature) => url.set_query(Some(&signature)),
-            Proof::None => {}
+            AuthMethod::Signed(policy) => options.per_try_policies.push(policy),
+            AuthMethod::Query(signature) => url.set_query(Some(&signature)),
+            AuthMethod::None => {}
         }
         let pipeline = Pipeline::new(
             Some("nexus"),
@@ -132,7 +132,7 @@ impl Container {
             version,
             address: address.trim_end_matches('/').to_owned(),
             prefix,
-            calls: Calls {
+            calls: Retrier {
                 deadline: config.deadline,
                 first_pause: config.first_pause,
             },
@@ -150,12 +150,12 @@ impl Container {
                 .put_at_once(&name, text.into(), &Condition::Absent)
                 .await;
             if stored
-                .map_err(|trouble| self.failed(trouble, Asked::ToChange))?
+                .map_err(|failure| self.failed(failure, RequestClass::Write))?
                 .is_ok()
             {
-                let removed = self.remove_in_turn(&name, &Condition::None).await;
+                let removed = self.remove_locked(&name, &Condition::None).await;
                 removed
-                    .map_err(|trouble| self.failed(trouble, Asked::ToChange))?
+                    .map_err(|failure| self.failed(failure, RequestClass::Write))?
                     .ok();
             }
         }
@@ -166,21 +166,24 @@ impl Container {
         self.client.blob_client(name)
     }
 
-    pub(crate) async fn look(&self, name: &str) -> Result<Option<Found>, Trouble> {
-        Ok(self.look_closely(name).await?.map(|(found, _)| found))
+    pub(crate) async fn head(&self, name: &str) -> Result<Option<ObjectInfo>, RequestError> {
+        Ok(self
+            .head_with_copy_status(name)
+            .await?
+            .map(|(found, _)| found))
     }
 
-    async fn look_closely(
+    async fn head_with_copy_status(
         &self,
         name: &str,
-    ) -> Result<Option<(Found, Option<CopyStatus>)>, Trouble> {
+    ) -> Result<Option<(ObjectInfo, Option<CopyStatus>)>, RequestError> {
         let blob = self.blob(name);
         let answer = match self.calls.ask(|| blob.get_properties(None)).await {
             Ok(answer) => answer,
-            Err(trouble) if trouble.refusal == Refusal::Missing => return Ok(None),
-            Err(trouble) => return Err(trouble),
+            Err(failure) if failure.reason == FailureReason::Missing => return Ok(None),
+            Err(failure) => return Err(failure),
         };
-        let found = Found {
+        let found = ObjectInfo {
             name: name.to_owned(),
             size: answer.content_length()?.unwrap_or_default(),
             modified: timestamp(answer.last_modified()?),
@@ -190,9 +193,9 @@ impl Container {
         Ok(Some((found, answer.copy_status()?)))
     }
 
-    pub(crate) async fn find(&self, name: &str) -> Result<Found> {
-        let found = self.look(name).await;
-        let found = found.map_err(|trouble| self.failed(trouble, Asked::ToRead))?;
+    pub(crate) async fn find(&self, name: &str) -> Result<ObjectInfo> {
+        let found = self.head(name).await;
+        let found = found.map_err(|failure| self.failed(failure, RequestClass::Read))?;
         found.ok_or_else(|| {
             Error::not_found("the object does not exist; check its name")
                 .with("store", &self.address)
@@ -205,24 +208,24 @@ impl Container {
         self: &Arc<Self>,
         name: String,
         condition: Condition,
-    ) -> Result<Result<bool, Option<Found>>> {
+    ) -> Result<Result<bool, Option<ObjectInfo>>> {
         let key = name.clone();
         let remove = move |container: Arc<Self>| {
-            async move { container.remove_in_turn(&key, &condition).await }.boxed()
+            async move { container.remove_locked(&key, &condition).await }.boxed()
         };
         let removed = self.change(&name, remove).await;
-        removed.map_err(|trouble| self.failed(trouble, Asked::ToChange))
+        removed.map_err(|failure| self.failed(failure, RequestClass::Write))
     }
 
-    async fn remove_in_turn(
+    async fn remove_locked(
         &self,
         name: &str,
         condition: &Condition,
-    ) -> Result<Result<bool, Option<Found>>, Trouble> {
+    ) -> Result<Result<bool, Option<ObjectInfo>>, RequestError> {
         // The etag sent with the previous delete, and the service's reason for rejecting it.
-        let mut refused: Option<(String, Trouble)> = None;
+        let mut refused: Option<(String, RequestError)> = None;
         loop {
-            let there = self.look(name).await?;
+            let there = self.head(name).await?;
             if refused.is_some() && there.is_none() {
                 // An earlier attempt whose response was lost may have deleted the object.
                 return Ok(Ok(true));
@@ -233,8 +236,8 @@ impl Container {
             let Some(there) = there else {
                 return Ok(Ok(false));
             };
-            if let Some((_, trouble)) = refused.filter(|(etag, _)| *etag == there.etag) {
-                return Err(trouble.although_unchanged());
+            if let Some((_, failure)) = refused.filter(|(etag, _)| *etag == there.etag) {
+                return Err(failure.into_protected());
             }
             let blob = self.blob(name);
             let delete = || {
@@ -246,11 +249,11 @@ impl Container {
             };
             match self.calls.ask(delete).await {
                 Ok(_) => return Ok(Ok(true)),
-                Err(trouble) => match trouble.refusal {
-                    Refusal::Missing | Refusal::Precondition => {
-                        refused = Some((there.etag, trouble));
+                Err(failure) => match failure.reason {
+                    FailureReason::Missing | FailureReason::Precondition => {
+                        refused = Some((there.etag, failure));
                     }
-                    _ => return Err(trouble),
+                    _ => return Err(failure),
                 },
             }
         }
@@ -265,26 +268,26 @@ impl Container {
         let origin = self.find(from).await?;
         let (name, checked) = (to.to_owned(), condition.clone());
         let copy = move |container: Arc<Self>| {
-            async move { container.copy_in_turn(origin, &name, &checked).await }.boxed()
+            async move { container.copy_locked(origin, &name, &checked).await }.boxed()
         };
         match self.change(to, copy).await {
             Ok(change) => Ok(change),
             // The service could not read the source with the request's credentials, so the copy
             // goes through this process.
-            Err(trouble) if trouble.refusal == Refusal::Source => {
+            Err(failure) if failure.reason == FailureReason::Source => {
                 let origin = self.open_object(from, None, None).await?;
                 self.put(to, origin.body, condition).await
             }
-            Err(trouble) => Err(self.failed(trouble, Asked::ToChange)),
+            Err(failure) => Err(self.failed(failure, RequestClass::Write)),
         }
     }
 
-    async fn copy_in_turn(
+    async fn copy_locked(
         &self,
-        from: Found,
+        from: ObjectInfo,
         to: &str,
         condition: &Condition,
-    ) -> Result<Change, Trouble> {
+    ) -> Result<Change, RequestError> {
         let (origin, blob) = (self.blob(&from.name).url().to_string(), self.blob(to));
         let mark = mark();
         let (if_match, if_none_match) = etags(condition);
@@ -299,16 +302,16 @@ impl Container {
             };
             blob.start_copy_from_url(origin.clone(), Some(options))
         };
-        if let Err(trouble) = self.calls.ask(copy).await {
-            return self.settle(to, &mark, condition, trouble).await;
+        if let Err(failure) = self.calls.ask(copy).await {
+            return self.resolve_outcome(to, &mark, condition, failure).await;
         }
         loop {
-            match self.look_closely(to).await? {
+            match self.head_with_copy_status(to).await? {
                 Some((_, Some(CopyStatus::Pending))) => {
                     tokio::time::sleep(self.calls.first_pause).await;
                 }
                 Some((_, Some(CopyStatus::Failed | CopyStatus::Aborted))) | None => {
-                    return Err(Trouble::silence());
+                    return Err(RequestError::silence());
                 }
                 Some((copied, _)) => return Ok(Ok(copied)),
             }
@@ -317,29 +320,31 @@ impl Container {
 
     /// Determines the outcome of a write that the service rejected. The cause may be that an
     /// earlier attempt succeeded and its response was lost.
-    pub(crate) async fn settle(
+    pub(crate) async fn resolve_outcome(
         &self,
         name: &str,
         mark: &str,
         condition: &Condition,
-        trouble: Trouble,
-    ) -> Result<Change, Trouble> {
+        failure: RequestError,
+    ) -> Result<Change, RequestError> {
         let is_guarded = matches!(condition, Condition::Etag(_));
-        match trouble.refusal {
-            Refusal::Precondition | Refusal::Overtaken | Refusal::Leased => {}
+        match failure.reason {
+            FailureReason::Precondition
+            | FailureReason::UploadSuperseded
+            | FailureReason::Leased => {}
             // The request had `If-Match`, and the object does not exist.
-            Refusal::Missing if is_guarded => {}
-            _ => return Err(trouble),
+            FailureReason::Missing if is_guarded => {}
+            _ => return Err(failure),
         }
-        match self.look(name).await? {
+        match self.head(name).await? {
             Some(there) if there.metadata.get(MADE_BY).is_some_and(|by| by == mark) => {
                 Ok(Ok(there))
             }
             there if !holds(condition, there.as_ref()) => Ok(Err(there)),
-            _ if trouble.refusal != Refusal::Precondition => Err(trouble),
+            _ if failure.reason != FailureReason::Precondition => Err(failure),
             // The conflicting object has since been deleted.
             None if *condition == Condition::Absent => Ok(Err(None)),
-            _ => Err(trouble.although_unchanged()),
+            _ => Err(failure.into_protected()),
         }
     }
 
@@ -354,7 +359,7 @@ impl Container {
     }
 
     /// Converts an object to its public form, whose key is relative to the prefix.
-    pub(crate) fn external(&self, object: Found) -> ExternalObject {
+    pub(crate) fn external(&self, object: ObjectInfo) -> ExternalObject {
         let key = object.name.strip_prefix(&self.prefix);
         ExternalObject {
             key: key.unwrap_or(&object.name).to_owned(),
@@ -364,12 +369,12 @@ impl Container {
         }
     }
 
-    pub(crate) fn failed(&self, trouble: Trouble, asked: Asked) -> Error {
-        trouble.error(&self.address, asked)
+    pub(crate) fn failed(&self, failure: RequestError, class: RequestClass) -> Error {
+        failure.error(&self.address, class)
     }
 }
 
-pub(crate) fn holds(condition: &Condition, there: Option<&Found>) -> bool {
+pub(crate) fn holds(condition: &Condition, there: Option<&ObjectInfo>) -> bool {
     condition.holds(there.map(|there| &*there.etag))
 }
 

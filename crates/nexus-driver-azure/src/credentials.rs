@@ -14,7 +14,7 @@ use crate::shared_key::SharedKey;
 use crate::{AzureConfig, AzureCredentials};
 
 /// The form in which a request carries its credentials.
-pub(crate) enum Proof {
+pub(crate) enum AuthMethod {
     /// A Microsoft Entra token.
     Token(Arc<dyn TokenCredential>),
     /// A shared-key signature of each request.
@@ -25,7 +25,7 @@ pub(crate) enum Proof {
     None,
 }
 
-impl Proof {
+impl AuthMethod {
     /// Selects the method for a configuration. Of the credentials in `azure_identity`, only
     /// `ManagedIdentityCredential` contacts a metadata server.
     pub(crate) fn find(

@@ -6,8 +6,8 @@ use nexus_kernel::{Error, Kind};
 
 /// A failed request.
 #[derive(Debug)]
-pub(crate) struct Trouble {
-    pub(crate) refusal: Refusal,
+pub(crate) struct RequestError {
+    pub(crate) reason: FailureReason,
     /// The underlying error, for logs.
     cause: String,
     /// The delay that the service requested before a retry, in seconds.
@@ -16,7 +16,7 @@ pub(crate) struct Trouble {
 
 /// The reason that a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum FailureReason {
     /// The object does not exist.
     Missing,
     /// The container does not exist.
@@ -28,7 +28,7 @@ pub(crate) enum Refusal {
     /// A legal hold, an immutability policy or another rule of the service protects the object.
     Protected,
     /// Another writer committed an upload of the same object, which aborts all other uploads of it.
-    Overtaken,
+    UploadSuperseded,
     /// The requested range contains no bytes.
     Range,
     /// The service is not allowed to read the source of a copy.
@@ -38,19 +38,19 @@ pub(crate) enum Refusal {
     /// The service rejected the request as invalid.
     Invalid,
     /// The failure is transient, so a retry may succeed.
-    Passing,
+    Transient,
 }
 
 /// Whether a request reads or writes. The outcome of a failed write may be unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
-    ToRead,
-    ToChange,
+pub(crate) enum RequestClass {
+    Read,
+    Write,
 }
 
-impl From<azure_core::Error> for Trouble {
+impl From<azure_core::Error> for RequestError {
     fn from(error: azure_core::Error) -> Self {
-        let (refusal, retry_after) = match error.kind() {
+        let (reason, retry_after) = match error.kind() {
             ErrorKind::HttpResponse {
                 status,
                 error_code,
@@ -60,25 +60,25 @@ impl From<azure_core::Error> for Trouble {
                 let wait = headers.and_then(|all| all.get_optional_str(&"retry-after".into()));
                 let code = error_code.as_deref().unwrap_or_default();
                 let wait = wait.and_then(|seconds| seconds.parse().ok());
-                (Refusal::of(*status, code), wait)
+                (FailureReason::of(*status, code), wait)
             }
-            ErrorKind::Credential => (Refusal::Forbidden, None),
-            _ => (Refusal::Passing, None),
+            ErrorKind::Credential => (FailureReason::Forbidden, None),
+            _ => (FailureReason::Transient, None),
         };
         Self {
-            refusal,
+            reason,
             cause: without_queries(&format!("{error:?}")),
             retry_after,
         }
     }
 }
 
-impl Refusal {
+impl FailureReason {
     /// <https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes>
     fn of(status: StatusCode, code: &str) -> Self {
         match (u16::from(status), code) {
             (_, "ContainerNotFound" | "ContainerBeingDeleted") => Self::MissingContainer,
-            (_, "InvalidBlockList") => Self::Overtaken,
+            (_, "InvalidBlockList") => Self::UploadSuperseded,
             (_, "CannotVerifyCopySource") => Self::Source,
             (404, _) => Self::Missing,
             (409 | 412, _) if code.starts_with("Lease") => Self::Leased,
@@ -86,12 +86,12 @@ impl Refusal {
             (_, "BlobAlreadyExists") | (412, _) => Self::Precondition,
             (416, _) => Self::Range,
             (401 | 403, _) => Self::Forbidden,
-            (408 | 429 | 500.., _) => Self::Passing,
+            (408 | 429 | 500.., _) => Self::Transient,
             _ => Self::Invalid,
         }
     }
 
-    fn told(self) -> (Kind, &'static str) {
+    fn kind_and_message(self) -> (Kind, &'static str) {
         match self {
             Self::Missing => (Kind::NotFound, "the object does not exist; check its name"),
             Self::MissingContainer => (
@@ -112,7 +112,7 @@ impl Refusal {
                 "Azure Blob Storage protects the object from this change; check its legal holds and \
                  immutability policies",
             ),
-            Self::Overtaken => (
+            Self::UploadSuperseded => (
                 Kind::Conflict,
                 "another writer stored the same object during the upload; check the \
                  current object, then upload again",
@@ -127,7 +127,7 @@ impl Refusal {
                 Kind::InvalidArgument,
                 "Azure Blob Storage rejected the request; see the log for the reason",
             ),
-            Self::Passing => (
+            Self::Transient => (
                 Kind::Unavailable,
                 "Azure Blob Storage is unreachable or overloaded; check the network and \
                  the endpoint, then try again",
@@ -136,10 +136,10 @@ impl Refusal {
     }
 }
 
-impl Trouble {
+impl RequestError {
     pub(crate) fn silence() -> Self {
         Self {
-            refusal: Refusal::Passing,
+            reason: FailureReason::Transient,
             cause: "the request timed out".to_owned(),
             retry_after: None,
         }
@@ -147,19 +147,20 @@ impl Trouble {
 
     /// Reclassifies a failed precondition as a protected object. The object is in the state that
     /// the request expected, so a concurrent write cannot be the cause.
-    pub(crate) fn although_unchanged(self) -> Self {
+    pub(crate) fn into_protected(self) -> Self {
         Self {
-            refusal: Refusal::Protected,
+            reason: FailureReason::Protected,
             ..self
         }
     }
 
-    pub(crate) fn error(self, store: &str, asked: Asked) -> Error {
-        let (kind, message) = self.refusal.told();
+    pub(crate) fn error(self, store: &str, class: RequestClass) -> Error {
+        let (kind, message) = self.reason.kind_and_message();
         let error = Error::new(kind, message)
             .with("store", store)
             .because(self.cause);
-        let may_have_happened = self.refusal == Refusal::Passing && asked == Asked::ToChange;
+        let may_have_happened =
+            self.reason == FailureReason::Transient && class == RequestClass::Write;
         if may_have_happened {
             return error.outcome_unknown();
         }

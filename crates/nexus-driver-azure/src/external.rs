@@ -12,7 +12,7 @@ use nexus_store_api::{
 
 use crate::AzureConfig;
 use crate::container::{Change, Container};
-use crate::error::Asked;
+use crate::error::RequestClass;
 use crate::listing::Page;
 use crate::writing::OBJECT_BYTES_MAX;
 
@@ -117,8 +117,8 @@ impl ExternalStore for AzureContainer {
     }
 
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
-        let found = self.container.look(&self.name(key)?).await;
-        let found = found.map_err(|trouble| self.container.failed(trouble, Asked::ToRead))?;
+        let found = self.container.head(&self.name(key)?).await;
+        let found = found.map_err(|failure| self.container.failed(failure, RequestClass::Read))?;
         Ok(found.map(|object| self.container.external(object)))
     }
 
@@ -189,8 +189,8 @@ impl ExternalStore for AzureContainer {
         let Ok(name) = self.name(key) else {
             return Ok(false);
         };
-        let found = self.container.look(&name).await;
-        let found = found.map_err(|trouble| self.container.failed(trouble, Asked::ToRead))?;
+        let found = self.container.head(&name).await;
+        let found = found.map_err(|failure| self.container.failed(failure, RequestClass::Read))?;
         Ok(found.is_some_and(|object| object.is_folder()))
     }
 

@@ -7,8 +7,8 @@ use azure_storage_blob::models::BlobItem;
 use nexus_kernel::Result;
 use serde::Deserialize;
 
-use crate::container::{Container, Found, timestamp};
-use crate::error::Asked;
+use crate::container::{Container, ObjectInfo, timestamp};
+use crate::error::RequestClass;
 
 /// The parameters of a request for one page of a listing.
 #[derive(Default)]
@@ -27,7 +27,7 @@ pub(crate) struct Page {
 
 #[derive(Default)]
 pub(crate) struct Listed {
-    pub(crate) objects: Vec<Found>,
+    pub(crate) objects: Vec<ObjectInfo>,
     /// Folder names, including the store's prefix.
     pub(crate) folders: Vec<String>,
     pub(crate) next: Option<String>,
@@ -93,7 +93,7 @@ impl Container {
             from_xml::<_, Answer>(answer.into_body())
         };
         let answer = self.calls.ask(ask).await;
-        let answer = answer.map_err(|trouble| self.failed(trouble, Asked::ToRead))?;
+        let answer = answer.map_err(|failure| self.failed(failure, RequestClass::Read))?;
         let mut listed = Listed {
             next: answer.next.filter(|marker| !marker.is_empty()),
             ..Listed::default()
@@ -116,7 +116,7 @@ impl Container {
     }
 }
 
-impl From<BlobItem> for Found {
+impl From<BlobItem> for ObjectInfo {
     fn from(blob: BlobItem) -> Self {
         let known = blob.properties.unwrap_or_default();
         let etag = known.etag.map(String::from).unwrap_or_default();

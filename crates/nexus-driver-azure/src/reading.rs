@@ -12,8 +12,8 @@ use nexus_kernel::{Error, Result};
 use nexus_store_api::ExternalBlob;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::container::{Container, Found, timestamp};
-use crate::error::{Asked, Refusal, Trouble};
+use crate::container::{Container, ObjectInfo, timestamp};
+use crate::error::{FailureReason, RequestClass, RequestError};
 use crate::writing::OBJECT_BYTES_MAX;
 
 impl Container {
@@ -29,9 +29,9 @@ impl Container {
             if range.as_ref().is_none_or(has_bytes) {
                 match self.get(name, range.clone(), etag).await {
                     Ok(answer) => return Ok(self.opened(name, range, answer)),
-                    Err(trouble) if trouble.refusal == Refusal::Range => {}
-                    Err(trouble) => {
-                        let error = self.failed(trouble, Asked::ToRead);
+                    Err(failure) if failure.reason == FailureReason::Range => {}
+                    Err(failure) => {
+                        let error = self.failed(failure, RequestClass::Read);
                         return Err(error.with("object", name.escape_debug()));
                     }
                 }
@@ -60,7 +60,7 @@ impl Container {
         name: &str,
         range: Option<Range<u64>>,
         etag: Option<&str>,
-    ) -> Result<BlobClientDownloadResult, Trouble> {
+    ) -> Result<BlobClientDownloadResult, RequestError> {
         let blob = self.blob(name);
         let range = range.map(|range| {
             HttpRange::new(range.start, range.end.min(OBJECT_BYTES_MAX) - range.start)
@@ -86,7 +86,7 @@ impl Container {
         let whole = answer.headers.get_optional_str(&"content-range".into());
         let whole = whole.and_then(|range| range.rsplit('/').next()?.parse().ok());
         let known = answer.properties;
-        let object = Found {
+        let object = ObjectInfo {
             name: name.to_owned(),
             size: whole.or(known.content_length).unwrap_or_default(),
             modified: timestamp(known.last_modified),
@@ -116,7 +116,7 @@ impl Container {
 
 struct Body {
     container: Arc<Container>,
-    object: Found,
+    object: ObjectInfo,
     rest: Range<u64>,
     answer: AsyncResponseBody,
 }
@@ -125,33 +125,33 @@ impl Body {
     async fn next(&mut self) -> Result<Option<Bytes>> {
         let (calls, since) = (self.container.calls, Instant::now());
         while !self.rest.is_empty() {
-            let trouble = match timeout(calls.deadline / 4, self.answer.next()).await {
+            let failure = match timeout(calls.deadline / 4, self.answer.next()).await {
                 Ok(Some(Ok(piece))) => {
                     self.rest.start += piece.len() as u64;
                     return Ok(Some(piece));
                 }
                 Ok(Some(Err(error))) => error.into(),
-                Ok(None) | Err(_) => Trouble::silence(),
+                Ok(None) | Err(_) => RequestError::silence(),
             };
             if since.elapsed() >= calls.deadline {
-                return Err(self.failed(trouble));
+                return Err(self.failed(failure));
             }
             sleep(calls.first_pause).await;
             let (name, rest) = (&self.object.name, self.rest.clone());
             let again = self
                 .container
                 .get(name, Some(rest), Some(&self.object.etag));
-            self.answer = again.await.map_err(|trouble| self.failed(trouble))?.body;
+            self.answer = again.await.map_err(|failure| self.failed(failure))?.body;
         }
         Ok(None)
     }
 
-    fn failed(&self, mut trouble: Trouble) -> Error {
+    fn failed(&self, mut failure: RequestError) -> Error {
         // The object existed when it was opened, so it was deleted during the read.
-        if trouble.refusal == Refusal::Missing {
-            trouble.refusal = Refusal::Precondition;
+        if failure.reason == FailureReason::Missing {
+            failure.reason = FailureReason::Precondition;
         }
-        let error = self.container.failed(trouble, Asked::ToRead);
+        let error = self.container.failed(failure, RequestClass::Read);
         error.with("object", self.object.name.escape_debug())
     }
 }

@@ -15,7 +15,7 @@ use nexus_kernel::{Error, Result};
 
 /// The headers whose values are signed in this order, without their names. `Date` is empty because
 /// requests carry `x-ms-date`.
-const BY_PLACE: [&str; 11] = [
+const POSITIONAL_HEADERS: [&str; 11] = [
     "content-encoding",
     "content-language",
     "content-length",
@@ -47,12 +47,12 @@ impl SharedKey {
         })
     }
 
-    fn what_is_signed(&self, request: &Request) -> String {
+    fn string_to_sign(&self, request: &Request) -> String {
         let headers = request.headers().iter();
         let headers = headers.map(|(name, value)| (name.as_str(), value.as_str()));
         let headers: BTreeMap<&str, &str> = headers.collect();
         let mut text = format!("{}\n", request.method());
-        for name in BY_PLACE {
+        for name in POSITIONAL_HEADERS {
             let value = headers.get(name).copied().unwrap_or_default();
             let value = if (name, value) == ("content-length", "0") {
                 ""
@@ -103,7 +103,7 @@ impl Policy for SharedKey {
         if length > 0 {
             request.insert_header("content-length", length.to_string());
         }
-        let signature = hmac_sha256(&self.what_is_signed(request), &self.key)?;
+        let signature = hmac_sha256(&self.string_to_sign(request), &self.key)?;
         request.insert_header(
             "authorization",
             format!("SharedKey {}:{signature}", self.account),

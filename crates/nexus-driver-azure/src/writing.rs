@@ -12,8 +12,8 @@ use futures::{FutureExt, TryStreamExt};
 use nexus_kernel::{ByteStream, Result};
 use nexus_store_api::Condition;
 
-use crate::container::{Change, Container, Found, IS_FOLDER, etags, mark, marked, timestamp};
-use crate::error::{Asked, Refusal, Trouble};
+use crate::container::{Change, Container, IS_FOLDER, ObjectInfo, etags, mark, marked, timestamp};
+use crate::error::{FailureReason, RequestClass, RequestError};
 
 /// The size of a block, which is also the largest body that is sent in one request.
 const BLOCK_BYTES: usize = 8 << 20;
@@ -74,7 +74,7 @@ impl Container {
             };
             self.change(name, commit).await
         };
-        stored.map_err(|trouble| self.failed(trouble, Asked::ToChange))
+        stored.map_err(|failure| self.failed(failure, RequestClass::Write))
     }
 
     pub(crate) async fn put_at_once(
@@ -82,7 +82,7 @@ impl Container {
         name: &str,
         bytes: Bytes,
         condition: &Condition,
-    ) -> Result<Change, Trouble> {
+    ) -> Result<Change, RequestError> {
         let (blob, mark) = (self.blob(name).block_blob_client(), mark());
         let (if_match, if_none_match) = etags(condition);
         let put = || {
@@ -96,14 +96,14 @@ impl Container {
             blob.upload(bytes.clone().into(), Some(options))
         };
         match self.calls.send(put).await {
-            Ok(stored) => Ok(Ok(Found {
+            Ok(stored) => Ok(Ok(ObjectInfo {
                 name: name.to_owned(),
                 size: bytes.len() as u64,
                 modified: timestamp(stored.last_modified),
                 etag: stored.etag.map(String::from).unwrap_or_default(),
                 metadata: marked(&mark),
             })),
-            Err(trouble) => self.settle(name, &mark, condition, trouble).await,
+            Err(failure) => self.resolve_outcome(name, &mark, condition, failure).await,
         }
     }
 
@@ -122,8 +122,8 @@ impl Container {
             container.calls.ask(put).await
         };
         match self.change(name, |container| mark(container).boxed()).await {
-            Err(trouble) if trouble.refusal != Refusal::Precondition => {
-                Err(self.failed(trouble, Asked::ToChange))
+            Err(failure) if failure.reason != FailureReason::Precondition => {
+                Err(self.failed(failure, RequestClass::Write))
             }
             _ => Ok(()),
         }
@@ -146,7 +146,7 @@ impl Container {
             let stage = || blob.stage_block(&id, block.len() as u64, block.clone().into(), None);
             let staged = self.calls.send(stage).await;
             // Uncommitted blocks are invisible, so this failure is known to have changed nothing.
-            staged.map_err(|trouble| self.failed(trouble, Asked::ToRead))?;
+            staged.map_err(|failure| self.failed(failure, RequestClass::Read))?;
             ids.push(id);
             if is_last {
                 return Ok(ids);
@@ -161,7 +161,7 @@ impl Container {
         mark: &str,
         ids: Vec<Vec<u8>>,
         condition: &Condition,
-    ) -> Result<Change, Trouble> {
+    ) -> Result<Change, RequestError> {
         let blob = self.blob(name).block_blob_client();
         let (if_match, if_none_match) = etags(condition);
         let commit = async || {
@@ -178,11 +178,14 @@ impl Container {
             blob.commit_block_list(blocks.try_into()?, Some(options))
                 .await
         };
-        if let Err(trouble) = self.calls.ask(commit).await {
-            return self.settle(name, mark, condition, trouble).await;
+        if let Err(failure) = self.calls.ask(commit).await {
+            return self.resolve_outcome(name, mark, condition, failure).await;
         }
         // The response does not include the size, and one more request is cheap compared with the
         // upload.
-        self.look(name).await?.map(Ok).ok_or_else(Trouble::silence)
+        self.head(name)
+            .await?
+            .map(Ok)
+            .ok_or_else(RequestError::silence)
     }
 }

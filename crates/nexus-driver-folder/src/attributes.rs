@@ -7,7 +7,7 @@ use rustix::io::{Errno, Result};
 
 /// Attributes that describe the old content and are therefore not copied. An ordinary write
 /// invalidates them too.
-const OF_CONTENT: [&[u8]; 3] = [b"security.capability", b"security.ima", b"security.evm"];
+const CONTENT_ATTRIBUTES: [&[u8]; 3] = [b"security.capability", b"security.ima", b"security.evm"];
 
 /// The mode bits that are copied to the new file. Setuid and setgid are not, because an ordinary
 /// write clears them too.
@@ -22,7 +22,7 @@ pub(crate) fn keep(old: &File, new: &File) -> Result<()> {
         rustix::fs::fchown(new, Some(owner), Some(group))?;
     }
     for name in names(old)?.split(|byte| *byte == 0) {
-        if name.is_empty() || OF_CONTENT.contains(&name) {
+        if name.is_empty() || CONTENT_ATTRIBUTES.contains(&name) {
             continue;
         }
         let value = value(old, name)?;

@@ -13,15 +13,15 @@ use rustix::io::Errno;
 
 use crate::attributes;
 use crate::error::{failed, is_folder};
-use crate::facts::{Facts, Seen, refuses};
-use crate::folder::{DRAFT_PREFIX, Folder, Place, enter, flush};
+use crate::file_stat::{EntryKind, FileStat, refuses};
+use crate::folder::{DRAFT_PREFIX, Folder, SplitKey, enter, flush};
 
 /// The mode of new files, before the process's umask is applied.
 pub(crate) const FILE_MODE: Mode = Mode::from_raw_mode(0o666);
 const DIR_MODE: Mode = Mode::from_raw_mode(0o777);
 /// The age at which an unlocked draft counts as abandoned. It is far longer than the gap between
 /// creating a draft and locking it.
-const LEFT_NANOS: i64 = 3_600_000_000_000;
+const ABANDONED_AFTER_NANOS: i64 = 3_600_000_000_000;
 
 /// A temporary file with a hidden name. It is in the key's directory or, if that directory does not
 /// exist yet, in the nearest existing ancestor. Dropping an unpublished draft deletes it.
@@ -40,7 +40,7 @@ impl Draft {
     /// Creates a draft for `key`. The file gets `mode`, unless it replaces another file. `id` must
     /// be unique.
     pub(crate) fn begin(folder: &Arc<Folder>, key: &str, mode: Mode, id: u128) -> Result<Self> {
-        let place = Place::of(key)?;
+        let place = SplitKey::of(key)?;
         let directory = nearest(folder, place.folder).map_err(failed)?;
         let replaced = replaced(folder, place)?;
         // The draft must not be readable by anyone who cannot read the file that it replaces.
@@ -84,37 +84,37 @@ impl Draft {
     }
 
     /// Copies the attributes of the file that is being replaced, and makes the draft durable.
-    pub(crate) fn complete(&mut self) -> Result<Facts> {
-        let place = Place::of(&self.key)?;
+    pub(crate) fn complete(&mut self) -> Result<FileStat> {
+        let place = SplitKey::of(&self.key)?;
         if let Some(old) = replaced(&self.folder, place)?.or(self.replaced.take()) {
             attributes::keep(&old, &self.file).map_err(failed)?;
         }
         self.file.sync_all().map_err(failed)?;
-        Facts::of_open(&self.file)
+        FileStat::of_open(&self.file)
     }
 
     /// Renames the draft to its key if `condition` holds. `written` is the metadata that
     /// [`complete`](Self::complete) returned, and its clock tick must have ended.
     pub(crate) fn publish(
         mut self,
-        written: &Facts,
+        written: &FileStat,
         condition: &Condition,
     ) -> Result<Changed<ExternalObject>> {
-        let place = Place::of(&self.key)?;
+        let place = SplitKey::of(&self.key)?;
         // An etag condition fails below if the directory is missing, so do not create it.
         if !matches!(condition, Condition::Etag(_)) {
             make_directories(&self.folder, place.folder).map_err(failed)?;
         }
         let folder = self.folder.clone();
         let changing = folder.changing.lock();
-        let there = file_or_nothing(folder.see(place)?)?;
+        let there = file_or_nothing(folder.entry_kind(place)?)?;
         if refuses(condition, there.as_ref()) {
             return Ok(Changed::Refused(there.map(|there| there.object(&self.key))));
         }
         let directory = folder.directory(place.folder).map_err(failed)?;
         match self.rename(&directory, place.name, *condition == Condition::Absent) {
             Err(Errno::EXIST) => {
-                let there = file_or_nothing(folder.see(place)?)?;
+                let there = file_or_nothing(folder.entry_kind(place)?)?;
                 return Ok(Changed::Refused(there.map(|there| there.object(&self.key))));
             }
             renamed => renamed.map_err(failed)?,
@@ -124,7 +124,7 @@ impl Draft {
         flush(&directory).map_err(|errno| failed(errno).outcome_unknown())?;
         // The rename changed the file's timestamps. If another program has already written to the
         // file, return the etag from before the rename, which no longer matches any file.
-        let facts = Facts::of_open(&self.file).map_err(nexus_kernel::Error::outcome_unknown)?;
+        let facts = FileStat::of_open(&self.file).map_err(nexus_kernel::Error::outcome_unknown)?;
         let ours = if facts.has_content_of(written) {
             &facts
         } else {
@@ -164,11 +164,11 @@ impl Drop for Draft {
 }
 
 /// Removes a draft if it was abandoned by a process that was killed.
-pub(crate) fn clear_left(directory: impl AsFd, name: &str) -> Result<()> {
+pub(crate) fn remove_abandoned(directory: impl AsFd, name: &str) -> Result<()> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let opened = rustix::fs::openat(&directory, name, flags, Mode::empty());
     let file = File::from(opened.map_err(failed)?);
-    if Facts::of_open(&file)?.age_nanos() < LEFT_NANOS || file.try_lock().is_err() {
+    if FileStat::of_open(&file)?.age_nanos() < ABANDONED_AFTER_NANOS || file.try_lock().is_err() {
         return Ok(());
     }
     tracing::info!(name, "removing a temporary file left by a killed process");
@@ -177,8 +177,8 @@ pub(crate) fn clear_left(directory: impl AsFd, name: &str) -> Result<()> {
 
 /// Opens the file that a put at `place` would replace. Fails if the process may not write to that
 /// file.
-fn replaced(folder: &Folder, place: Place<'_>) -> Result<Option<File>> {
-    if file_or_nothing(folder.see(place)?)?.is_none() {
+fn replaced(folder: &Folder, place: SplitKey<'_>) -> Result<Option<File>> {
+    if file_or_nothing(folder.entry_kind(place)?)?.is_none() {
         return Ok(None);
     }
     let directory = folder.directory(place.folder).map_err(failed)?;
@@ -191,9 +191,9 @@ fn replaced(folder: &Folder, place: Place<'_>) -> Result<Option<File>> {
     Ok(folder.read(place)?.map(|(file, _)| file))
 }
 
-fn file_or_nothing(seen: Seen) -> Result<Option<Facts>> {
+fn file_or_nothing(seen: EntryKind) -> Result<Option<FileStat>> {
     match seen {
-        Seen::Folder => Err(is_folder()),
+        EntryKind::Folder => Err(is_folder()),
         seen => Ok(seen.file()),
     }
 }

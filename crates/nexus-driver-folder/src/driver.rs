@@ -19,8 +19,8 @@ use crate::attributes::PERMISSIONS;
 use crate::config::FolderConfig;
 use crate::draft::{Draft, FILE_MODE, make_directories};
 use crate::error::{failed, missing};
-use crate::facts::{Facts, refuses};
-use crate::folder::{Folder, Place, flush};
+use crate::file_stat::{FileStat, refuses};
+use crate::folder::{Folder, SplitKey, flush};
 use crate::listing::Walks;
 use crate::reading::{body, check_unchanged};
 
@@ -110,14 +110,14 @@ impl FolderStore {
     async fn open_file<T: Send + 'static>(
         &self,
         key: &str,
-        begin: impl Fn(File, Facts) -> Result<T> + Clone + Send + 'static,
+        begin: impl Fn(File, FileStat) -> Result<T> + Clone + Send + 'static,
     ) -> Result<T> {
         let mut looks_left = LOOKS_MAX;
         loop {
             looks_left -= 1;
             let begin = begin.clone();
             let opened = self.run(key, move |folder, key| {
-                let (file, facts) = folder.read(Place::of(key)?)?.ok_or_else(missing)?;
+                let (file, facts) = folder.read(SplitKey::of(key)?)?.ok_or_else(missing)?;
                 match facts.is_settled() || looks_left == 0 {
                     true => begin(file, facts).map(Ok),
                     false => Ok(Err(facts)),
@@ -178,7 +178,7 @@ impl ExternalStore for FolderStore {
 
     async fn head(&self, key: &str) -> Result<Option<ExternalObject>> {
         self.run(key, |folder, key| {
-            let facts = folder.see(Place::of(key)?)?.file();
+            let facts = folder.entry_kind(SplitKey::of(key)?)?.file();
             Ok(facts.map(|facts| facts.object(key)))
         })
         .await
@@ -265,12 +265,13 @@ impl ExternalStore for FolderStore {
     }
 
     async fn has_folder(&self, key: &str) -> Result<bool> {
-        let look =
-            |folder: &Arc<Folder>, key: &str| match Place::of(key).map(|_| folder.directory(key)) {
-                Ok(Ok(_)) => Ok(true),
-                Ok(Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) | Err(_) => Ok(false),
-                Ok(Err(cause)) => Err(failed(cause)),
-            };
+        let look = |folder: &Arc<Folder>, key: &str| match SplitKey::of(key)
+            .map(|_| folder.directory(key))
+        {
+            Ok(Ok(_)) => Ok(true),
+            Ok(Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) | Err(_) => Ok(false),
+            Ok(Err(cause)) => Err(failed(cause)),
+        };
         self.run(key, look).await
     }
 
@@ -280,7 +281,7 @@ impl ExternalStore for FolderStore {
 
     async fn make_folder(&self, key: &str) -> Result<()> {
         self.run(key, |folder, key| {
-            Place::of(key)?;
+            SplitKey::of(key)?;
             make_directories(folder, key).map_err(failed)
         })
         .await
@@ -292,7 +293,7 @@ impl ExternalStore for FolderStore {
 }
 
 fn remove_directory(folder: &Arc<Folder>, key: &str) -> Result<()> {
-    let place = Place::of(key)?;
+    let place = SplitKey::of(key)?;
     let above = folder.directory(place.folder).map_err(failed)?;
     match rustix::fs::unlinkat(&above, place.name, AtFlags::REMOVEDIR) {
         Err(Errno::NOENT) => Ok(()),
@@ -305,9 +306,9 @@ fn remove_directory(folder: &Arc<Folder>, key: &str) -> Result<()> {
 }
 
 fn remove(folder: &Folder, key: &str, condition: &Condition) -> Result<Changed<bool>> {
-    let place = Place::of(key)?;
+    let place = SplitKey::of(key)?;
     let changing = folder.changing.lock();
-    let there = folder.see(place)?.file();
+    let there = folder.entry_kind(place)?.file();
     if refuses(condition, there.as_ref()) {
         return Ok(Changed::Refused(there.map(|there| there.object(key))));
     }

@@ -11,7 +11,7 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use crate::error::failed;
-use crate::facts::{Facts, Seen};
+use crate::file_stat::{EntryKind, FileStat};
 
 const DIR_FLAGS: OFlags = OFlags::PATH
     .union(OFlags::DIRECTORY)
@@ -28,7 +28,7 @@ pub(crate) const DRAFT_PREFIX: &str = ".nexus-put-";
 
 /// The method for resolving a path without leaving the folder or following a symbolic link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Steps {
+enum Resolution {
     /// The kernel enforces the restrictions in one `openat2` call.
     AtOnce,
     /// Each directory is opened in turn. This is used where `openat2` is unavailable, such as in
@@ -39,7 +39,7 @@ enum Steps {
 #[derive(Debug)]
 pub(crate) struct Folder {
     fd: OwnedFd,
-    steps: Steps,
+    steps: Resolution,
     /// Held from checking a condition until the change is applied, so that conditional writes
     /// through this store are serialised.
     pub(crate) changing: Mutex<()>,
@@ -50,13 +50,13 @@ pub(crate) struct Folder {
 
 /// A key split into its parent folder and its file name.
 #[derive(Clone, Copy)]
-pub(crate) struct Place<'a> {
+pub(crate) struct SplitKey<'a> {
     /// The parent folder, without a trailing slash. It is empty for the root.
     pub(crate) folder: &'a str,
     pub(crate) name: &'a str,
 }
 
-impl<'a> Place<'a> {
+impl<'a> SplitKey<'a> {
     /// Splits a key. Fails if the key is not a valid file path.
     pub(crate) fn of(key: &'a str) -> Result<Self> {
         check_key(key)?;
@@ -104,8 +104,8 @@ impl Folder {
         })?;
         reopen(&fd).map_err(failed)?;
         let steps = match rustix::fs::openat2(&fd, ".", flags, Mode::empty(), INSIDE) {
-            Err(Errno::NOSYS | Errno::PERM) => Steps::OneByOne,
-            _ => Steps::AtOnce,
+            Err(Errno::NOSYS | Errno::PERM) => Resolution::OneByOne,
+            _ => Resolution::AtOnce,
         };
         Ok(Self {
             fd,
@@ -118,7 +118,7 @@ impl Folder {
     /// Makes the folder behave as it does on a kernel without `openat2`.
     #[cfg(test)]
     pub(crate) fn step_by_step(self) -> Self {
-        let steps = Steps::OneByOne;
+        let steps = Resolution::OneByOne;
         Self { steps, ..self }
     }
 
@@ -127,7 +127,7 @@ impl Folder {
         if path.is_empty() {
             return rustix::fs::openat(&self.fd, ".", DIR_FLAGS, Mode::empty());
         }
-        if self.steps == Steps::AtOnce {
+        if self.steps == Resolution::AtOnce {
             // With `NOFOLLOW`, a symbolic link in the last component would be reported as a file.
             let flags = DIR_FLAGS.difference(OFlags::NOFOLLOW);
             return rustix::fs::openat2(&self.fd, path, flags, Mode::empty(), INSIDE);
@@ -138,21 +138,21 @@ impl Folder {
     }
 
     /// Returns the kind of entry at `place`.
-    pub(crate) fn see(&self, place: Place<'_>) -> Result<Seen> {
+    pub(crate) fn entry_kind(&self, place: SplitKey<'_>) -> Result<EntryKind> {
         match self.directory(place.folder) {
-            Err(Errno::NOENT | Errno::NOTDIR) => Ok(Seen::Nothing),
-            directory => see(directory.map_err(failed)?, place.name),
+            Err(Errno::NOENT | Errno::NOTDIR) => Ok(EntryKind::Nothing),
+            directory => entry_kind(directory.map_err(failed)?, place.name),
         }
     }
 
     /// Opens the file at `place` for reading, or returns `None` if there is no file.
-    pub(crate) fn read(&self, place: Place<'_>) -> Result<Option<(File, Facts)>> {
+    pub(crate) fn read(&self, place: SplitKey<'_>) -> Result<Option<(File, FileStat)>> {
         let directory = match self.directory(place.folder) {
             Err(Errno::NOENT | Errno::NOTDIR) => return Ok(None),
             directory => directory.map_err(failed)?,
         };
         // Opening a pipe or a device has side effects, so check the type first.
-        if see(&directory, place.name)?.file().is_none() {
+        if entry_kind(&directory, place.name)?.file().is_none() {
             return Ok(None);
         }
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
@@ -165,7 +165,7 @@ impl Folder {
             Err(Errno::NOENT) => Ok(None),
             opened => {
                 let file = File::from(opened.map_err(failed)?);
-                let facts = Facts::of_open(&file)?;
+                let facts = FileStat::of_open(&file)?;
                 Ok(Some((file, facts)))
             }
         }
@@ -173,10 +173,10 @@ impl Folder {
 }
 
 /// Returns the kind of entry that has this name in a directory.
-pub(crate) fn see(directory: impl AsFd, name: &str) -> Result<Seen> {
+pub(crate) fn entry_kind(directory: impl AsFd, name: &str) -> Result<EntryKind> {
     match rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
-        Err(Errno::NOENT) => Ok(Seen::Nothing),
-        stat => Seen::of(&stat.map_err(failed)?),
+        Err(Errno::NOENT) => Ok(EntryKind::Nothing),
+        stat => EntryKind::of(&stat.map_err(failed)?),
     }
 }
 

@@ -19,7 +19,7 @@ mod config;
 mod draft;
 mod driver;
 mod error;
-mod facts;
+mod file_stat;
 mod folder;
 mod listing;
 mod reading;

@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use rustix::fs::{Dir, DirEntry, FileType};
 use rustix::io::Errno;
 
-use crate::draft::clear_left;
+use crate::draft::remove_abandoned;
 use crate::error::failed;
-use crate::facts::Seen;
-use crate::folder::{DRAFT_PREFIX, Folder, check_names, reopen, see};
+use crate::file_stat::EntryKind;
+use crate::folder::{DRAFT_PREFIX, Folder, check_names, entry_kind, reopen};
 
 /// The maximum number of names in a page, as on S3.
 const PAGE_NAMES_MAX: usize = 1000;
@@ -159,8 +159,8 @@ impl Walk {
                         at => at.map_err(failed)?,
                     },
                 };
-                match see(&at, &name) {
-                    Ok(Seen::File(facts)) => listing.objects.push(facts.object(&key)),
+                match entry_kind(&at, &name) {
+                    Ok(EntryKind::File(facts)) => listing.objects.push(facts.object(&key)),
                     // Skip entries that were removed or changed type since the directory was read.
                     Ok(_) => {}
                     Err(error) if error.kind() == Kind::InvalidArgument => {}
@@ -239,7 +239,7 @@ impl Next<'_> {
             match entry.file_name().to_str() {
                 Ok("." | "..") => {}
                 Ok(name) if name.starts_with(DRAFT_PREFIX) => {
-                    if let Err(error) = clear_left(at, name) {
+                    if let Err(error) = remove_abandoned(at, name) {
                         tracing::warn!(
                             path,
                             name,
@@ -288,9 +288,9 @@ fn name_in_key(directory: BorrowedFd<'_>, entry: &DirEntry, name: &str) -> Optio
         FileType::RegularFile => Some(name.to_owned()),
         FileType::Directory => Some(format!("{name}/")),
         // Some filesystems do not report the type in directory entries.
-        FileType::Unknown => match see(directory, name) {
-            Ok(Seen::File(_)) => Some(name.to_owned()),
-            Ok(Seen::Folder) => Some(format!("{name}/")),
+        FileType::Unknown => match entry_kind(directory, name) {
+            Ok(EntryKind::File(_)) => Some(name.to_owned()),
+            Ok(EntryKind::Folder) => Some(format!("{name}/")),
             _ => None,
         },
         _ => None,

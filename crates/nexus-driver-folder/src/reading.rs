@@ -12,14 +12,14 @@ use nexus_kernel::{ByteStream, Error, Result};
 
 use crate::driver::blocking;
 use crate::error::failed;
-use crate::facts::Facts;
+use crate::file_stat::FileStat;
 
 const PIECE_BYTES: u64 = 256 << 10;
 
 /// Reads `range` in chunks. The first chunk is read immediately, because most files have only one
 /// and each later chunk costs two thread switches. The stream ends with an error if the content no
 /// longer matches `facts`. Replacing or removing the file has no effect, because it stays open.
-pub(crate) fn body(file: File, facts: Facts, mut range: Range<u64>) -> Result<ByteStream> {
+pub(crate) fn body(file: File, facts: FileStat, mut range: Range<u64>) -> Result<ByteStream> {
     let mut first = None;
     if !range.is_empty() {
         let piece = first_piece(&range);
@@ -47,7 +47,7 @@ fn first_piece(range: &Range<u64>) -> Range<u64> {
     range.start..range.end.min(range.start + PIECE_BYTES)
 }
 
-fn read(file: &File, facts: &Facts, piece: Range<u64>) -> Result<Bytes> {
+fn read(file: &File, facts: &FileStat, piece: Range<u64>) -> Result<Bytes> {
     let length = usize::try_from(piece.end - piece.start).expect("a piece fits into memory");
     let mut bytes = vec![0; length];
     let filled = match file.read_exact_at(&mut bytes, piece.start) {
@@ -59,8 +59,8 @@ fn read(file: &File, facts: &Facts, piece: Range<u64>) -> Result<Bytes> {
 }
 
 /// Fails if the read was incomplete, or if the file was written to after `facts` was recorded.
-pub(crate) fn check_unchanged(file: &File, facts: &Facts, was_whole: bool) -> Result<()> {
-    if was_whole && Facts::of_open(file)?.has_content_of(facts) {
+pub(crate) fn check_unchanged(file: &File, facts: &FileStat, was_whole: bool) -> Result<()> {
+    if was_whole && FileStat::of_open(file)?.has_content_of(facts) {
         return Ok(());
     }
     Err(Error::conflict(

@@ -20,8 +20,8 @@ use nexus_store_api::{ExternalObject, Turns, folder_prefix, is_loopback};
 use reqwest::Url;
 
 use crate::credentials;
-use crate::error::{Asked, Refusal};
-use crate::session::Sessions;
+use crate::error::{FailureReason, RequestClass};
+use crate::resumable::Uploader;
 use crate::writing::MADE_BY;
 use crate::{GcsConfig, GcsCredentials};
 
@@ -47,14 +47,14 @@ pub(crate) struct Bucket {
     pub(crate) storage: Storage,
     /// The gRPC client for all requests that transfer no content.
     control: StorageControl,
-    pub(crate) sessions: Sessions,
+    pub(crate) uploader: Uploader,
     /// The bucket's resource name, as used in requests.
     pub(crate) path: String,
 }
 
 /// The name and properties of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct ObjectInfo {
     pub(crate) name: String,
     pub(crate) size: u64,
     pub(crate) generation: i64,
@@ -66,11 +66,11 @@ pub(crate) struct Found {
 
 /// The result of a conditional write: the stored object or, if the condition failed, the object
 /// that currently has the name.
-pub(crate) type Change = Result<Found, Option<Found>>;
+pub(crate) type Change = Result<ObjectInfo, Option<ObjectInfo>>;
 
 /// Treats a failed condition as success if `is_own` shows that an earlier attempt of the same write
 /// stored the conflicting object.
-pub(crate) fn made_if(there: Option<Found>, is_own: impl Fn(&Found) -> bool) -> Change {
+pub(crate) fn made_if(there: Option<ObjectInfo>, is_own: impl Fn(&ObjectInfo) -> bool) -> Change {
     match there {
         Some(object) if is_own(&object) => Ok(object),
         there => Err(there),
@@ -120,7 +120,7 @@ impl Bucket {
             turns: Turns::default(),
             storage: storage.await.map_err(|error| unusable(error.into()))?,
             control: control.await.map_err(|error| unusable(error.into()))?,
-            sessions: Sessions::new(uploads, who, backoff(config.first_pause))?,
+            uploader: Uploader::new(uploads, who, backoff(config.first_pause))?,
             path: format!("projects/_/buckets/{}", config.bucket),
             address,
             prefix,
@@ -142,7 +142,7 @@ impl Bucket {
             let text = Bytes::from_static(b"Nexus tries whether it can write here.");
             let made = self.put_at_once(&name, vec![text], Some(0)).await?;
             if let Ok(object) = made {
-                self.remove_in_turn(&name, Some(object.generation))
+                self.remove_locked(&name, Some(object.generation))
                     .await?
                     .ok();
             }
@@ -169,7 +169,7 @@ impl Bucket {
     }
 
     /// Returns an object's properties, or `None` if it does not exist.
-    pub(crate) async fn head(&self, name: &str) -> Result<Option<Found>> {
+    pub(crate) async fn head(&self, name: &str) -> Result<Option<ObjectInfo>> {
         let request = self
             .control
             .get_object()
@@ -179,8 +179,8 @@ impl Bucket {
             .with_retry_policy(self.retries());
         match self.within(request.send()).await {
             Ok(object) => Ok(Some(object.into())),
-            Err(cause) if Refusal::of(&cause) == Refusal::Missing => Ok(None),
-            Err(cause) => Err(self.failed(cause, Asked::ToRead)),
+            Err(cause) if FailureReason::of(&cause) == FailureReason::Missing => Ok(None),
+            Err(cause) => Err(self.failed(cause, RequestClass::Read)),
         }
     }
 
@@ -197,10 +197,12 @@ impl Bucket {
             .with_attempt_timeout(self.attempt())
             .with_retry_policy(self.retries());
         self.within(request.send())
-            .map_err(|cause| match Refusal::of(&cause) {
+            .map_err(|cause| match FailureReason::of(&cause) {
                 // For a listing, "not found" can only refer to the bucket.
-                Refusal::Missing => self.refused(Refusal::MissingBucket, Asked::ToRead, cause),
-                _ => self.failed(cause, Asked::ToRead),
+                FailureReason::Missing => {
+                    self.refused(FailureReason::MissingBucket, RequestClass::Read, cause)
+                }
+                _ => self.failed(cause, RequestClass::Read),
             })
             .await
     }
@@ -211,19 +213,19 @@ impl Bucket {
         self: &Arc<Self>,
         name: String,
         generation: Option<i64>,
-    ) -> Result<Result<(), Option<Found>>> {
+    ) -> Result<Result<(), Option<ObjectInfo>>> {
         let key = name.clone();
         let remove = move |bucket: Arc<Self>| {
-            async move { bucket.remove_in_turn(&key, generation).await }.boxed()
+            async move { bucket.remove_locked(&key, generation).await }.boxed()
         };
         self.change(&name, remove).await
     }
 
-    async fn remove_in_turn(
+    async fn remove_locked(
         &self,
         name: &str,
         generation: Option<i64>,
-    ) -> Result<Result<(), Option<Found>>> {
+    ) -> Result<Result<(), Option<ObjectInfo>>> {
         // The generation sent with the previous delete, and the server's reason for rejecting it.
         let mut refused: Option<(i64, Cause)> = None;
         loop {
@@ -237,13 +239,15 @@ impl Bucket {
                 return Ok(Err(there));
             }
             if let Some((_, cause)) = refused.filter(|(tried, _)| *tried == number) {
-                return Err(self.refused(Refusal::Protected, Asked::ToChange, cause));
+                return Err(self.refused(FailureReason::Protected, RequestClass::Write, cause));
             }
             match self.delete(name, number).await {
                 Ok(()) => return Ok(Ok(())),
-                Err(cause) => match Refusal::of(&cause) {
-                    Refusal::Missing | Refusal::Precondition => refused = Some((number, cause)),
-                    _ => return Err(self.failed(cause, Asked::ToChange)),
+                Err(cause) => match FailureReason::of(&cause) {
+                    FailureReason::Missing | FailureReason::Precondition => {
+                        refused = Some((number, cause))
+                    }
+                    _ => return Err(self.failed(cause, RequestClass::Write)),
                 },
             }
         }
@@ -273,12 +277,12 @@ impl Bucket {
     ) -> Result<Change> {
         let name = to.clone();
         let copy = move |bucket: Arc<Self>| {
-            async move { bucket.copy_in_turn(&from, &to, generation).await }.boxed()
+            async move { bucket.copy_locked(&from, &to, generation).await }.boxed()
         };
         self.change(&name, copy).await
     }
 
-    async fn copy_in_turn(&self, from: &str, to: &str, generation: Option<i64>) -> Result<Change> {
+    async fn copy_locked(&self, from: &str, to: &str, generation: Option<i64>) -> Result<Change> {
         let (from, before) = futures::try_join!(self.find(from), self.head(to))?;
         let generation_before = before.as_ref().map_or(0, |object| object.generation);
         if generation.is_some_and(|generation| generation != generation_before) {
@@ -302,17 +306,17 @@ impl Bucket {
                     Some(object) if answer.done => return Ok(Ok(object.into())),
                     _ => token = answer.rewrite_token,
                 },
-                Err(cause) if Refusal::of(&cause) == Refusal::Precondition => {
+                Err(cause) if FailureReason::of(&cause) == FailureReason::Precondition => {
                     // The conflicting object may be the copy, if the response to an earlier attempt
                     // was lost.
-                    let is_copy = |there: &Found| {
+                    let is_copy = |there: &ObjectInfo| {
                         there.generation != generation_before
                             && (there.size, there.crc32c) == (from.size, from.crc32c)
                     };
-                    let there = self.in_the_way(to, generation, cause).await?;
+                    let there = self.conflicting_object(to, generation, cause).await?;
                     return Ok(made_if(there, is_copy));
                 }
-                Err(cause) => return Err(self.failed(cause, Asked::ToChange)),
+                Err(cause) => return Err(self.failed(cause, RequestClass::Write)),
             }
         }
     }
@@ -320,29 +324,29 @@ impl Bucket {
     /// Returns the current object after a failed precondition. If the object is in the expected
     /// state, returns a `Protected` error instead, because the server reports holds and
     /// organisation policies with the same status.
-    pub(crate) async fn in_the_way(
+    pub(crate) async fn conflicting_object(
         &self,
         name: &str,
         expected: Option<i64>,
         cause: impl Into<Box<dyn std::error::Error + Send + Sync>>,
-    ) -> Result<Option<Found>> {
+    ) -> Result<Option<ObjectInfo>> {
         let there = self.head(name).await?;
         let generation = there.as_ref().map(|object| object.generation);
         if expected.is_none() || expected == generation {
-            return Err(self.refused(Refusal::Protected, Asked::ToChange, cause));
+            return Err(self.refused(FailureReason::Protected, RequestClass::Write, cause));
         }
         Ok(there)
     }
 
-    pub(crate) async fn find(&self, name: &str) -> Result<Found> {
-        let missing = || Refusal::Missing.error(&self.address, Asked::ToRead);
+    pub(crate) async fn find(&self, name: &str) -> Result<ObjectInfo> {
+        let missing = || FailureReason::Missing.error(&self.address, RequestClass::Read);
         let found = self.head(name).await?;
         found.ok_or_else(|| missing().with("object", name.escape_debug()))
     }
 
     /// Converts an object to its public form, whose key is relative to the prefix and whose etag is
     /// the generation.
-    pub(crate) fn external(&self, object: Found) -> ExternalObject {
+    pub(crate) fn external(&self, object: ObjectInfo) -> ExternalObject {
         let key = object.name.strip_prefix(&self.prefix);
         ExternalObject {
             key: key.unwrap_or(&object.name).to_owned(),
@@ -372,21 +376,21 @@ impl Bucket {
         ended.map(|ended| ended.unwrap_or_else(|elapsed| Err(Cause::timeout(elapsed))))
     }
 
-    pub(crate) fn failed(&self, cause: Cause, asked: Asked) -> Error {
-        self.refused(Refusal::of(&cause), asked, cause)
+    pub(crate) fn failed(&self, cause: Cause, class: RequestClass) -> Error {
+        self.refused(FailureReason::of(&cause), class, cause)
     }
 
     pub(crate) fn refused(
         &self,
-        refusal: Refusal,
-        asked: Asked,
+        reason: FailureReason,
+        class: RequestClass,
         cause: impl Into<Box<dyn std::error::Error + Send + Sync>>,
     ) -> Error {
-        refusal.error(&self.address, asked).because(cause)
+        reason.error(&self.address, class).because(cause)
     }
 }
 
-impl From<Object> for Found {
+impl From<Object> for ObjectInfo {
     fn from(object: Object) -> Self {
         let created = object.create_time.unwrap_or_default();
         let nanos = created.seconds() * 1_000_000_000 + i64::from(created.nanos());

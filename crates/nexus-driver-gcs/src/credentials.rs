@@ -69,7 +69,7 @@ fn from_file(path: &Path) -> Result<Credentials> {
              from the Google Cloud console",
         )
     })?;
-    if asks_an_address(&json) {
+    if fetches_token_from_url(&json) {
         return Err(unusable(
             "this credentials file fetches its token from a URL or metadata server, which \
              Nexus does not allow; use a service account key or a file-based credential \
@@ -102,14 +102,16 @@ fn from_file(path: &Path) -> Result<Credentials> {
 
 /// Returns whether the credentials fetch a workload's token from a URL, which could be a metadata
 /// server.
-fn asks_an_address(json: &Value) -> bool {
+fn fetches_token_from_url(json: &Value) -> bool {
     let source = &json["credential_source"];
     // `environment_id` means that AWS is queried. `CredentialSourceFile` lists the four kinds of
     // source.
     let here = ["url", "environment_id"]
         .iter()
         .any(|field| source.get(field).is_some());
-    here || json.get("source_credentials").is_some_and(asks_an_address)
+    here || json
+        .get("source_credentials")
+        .is_some_and(fetches_token_from_url)
 }
 
 fn refused(error: google_cloud_auth::build_errors::Error) -> Error {

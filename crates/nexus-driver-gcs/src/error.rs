@@ -6,7 +6,7 @@ use nexus_kernel::{Error, Kind};
 
 /// The reason that a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum FailureReason {
     /// The object does not exist.
     Missing,
     /// The bucket does not exist.
@@ -24,19 +24,19 @@ pub(crate) enum Refusal {
     /// The content was corrupted in transit.
     Damaged,
     /// The server no longer has an upload that was in progress.
-    Forgotten,
+    UploadLost,
     /// The failure is transient, so a retry may succeed.
-    Trouble,
+    Transient,
 }
 
 /// Whether a request reads or writes. The outcome of a failed write may be unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
-    ToRead,
-    ToChange,
+pub(crate) enum RequestClass {
+    Read,
+    Write,
 }
 
-impl Refusal {
+impl FailureReason {
     pub(crate) fn of(cause: &Cause) -> Self {
         if cause.is_authentication() {
             return Self::Unknown;
@@ -62,7 +62,7 @@ impl Refusal {
             Some((Code::Unauthenticated, _)) => Self::Unknown,
             Some((Code::PermissionDenied, _)) => Self::Forbidden,
             Some((Code::InvalidArgument | Code::OutOfRange, _)) => Self::Invalid,
-            _ => Self::Trouble,
+            _ => Self::Transient,
         }
     }
 
@@ -74,13 +74,13 @@ impl Refusal {
             412 => Self::Precondition,
             401 => Self::Unknown,
             403 => Self::Forbidden,
-            408 | 429 | 500.. => Self::Trouble,
+            408 | 429 | 500.. => Self::Transient,
             _ => Self::Invalid,
         }
     }
 
     /// Returns the error to report to the user.
-    pub(crate) fn error(self, store: &str, asked: Asked) -> Error {
+    pub(crate) fn error(self, store: &str, class: RequestClass) -> Error {
         let (kind, message) = match self {
             Self::Missing => (Kind::NotFound, "the object does not exist; check its name"),
             Self::MissingBucket => (
@@ -114,19 +114,19 @@ impl Refusal {
                 Kind::Unavailable,
                 "the content was corrupted in transit; try again",
             ),
-            Self::Forgotten => (
+            Self::UploadLost => (
                 Kind::Unavailable,
                 "Google Cloud Storage discarded the upload; store the object again",
             ),
-            Self::Trouble => (
+            Self::Transient => (
                 Kind::Unavailable,
                 "Google Cloud Storage is unreachable or overloaded; check the network and \
                  the endpoint, then try again",
             ),
         };
         let error = Error::new(kind, message).with("store", store);
-        let may_have_happened = matches!(self, Self::Trouble | Self::Damaged | Self::Forgotten);
-        if may_have_happened && asked == Asked::ToChange {
+        let may_have_happened = matches!(self, Self::Transient | Self::Damaged | Self::UploadLost);
+        if may_have_happened && class == RequestClass::Write {
             return error.outcome_unknown();
         }
         error

@@ -28,8 +28,8 @@ mod driver;
 mod error;
 mod external;
 mod reading;
+mod resumable;
 mod resumes;
-mod session;
 mod writing;
 
 pub use config::{GcsConfig, GcsCredentials, ServiceAccountKey};

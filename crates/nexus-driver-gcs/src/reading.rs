@@ -12,9 +12,9 @@ use nexus_kernel::{ByteStream, Error, Result};
 use nexus_store_api::ExternalBlob;
 use tokio::time::{Instant, timeout};
 
-use crate::bucket::{ATTEMPTS, Bucket, Found};
+use crate::bucket::{ATTEMPTS, Bucket, ObjectInfo};
 use crate::driver::OBJECT_BYTES_MAX;
-use crate::error::{Asked, Refusal};
+use crate::error::{FailureReason, RequestClass};
 use crate::resumes::Resumes;
 
 impl Bucket {
@@ -34,7 +34,7 @@ impl Bucket {
         let (mut object, mut early) = (object?, early.and_then(Result::ok));
         loop {
             if generation.is_some_and(|generation| generation != object.generation) {
-                let other = Refusal::Precondition.error(&self.address, Asked::ToRead);
+                let other = FailureReason::Precondition.error(&self.address, RequestClass::Read);
                 return Err(other.with("object", name.escape_debug()));
             }
             let range = self.external(object.clone()).select(range.clone())?;
@@ -56,21 +56,25 @@ impl Bucket {
             match opened {
                 Ok(opened) => return Ok(self.stream(object, range, opened)),
                 // The object was replaced after its properties were read.
-                Err(cause) if Refusal::of(&cause) == Refusal::Missing => {
+                Err(cause) if FailureReason::of(&cause) == FailureReason::Missing => {
                     let missing = object.generation;
                     object = self.find(name).await?;
                     if object.generation == missing {
-                        return Err(self.refused(Refusal::Trouble, Asked::ToRead, cause));
+                        return Err(self.refused(
+                            FailureReason::Transient,
+                            RequestClass::Read,
+                            cause,
+                        ));
                     }
                 }
-                Err(cause) => return Err(self.failed(cause, Asked::ToRead)),
+                Err(cause) => return Err(self.failed(cause, RequestClass::Read)),
             }
         }
     }
 
     fn stream(
         self: &Arc<Self>,
-        object: Found,
+        object: ObjectInfo,
         range: Range<u64>,
         (response, resumes): (ReadObjectResponse, Resumes),
     ) -> ExternalBlob {
@@ -123,7 +127,7 @@ impl Bucket {
 
 struct Body {
     bucket: Arc<Bucket>,
-    object: Found,
+    object: ObjectInfo,
     rest: Range<u64>,
     response: ReadObjectResponse,
     resumes: Resumes,
@@ -169,11 +173,11 @@ impl Body {
 
     fn failed(&self, cause: Cause) -> Error {
         // The object existed when it was opened, so it was replaced or deleted during the read.
-        let refusal = match Refusal::of(&cause) {
-            Refusal::Missing => Refusal::Precondition,
+        let reason = match FailureReason::of(&cause) {
+            FailureReason::Missing => FailureReason::Precondition,
             other => other,
         };
-        let error = self.bucket.refused(refusal, Asked::ToRead, cause);
+        let error = self.bucket.refused(reason, RequestClass::Read, cause);
         error.with("object", &self.object.name)
     }
 }

@@ -10,9 +10,9 @@ use futures::{FutureExt, TryStreamExt};
 use nexus_kernel::{ByteStream, Result};
 use serde_json::json;
 
-use crate::bucket::{Bucket, Change, Found, made_if};
-use crate::error::{Asked, Refusal};
-use crate::session::{Failure, Patience};
+use crate::bucket::{Bucket, Change, ObjectInfo, made_if};
+use crate::error::{FailureReason, RequestClass};
+use crate::resumable::{Failure, UploadRetrier};
 
 /// The largest body that is buffered in memory and sent in one request.
 pub(crate) const PIECE_BYTES: usize = 8 << 20;
@@ -54,13 +54,13 @@ impl Bucket {
     ) -> Result<Change> {
         let mark = Self::mark();
         let body = multipart(pieces, &mark, generation.is_some());
-        let mut patience = Patience::new(self);
-        let stored = patience
-            .retry(|| self.sessions.insert(name, generation, &mark, body.clone()))
+        let mut retrier = UploadRetrier::new(self);
+        let stored = retrier
+            .retry(|| self.uploader.insert(name, generation, &mark, body.clone()))
             .await;
         // If a response was lost, the retry conflicts with the object that the first attempt
         // stored.
-        let is_own = |there: &Found| there.made_by.as_ref() == Some(&mark);
+        let is_own = |there: &ObjectInfo| there.made_by.as_ref() == Some(&mark);
         let change = self.outcome(name, generation, stored).await?;
         Ok(change.or_else(|there| made_if(there, is_own)))
     }
@@ -69,16 +69,17 @@ impl Bucket {
         &self,
         name: &str,
         generation: Option<i64>,
-        stored: Result<Found, Failure>,
+        stored: Result<ObjectInfo, Failure>,
     ) -> Result<Change> {
         match stored {
             Ok(object) => Ok(Ok(object)),
             Err(Failure::Body(error)) => Err(error),
-            Err(Failure::Refused(Refusal::Precondition, cause)) => {
-                self.in_the_way(name, generation, cause).await.map(Err)
-            }
-            Err(Failure::Refused(refusal, cause)) => {
-                Err(self.refused(refusal, Asked::ToChange, cause))
+            Err(Failure::Refused(FailureReason::Precondition, cause)) => self
+                .conflicting_object(name, generation, cause)
+                .await
+                .map(Err),
+            Err(Failure::Refused(reason, cause)) => {
+                Err(self.refused(reason, RequestClass::Write, cause))
             }
         }
     }

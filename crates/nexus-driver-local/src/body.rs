@@ -29,7 +29,7 @@ pub(crate) async fn read(opened: Opened, range: Option<Range<u64>>) -> Result<Bl
             },
             None,
         ),
-        Source::Journal { segment, at } => {
+        Source::Wal { segment, at } => {
             let file = Arc::clone(&segment.file);
             let (at, end) = (at + range.start, at + range.end);
             (Reader { file, at, end }, Some(segment))

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use nexus_kernel::{ObjectKey, Timestamp};
 
 use crate::core::Core;
-use crate::disk::{Access, Disk, DiskFile, LossListener, parent};
+use crate::disk::{Access, Disk, DiskFile, FilesystemSync, parent};
 use crate::error::{Failure, Result};
 use crate::layout;
 use crate::overlay::Entry;
@@ -87,7 +87,7 @@ fn last_changes<'a>(
 struct Replay<'a> {
     core: &'a Core,
     segment: &'a Segment,
-    listener: Box<dyn LossListener>,
+    listener: Box<dyn FilesystemSync>,
     /// The files and directories to flush individually, when `syncfs` does not report every
     /// write-back error.
     files: Vec<Arc<dyn DiskFile>>,
@@ -99,7 +99,7 @@ impl<'a> Replay<'a> {
         Ok(Self {
             core,
             segment,
-            listener: core.disk.loss_listener()?,
+            listener: core.disk.filesystem_sync()?,
             files: Vec::new(),
             dirs: BTreeSet::new(),
         })
@@ -159,7 +159,7 @@ impl<'a> Replay<'a> {
     fn note_file(&mut self, file: Arc<dyn DiskFile>) -> Result<()> {
         /// The maximum number of files that are kept open for a flush.
         const FILES_MAX: usize = 256;
-        if !self.listener.hears_all() {
+        if !self.listener.reports_all_errors() {
             self.files.push(file);
             if self.files.len() >= FILES_MAX {
                 self.flush()?;
@@ -170,7 +170,7 @@ impl<'a> Replay<'a> {
 
     /// Records all ancestors of `path` for flushing, because any of them may be new.
     fn note_dirs(&mut self, path: &str) {
-        if !self.listener.hears_all() {
+        if !self.listener.reports_all_errors() {
             let ends = path.match_indices('/').map(|(at, _)| at);
             self.dirs.extend(ends.map(|end| path[..end].to_owned()));
         }

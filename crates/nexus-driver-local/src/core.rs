@@ -12,7 +12,7 @@ use crate::error::{Failure, Result};
 use crate::layout;
 use crate::overlay::Overlay;
 use crate::relaxed::Flusher;
-use crate::room::DiskRoom;
+use crate::reserve::DiskReserve;
 use crate::segments::Segments;
 use crate::stats::Counters;
 
@@ -24,7 +24,7 @@ pub(crate) struct Core {
     pub(crate) segments: Mutex<Segments>,
     pub(crate) backlog: Backlog,
     pub(crate) counters: Counters,
-    pub(crate) room: DiskRoom,
+    pub(crate) room: DiskReserve,
     pub(crate) flusher: Flusher,
     /// Whether the write-ahead log has unflushed records.
     pub(crate) unflushed: AtomicBool,
@@ -39,10 +39,10 @@ impl Core {
         overlay: Overlay,
         segments: Segments,
         backlog: Backlog,
-        room: DiskRoom,
+        room: DiskReserve,
         first_id: u64,
     ) -> Result<Self> {
-        let flusher = Flusher::new(disk.loss_listener()?);
+        let flusher = Flusher::new(disk.filesystem_sync()?);
         Ok(Self {
             config,
             disk,

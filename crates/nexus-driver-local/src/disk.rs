@@ -22,7 +22,7 @@ pub(crate) trait Disk: Debug + Send + Sync + 'static {
 
     fn open(&self, path: &str, access: Access) -> io::Result<Arc<dyn DiskFile>>;
 
-    fn facts(&self, path: &str) -> io::Result<Facts>;
+    fn facts(&self, path: &str) -> io::Result<FileStat>;
 
     /// Creates a directory, unless it exists.
     fn create_dir(&self, path: &str) -> io::Result<()>;
@@ -42,7 +42,7 @@ pub(crate) trait Disk: Debug + Send + Sync + 'static {
     fn sync_each(&self, files: &[Arc<dyn DiskFile>], dirs: &[&str]) -> Vec<io::Result<()>>;
 
     /// Returns a handle with which the whole filesystem can be flushed later.
-    fn loss_listener(&self) -> io::Result<Box<dyn LossListener>>;
+    fn filesystem_sync(&self) -> io::Result<Box<dyn FilesystemSync>>;
 
     /// Returns the number of free bytes.
     fn free(&self) -> io::Result<u64>;
@@ -56,14 +56,14 @@ pub(crate) trait Disk: Debug + Send + Sync + 'static {
 /// The system detects a failed write during write-back, reports it once, and then treats the data
 /// as stored. A listener must therefore be created before the files are written. It must have a
 /// single user, who must not take a later success to mean that the failed data was stored.
-pub(crate) trait LossListener: Debug + Send {
+pub(crate) trait FilesystemSync: Debug + Send {
     /// Makes all earlier writes to the filesystem durable. Fails if any program's data was lost
     /// since the listener was created or last reported an error.
     fn sync_all(&self) -> io::Result<()>;
 
     /// Returns whether `sync_all` reports every write-back error. If not, each file and directory
     /// must be flushed individually.
-    fn hears_all(&self) -> bool;
+    fn reports_all_errors(&self) -> bool;
 }
 
 /// An open file. Its contents are durable after `sync`, provided that it was opened before they
@@ -85,7 +85,7 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     /// Makes the file's contents and length durable.
     fn sync(&self) -> io::Result<()>;
 
-    fn facts(&self) -> io::Result<Facts>;
+    fn facts(&self) -> io::Result<FileStat>;
 
     /// Returns an operating system handle for this file, or `None` if the file is simulated.
     fn local(&self) -> io::Result<Option<File>>;
@@ -101,7 +101,7 @@ pub(crate) enum Access {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct FileStat {
     pub(crate) size: u64,
     pub(crate) modified: Timestamp,
 }

@@ -18,7 +18,6 @@ mod deletes;
 mod disk;
 mod driver;
 mod error;
-mod journal;
 mod layout;
 mod listing;
 mod lookup;
@@ -28,15 +27,20 @@ mod queue;
 mod record;
 mod recovery;
 mod relaxed;
-mod room;
+mod reserve;
 mod segments;
 mod staging;
 mod stats;
 #[cfg(test)]
 mod tests;
+mod wal;
 
 pub use config::LocalConfig;
 #[cfg(any(test, feature = "simulated-disk"))]
-pub use disk::sim::{Power, SimDisk, Trouble};
+pub use disk::sim::{DiskFault, Power, SimDisk};
 pub use driver::LocalObjectStore;
 pub use stats::LocalStats;
+
+#[cfg(any(test, feature = "simulated-disk"))]
+#[doc(hidden)]
+pub use disk::sim::DiskFault as Trouble;

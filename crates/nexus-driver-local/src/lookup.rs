@@ -7,7 +7,7 @@ use std::sync::Arc;
 use nexus_kernel::{ObjectKey, ObjectMeta};
 
 use crate::core::Core;
-use crate::disk::{Access, DiskFile, Facts};
+use crate::disk::{Access, DiskFile, FileStat};
 use crate::error::{Failure, Result};
 use crate::layout;
 use crate::overlay::Entry;
@@ -27,7 +27,7 @@ pub(crate) struct Opened {
 pub(crate) enum Source {
     /// In the write-ahead log, from byte `at`. The reference prevents the segment from being
     /// reused.
-    Journal { segment: Arc<Segment>, at: u64 },
+    Wal { segment: Arc<Segment>, at: u64 },
     /// In a file of its own.
     File(Arc<dyn DiskFile>),
 }
@@ -70,7 +70,7 @@ impl Core {
 
     /// Opens the blob's own file, if the blob has been checkpointed and the disk is not simulated.
     pub(crate) fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
-        if !self.is_settled(key) {
+        if !self.is_checkpointed(key) {
             return Ok(None);
         }
         let opened = self.disk.open(&layout::blob(key), Access::Read);
@@ -78,7 +78,7 @@ impl Core {
             return Ok(None);
         };
         // Check again, for the same reason as in `open_file`.
-        match self.is_settled(key) {
+        match self.is_checkpointed(key) {
             true => Ok(file.local()?),
             false => Ok(None),
         }
@@ -86,7 +86,7 @@ impl Core {
 
     /// Returns whether the overlay has no entry for the key, so that the blob's own file is
     /// current.
-    fn is_settled(&self, key: &ObjectKey) -> bool {
+    fn is_checkpointed(&self, key: &ObjectKey) -> bool {
         self.overlay.read().get(key).is_none()
     }
 
@@ -94,7 +94,7 @@ impl Core {
     fn open_newest(&self, key: &ObjectKey, newest: Entry) -> Result<Option<Opened>> {
         let meta = newest.meta(key).ok_or_else(missing)?;
         let source = match newest {
-            Entry::Journaled { segment, at, .. } => Source::Journal { segment, at },
+            Entry::Journaled { segment, at, .. } => Source::Wal { segment, at },
             Entry::Staged { id, .. } => match self.open_staged(key, id)? {
                 Some(file) => Source::File(file),
                 None => return Ok(None),
@@ -124,10 +124,10 @@ impl Core {
     /// the key, because a checkpoint may then be writing this file.
     fn open_file(&self, key: &ObjectKey) -> Result<Option<Opened>> {
         let file = self.disk.open(&layout::blob(key), Access::Read)?;
-        if !self.is_settled(key) {
+        if !self.is_checkpointed(key) {
             return Ok(None);
         }
-        let Facts { size, modified } = file.facts()?;
+        let FileStat { size, modified } = file.facts()?;
         let meta = ObjectMeta {
             key: key.clone(),
             size,

@@ -30,7 +30,7 @@ impl Managed for LocalObjectStore {
     async fn close(self: Arc<Self>) -> Result<()> {
         self.checkpoint().await?;
         // Dropping the store waits for its threads and unlocks the folder.
-        let store = last_one(self).await;
+        let store = sole_owner(self).await;
         let closed = tokio::task::spawn_blocking(move || drop(store)).await;
         closed.map_err(|error| {
             Error::unavailable(
@@ -43,7 +43,7 @@ impl Managed for LocalObjectStore {
 
 /// Waits until this is the only reference to the store. Cancelled tasks drop their references when
 /// they are next scheduled. If another reference remains after the wait, the store stays open.
-async fn last_one<T>(mut store: Arc<T>) -> Result<T, Arc<T>> {
+async fn sole_owner<T>(mut store: Arc<T>) -> Result<T, Arc<T>> {
     for _ in 0..LET_GO_TRIES {
         match Arc::try_unwrap(store) {
             Ok(store) => return Ok(store),

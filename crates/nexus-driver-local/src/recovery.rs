@@ -8,12 +8,12 @@ use crate::config::LocalConfig;
 use crate::core::Core;
 use crate::disk::{Access, Disk};
 use crate::error::{Failure, Result};
-use crate::journal::Journal;
 use crate::layout::{self, JournalFile};
 use crate::overlay::{Entry, NamedByJournal, Overlay};
 use crate::record::{Logged, Op, Scan, scan};
-use crate::room::DiskRoom;
+use crate::reserve::DiskReserve;
 use crate::segments::{Sealed, Segment, Segments, unless_missing};
+use crate::wal::WalWriter;
 
 /// Reads the existing write-ahead log and starts a new segment. The existing segments are
 /// checkpointed in the background.
@@ -23,13 +23,13 @@ pub(crate) fn open(
     config: LocalConfig,
     disk: Arc<dyn Disk>,
     reserve: u64,
-) -> Result<(Arc<Core>, Journal)> {
+) -> Result<(Arc<Core>, WalWriter)> {
     create_layout(&*disk)?;
     let (logs, spares) = journal_files(&*disk)?;
     let newest = logs.iter().chain(&spares).max().copied().unwrap_or(0);
     let mut replayed = replay(&disk, &logs)?;
     check_chain(&replayed)?;
-    let room = DiskRoom::new(Arc::clone(&disk), reserve);
+    let room = DiskReserve::new(Arc::clone(&disk), reserve);
     let bytes = config.segment_bytes;
     remove_spares(&*disk, &spares)?;
     let mut segments = Segments::new(Arc::clone(&disk), room.clone(), bytes, newest + 1);
@@ -50,7 +50,7 @@ pub(crate) fn open(
     let first_id = active.number << 32;
     let core = Core::new(config, disk, overlay, segments, backlog, room, first_id)?;
     let core = Arc::new(core);
-    let journal = Journal::new(Arc::clone(&core), active, end);
+    let journal = WalWriter::new(Arc::clone(&core), active, end);
     Ok((core, journal))
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::core::Core;
-use crate::disk::{DiskFile, LossListener};
+use crate::disk::{DiskFile, FilesystemSync};
 use crate::error::{Failure, Result};
 use crate::layout;
 
@@ -42,7 +42,7 @@ enum Flushed {
 
 /// Serialises the flushes of relaxed blobs, because each write-back error is reported only once.
 #[derive(Debug)]
-pub(crate) struct Flusher(Mutex<Box<dyn LossListener>>);
+pub(crate) struct Flusher(Mutex<Box<dyn FilesystemSync>>);
 
 impl UnflushedFile {
     pub(crate) fn new(file: Arc<dyn DiskFile>, size: u64, crc: u32) -> Self {
@@ -103,7 +103,7 @@ impl UnflushedFile {
 
 impl Flusher {
     /// Creates the flusher, which must exist before any relaxed blob is written.
-    pub(crate) fn new(listener: Box<dyn LossListener>) -> Self {
+    pub(crate) fn new(listener: Box<dyn FilesystemSync>) -> Self {
         Self(Mutex::new(listener))
     }
 }
@@ -119,7 +119,7 @@ impl Core {
         let new = staged.iter().map(|(_, relaxed)| relaxed);
         let new: Vec<_> = new.filter(|relaxed| relaxed.is(Flushed::NotYet)).collect();
         let at_once = new.len() > SINGLE_FLUSHES_MAX && listener.sync_all().is_ok();
-        if at_once && listener.hears_all() {
+        if at_once && listener.reports_all_errors() {
             new.iter().for_each(|relaxed| relaxed.learn(&Ok(())));
         } else {
             let files = new.iter().map(|relaxed| relaxed.state.lock().file.clone());

@@ -10,7 +10,7 @@ use crate::disk::{Access, Disk, DiskFile};
 use crate::error::{Failure, Result};
 use crate::layout;
 use crate::record::{HEADER_BYTES, Header, Kind, encode_pair};
-use crate::room::DiskRoom;
+use crate::reserve::DiskReserve;
 
 /// The maximum number of segment files that are kept for reuse. Overwriting allocated, cached pages
 /// takes a quarter of the time of writing to new space.
@@ -47,7 +47,7 @@ pub(crate) struct Sealed {
 #[derive(Debug)]
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
-    room: DiskRoom,
+    room: DiskReserve,
     bytes: u64,
     next: u64,
     spares: Vec<u64>,
@@ -60,7 +60,7 @@ pub(crate) struct Segments {
 
 impl Segments {
     /// `next` must be greater than every segment number that was ever used.
-    pub(crate) fn new(disk: Arc<dyn Disk>, room: DiskRoom, bytes: u64, next: u64) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, room: DiskReserve, bytes: u64, next: u64) -> Self {
         Self {
             disk,
             room,

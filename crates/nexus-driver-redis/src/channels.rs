@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::timeout;
 
-use crate::link::keep;
+use crate::connection::keep;
 
 pub(crate) struct Channels {
     client: Client,
@@ -57,7 +57,7 @@ impl Channels {
                         Err(RecvError::Closed) => return,
                     },
                     connected = connections.recv() => match connected {
-                        Ok(_) | Err(RecvError::Lagged(_)) => listen_again(&client, &listeners),
+                        Ok(_) | Err(RecvError::Lagged(_)) => resubscribe(&client, &listeners),
                         Err(RecvError::Closed) => return,
                     },
                 }
@@ -75,7 +75,7 @@ impl Channels {
     }
 }
 
-fn listen_again(client: &Client, listeners: &Listeners) {
+fn resubscribe(client: &Client, listeners: &Listeners) {
     let channels = listeners.channels();
     let client = client.clone();
     if !channels.is_empty() {

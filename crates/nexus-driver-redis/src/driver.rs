@@ -12,8 +12,8 @@ use nexus_store_api::{CacheStore, Heard, cache_fits, lifetime_ms};
 
 use crate::channels::Channels;
 use crate::config::RedisConfig;
+use crate::connection::Connection;
 use crate::error::RedisStats;
-use crate::link::Link;
 
 /// The prefix of all keys and channel names, so that other applications can share the server.
 const PREFIX: &str = "nexus/";
@@ -33,7 +33,7 @@ const ADD: &str = "\
 /// A cache on a Redis server. If the server is unreachable or slow, lookups miss and writes are
 /// dropped.
 pub struct RedisCacheStore {
-    link: Link,
+    link: Connection,
     channels: Channels,
 }
 
@@ -51,9 +51,9 @@ impl RedisCacheStore {
         })?;
         let store = Self {
             channels: Channels::new(client.clone_new(), config.deadline),
-            link: Link::new(client, config.deadline),
+            link: Connection::new(client, config.deadline),
         };
-        store.link.settle().await;
+        store.link.wait_for_first_connection().await;
         Ok(Arc::new(store))
     }
 

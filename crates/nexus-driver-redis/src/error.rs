@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The minimum interval between log messages about the same kind of failure.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// The reason that a call failed and was treated as a cache miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum FailureKind {
     /// There is no connection to the server.
-    Away,
+    Unreachable,
     /// The server did not respond in time.
     Slow,
     /// The server is out of memory, and its eviction policy rejects writes.
@@ -30,7 +30,7 @@ pub(crate) enum Trouble {
     Refused,
 }
 
-impl Trouble {
+impl FailureKind {
     pub(crate) fn of(error: &Error) -> Self {
         // The first word of a server error identifies its type.
         let said = error.details();
@@ -43,7 +43,7 @@ impl Trouble {
             Some("NOAUTH" | "WRONGPASS" | "NOPERM") => Self::Denied,
             _ => match error.kind() {
                 ErrorKind::Timeout => Self::Slow,
-                ErrorKind::IO | ErrorKind::Canceled | ErrorKind::Routing => Self::Away,
+                ErrorKind::IO | ErrorKind::Canceled | ErrorKind::Routing => Self::Unreachable,
                 _ => Self::Refused,
             },
         }
@@ -51,7 +51,9 @@ impl Trouble {
 
     fn what_to_do(self) -> &'static str {
         match self {
-            Self::Away => "the cache store is unreachable; start the server or check its URL",
+            Self::Unreachable => {
+                "the cache store is unreachable; start the server or check its URL"
+            }
             Self::Slow => "the cache store did not respond in time; check its load and the network",
             Self::Full => {
                 "the cache store is full and rejects writes; give it more memory or set \
@@ -88,30 +90,30 @@ pub struct RedisStats {
 }
 
 #[derive(Default)]
-pub(crate) struct Tally {
+pub(crate) struct CallCounters {
     answered: AtomicU64,
     away: AtomicU64,
     slow: AtomicU64,
     refused: AtomicU64,
-    told: Mutex<Option<(Trouble, Instant)>>,
+    told: Mutex<Option<(FailureKind, Instant)>>,
 }
 
-impl Tally {
+impl CallCounters {
     pub(crate) fn answered(&self) {
         self.answered.fetch_add(1, Relaxed);
     }
 
     /// Counts a failure. Logs it if its kind differs from the last one logged, or if the logging
     /// interval has passed.
-    pub(crate) fn trouble(&self, trouble: Trouble, error: Option<&Error>) {
+    pub(crate) fn trouble(&self, trouble: FailureKind, error: Option<&Error>) {
         let count = match trouble {
-            Trouble::Away => &self.away,
-            Trouble::Slow => &self.slow,
+            FailureKind::Unreachable => &self.away,
+            FailureKind::Slow => &self.slow,
             _ => &self.refused,
         };
         count.fetch_add(1, Relaxed);
         let mut told = self.told.lock();
-        let known = told.is_some_and(|(before, at)| before == trouble && at.elapsed() < TELL_EVERY);
+        let known = told.is_some_and(|(before, at)| before == trouble && at.elapsed() < LOG_EVERY);
         if !known {
             *told = Some((trouble, Instant::now()));
             drop(told);

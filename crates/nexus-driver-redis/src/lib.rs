@@ -6,16 +6,16 @@
 //! | --- | --- |
 //! | `config` | the server's URL and the timeout |
 //! | `driver` | [`RedisCacheStore`], whose calls each take one round trip |
-//! | `link` | a connection that fails fast while the server is unreachable |
+//! | `connection` | a connection that fails fast while the server is unreachable |
 //! | `channels` | subscriptions, on a separate connection |
 //! | `error` | classification, counting and logging of failures |
 #![deny(missing_docs)]
 
 mod channels;
 mod config;
+mod connection;
 mod driver;
 mod error;
-mod link;
 mod managed;
 
 pub use config::RedisConfig;

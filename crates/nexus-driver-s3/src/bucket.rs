@@ -24,9 +24,9 @@ use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
 use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, Turns, check_key};
 
-use crate::calls::Calls;
+use crate::calls::Retrier;
 use crate::config::S3Config;
-use crate::credentials::{Renewable, Source};
+use crate::credentials::{RenewableCredentials, Source};
 use crate::transfer::ReportProgress;
 
 /// The metadata field that identifies the put that stored an object. A put uses it to recognise its
@@ -41,7 +41,7 @@ const OPEN_WITHIN: Duration = Duration::from_secs(10);
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Bucket {
     pub(crate) s3: Client,
-    pub(crate) calls: Calls,
+    pub(crate) calls: Retrier,
     pub(crate) config: S3Config,
     pub(crate) region: String,
     /// `s3://bucket/prefix`, for messages.
@@ -77,7 +77,7 @@ impl Bucket {
         };
         let address = format!("s3://{}/{prefix}", config.bucket);
         let address = address.trim_end_matches('/').to_owned();
-        let credentials = Renewable::load(source.clone()).await;
+        let credentials = RenewableCredentials::load(source.clone()).await;
         let credentials = credentials.map_err(|error| error.with("store", &address))?;
         let mut sdk = Config::builder()
             .behavior_version(BehaviorVersion::latest())
@@ -87,7 +87,7 @@ impl Bucket {
             .credentials_provider(source)
             .identity_cache(credentials.clone())
             .force_path_style(config.path_style.unwrap_or(config.endpoint.is_some()))
-            // `Calls` handles retries, because it must know whether an earlier attempt may have
+            // `Retrier` handles retries, because it must know whether an earlier attempt may have
             // been applied.
             .retry_config(RetryConfig::disabled())
             .timeout_config(
@@ -110,7 +110,7 @@ impl Bucket {
         }
         Ok(Self {
             s3: Client::from_conf(sdk.build()),
-            calls: Calls {
+            calls: Retrier {
                 deadline: config.deadline.min(OPEN_WITHIN),
                 entropy,
                 credentials,
@@ -149,18 +149,18 @@ impl Bucket {
 
     /// Fetches the properties and metadata of the object with this full name, or returns `None` if
     /// it does not exist.
-    pub(crate) async fn look(&self, name: &str) -> Result<Option<Seen>> {
+    pub(crate) async fn head_object(&self, name: &str) -> Result<Option<ObjectHead>> {
         let request = self.s3.head_object().bucket(&self.config.bucket).key(name);
         let answer = match self.calls.ask(|| request.clone().send()).await {
             Ok(answer) => answer,
-            Err(trouble) if trouble.status == Some(404) && !trouble.is("NoSuchBucket") => {
+            Err(failure) if failure.status == Some(404) && !failure.is("NoSuchBucket") => {
                 return Ok(None);
             }
-            Err(trouble) => return Err(self.failed(trouble)),
+            Err(failure) => return Err(self.failed(failure)),
         };
         let size = answer.content_length.unwrap_or_default();
         let object = self.object(name, size, answer.last_modified, answer.e_tag.clone())?;
-        Ok(Some(Seen { object, answer }))
+        Ok(Some(ObjectHead { object, answer }))
     }
 
     /// Builds an object's description from the fields of a response.
@@ -205,13 +205,13 @@ impl Bucket {
 }
 
 /// The result of a `HEAD` request for an object.
-pub(crate) struct Seen {
+pub(crate) struct ObjectHead {
     pub(crate) object: ExternalObject,
     /// The full response, whose other properties are needed for copying.
     pub(crate) answer: HeadObjectOutput,
 }
 
-impl Seen {
+impl ObjectHead {
     /// Returns whether the put with this token stored the object.
     pub(crate) fn is_marked(&self, mark: &str) -> bool {
         let metadata = self.answer.metadata.as_ref();

@@ -11,14 +11,14 @@ use nexus_service_api::Entropy;
 use nexus_store_api::Attempts;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::credentials::Renewable;
+use crate::credentials::RenewableCredentials;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// The codes of transient errors, which are retried regardless of the HTTP status.
 /// <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
-const PASSING: [&str; 8] = [
+const TRANSIENT_CODES: [&str; 8] = [
     "ConditionalRequestConflict",
     "InternalError",
     "OperationAborted",
@@ -30,7 +30,7 @@ const PASSING: [&str; 8] = [
 ];
 
 /// The codes of errors that different credentials could fix.
-const OF_CREDENTIALS: [&str; 7] = [
+const CREDENTIAL_CODES: [&str; 7] = [
     "AuthFailure",
     "ExpiredToken",
     "InvalidAccessKeyId",
@@ -42,15 +42,15 @@ const OF_CREDENTIALS: [&str; 7] = [
 
 /// Sends requests, with retries.
 #[derive(Clone, nexus_macros::SendSync)]
-pub(crate) struct Calls {
+pub(crate) struct Retrier {
     pub(crate) deadline: Duration,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) credentials: Renewable,
+    pub(crate) credentials: RenewableCredentials,
 }
 
 /// A failed request.
 #[derive(Debug, Default)]
-pub(crate) struct Trouble {
+pub(crate) struct RequestError {
     /// The HTTP status, if there was a response.
     pub(crate) status: Option<u16>,
     /// The server's error code.
@@ -62,14 +62,14 @@ pub(crate) struct Trouble {
     /// Whether this attempt or an earlier one may have been applied.
     pub(crate) maybe_done: bool,
     /// Whether the failure is transient.
-    pub(crate) passes: bool,
+    pub(crate) is_transient: bool,
     retry_after: Option<Duration>,
 }
 
-impl Calls {
+impl Retrier {
     /// Sends a request, and retries it after transient failures until the deadline. If the
     /// credentials are rejected, retries once with reloaded credentials.
-    pub(crate) async fn ask<T, E, F>(&self, send: impl Fn() -> F) -> Result<T, Trouble>
+    pub(crate) async fn ask<T, E, F>(&self, send: impl Fn() -> F) -> Result<T, RequestError>
     where
         F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
         E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -80,19 +80,19 @@ impl Calls {
         let mut longest = FIRST_PAUSE;
         let mut renewable = Some(self.credentials.last_loaded());
         loop {
-            let mut trouble = match attempts.run(Box::pin(send())).await {
+            let mut failure = match attempts.run(Box::pin(send())).await {
                 Some(Ok(answer)) => return Ok(answer),
-                Some(Err(error)) => Trouble::of(&error),
-                None => Trouble::silence(),
+                Some(Err(error)) => RequestError::of(&error),
+                None => RequestError::silence(),
             };
             let end = attempts.until();
-            trouble.maybe_done |= maybe_done;
-            maybe_done = trouble.maybe_done;
-            if let Some(refused) = renewable.take_if(|_| trouble.may_refuse_credentials())
+            failure.maybe_done |= maybe_done;
+            maybe_done = failure.maybe_done;
+            if let Some(refused) = renewable.take_if(|_| failure.may_refuse_credentials())
                 && timeout_at(end, self.credentials.renew(&refused)).await == Ok(true)
             {
                 tracing::info!(
-                    answer = trouble.detail,
+                    answer = failure.detail,
                     "the S3 server rejected the credentials; retrying with reloaded \
                      credentials"
                 );
@@ -100,11 +100,11 @@ impl Calls {
             }
             let pause = self
                 .up_to(longest)
-                .max(trouble.retry_after.unwrap_or_default());
-            if !trouble.passes || Instant::now() + pause >= end {
-                return Err(trouble);
+                .max(failure.retry_after.unwrap_or_default());
+            if !failure.is_transient || Instant::now() + pause >= end {
+                return Err(failure);
             }
-            tracing::debug!(?trouble, ?pause, "retrying a request to the S3 server");
+            tracing::debug!(?failure, ?pause, "retrying a request to the S3 server");
             longest = (longest * 2).min(LONGEST_PAUSE);
             sleep(pause).await;
         }
@@ -119,12 +119,12 @@ impl Calls {
     }
 }
 
-impl Trouble {
+impl RequestError {
     fn silence() -> Self {
         Self {
             detail: "the request timed out".into(),
             maybe_done: true,
-            passes: true,
+            is_transient: true,
             ..Self::default()
         }
     }
@@ -138,8 +138,8 @@ impl Trouble {
             let unmade = matches!(error, SdkError::ConstructionFailure(_));
             return Self {
                 detail: DisplayErrorContext(error).to_string(),
-                maybe_done: !unmade && !never_heard(error),
-                passes: !unmade,
+                maybe_done: !unmade && !is_connection_refused(error),
+                is_transient: !unmade,
                 ..Self::default()
             };
         };
@@ -147,7 +147,9 @@ impl Trouble {
         let status = response.status().as_u16();
         let code = error.code().map(str::to_owned);
         let message = error.message().unwrap_or_default();
-        let named = code.as_deref().is_some_and(|code| PASSING.contains(&code));
+        let named = code
+            .as_deref()
+            .is_some_and(|code| TRANSIENT_CODES.contains(&code));
         let refused = matches!(status, 429 | 503);
         Self {
             status: Some(status),
@@ -158,7 +160,7 @@ impl Trouble {
             // Status 200 means that the body holds an error, or that the SDK cannot parse it, as
             // with moto.
             maybe_done: status == 200 || status >= 500 && status != 501 && !refused,
-            passes: named || refused || matches!(status, 500 | 502 | 504),
+            is_transient: named || refused || matches!(status, 500 | 502 | 504),
             retry_after: header("retry-after")
                 .and_then(|seconds| seconds.parse().ok())
                 .map(Duration::from_secs),
@@ -171,7 +173,7 @@ impl Trouble {
     }
 
     pub(crate) fn refuses_credentials(&self) -> bool {
-        OF_CREDENTIALS.iter().any(|code| self.is(code))
+        CREDENTIAL_CODES.iter().any(|code| self.is(code))
     }
 
     /// Returns whether the credentials may be the cause. A `HEAD` response has no body, and thus no
@@ -183,11 +185,11 @@ impl Trouble {
 
     /// Returns whether the server rejected the request itself as invalid.
     pub(crate) fn is_bad_request(&self) -> bool {
-        self.status == Some(400) && !self.passes && !self.refuses_credentials()
+        self.status == Some(400) && !self.is_transient && !self.refuses_credentials()
     }
 
     /// Returns whether the request's precondition failed.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub(crate) fn is_precondition_failed(&self) -> bool {
         self.status == Some(412)
     }
 }
@@ -200,7 +202,7 @@ fn expected_region(message: &str) -> Option<&str> {
 }
 
 /// Returns whether the connection was refused, in which case the server never received the request.
-fn never_heard(error: &(dyn std::error::Error + 'static)) -> bool {
+fn is_connection_refused(error: &(dyn std::error::Error + 'static)) -> bool {
     std::iter::successors(Some(error), |error| error.source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)

@@ -12,7 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 use md5::{Digest, Md5};
 
 use crate::bucket::Bucket;
-use crate::calls::Trouble;
+use crate::calls::RequestError;
 
 impl Bucket {
     /// Sends a request that uploads `body`. `send` receives the checksum if the bucket requires
@@ -21,7 +21,7 @@ impl Bucket {
         &self,
         body: &[u8],
         send: impl Fn(Option<String>) -> F,
-    ) -> Result<T, Trouble>
+    ) -> Result<T, RequestError>
     where
         F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
         E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -30,7 +30,7 @@ impl Bucket {
         if !self.needs_checksums.load(Ordering::Relaxed) {
             match self.calls.ask(|| send(None)).await {
                 // Servers word this error differently, so retry any bad request with the header.
-                Err(trouble) if trouble.is_bad_request() => maybe_done = trouble.maybe_done,
+                Err(failure) if failure.is_bad_request() => maybe_done = failure.maybe_done,
                 answer => return answer,
             }
         }
@@ -40,9 +40,9 @@ impl Bucket {
                 self.needs_checksums.store(true, Ordering::Relaxed);
                 Ok(answer)
             }
-            Err(mut trouble) => {
-                trouble.maybe_done |= maybe_done;
-                Err(trouble)
+            Err(mut failure) => {
+                failure.maybe_done |= maybe_done;
+                Err(failure)
             }
         }
     }

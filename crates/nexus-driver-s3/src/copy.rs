@@ -10,7 +10,7 @@ use nexus_store_api::{Condition, ExternalObject};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::bucket::Bucket;
-use crate::calls::Trouble;
+use crate::calls::RequestError;
 use crate::config::PARTS_MAX;
 use crate::multipart::Upload;
 use crate::properties::Properties;
@@ -23,7 +23,7 @@ const COPY_BYTES_MAX: u64 = 5 << 30;
 const PIECE_BYTES: u64 = 1 << 30;
 
 /// The characters that are percent-encoded in the `x-amz-copy-source` header.
-const AS_IT_IS: &AsciiSet = &NON_ALPHANUMERIC
+const COPY_SOURCE_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
     .remove(b'-')
     .remove(b'_')
@@ -47,7 +47,7 @@ impl Bucket {
         condition: &Condition,
     ) -> Result<Copied> {
         let (from, to) = (self.name(from)?, self.name(to)?);
-        let Some(seen) = self.look(&from).await? else {
+        let Some(seen) = self.head_object(&from).await? else {
             return Ok(Copied::Missing);
         };
         let (size, etag) = (seen.object.size, seen.object.etag.clone());
@@ -96,7 +96,7 @@ impl Bucket {
             async move { bucket.calls.ask(|| request.clone().send()).await }.boxed()
         };
         let copied = self.change(to, copy).await;
-        let copied = copied.map_err(|trouble| self.not_copied(from, trouble))?;
+        let copied = copied.map_err(|failure| self.not_copied(from, failure))?;
         let etag = copied.copy_object_result.and_then(|copied| copied.e_tag);
         Ok(Written {
             size: object.size,
@@ -121,20 +121,20 @@ impl Bucket {
     }
 
     pub(crate) fn source(&self, name: &str) -> String {
-        let name = utf8_percent_encode(name, AS_IT_IS);
+        let name = utf8_percent_encode(name, COPY_SOURCE_ESCAPES);
         format!("{}/{name}", self.config.bucket)
     }
 
-    pub(crate) fn not_copied(&self, from: &str, trouble: Trouble) -> Error {
-        if trouble.is_archived() {
+    pub(crate) fn not_copied(&self, from: &str, failure: RequestError) -> Error {
+        if failure.is_archived() {
             return self.archived(from);
         }
-        if trouble.is_refusal() || trouble.is_missing() {
+        if failure.is_precondition_failed() || failure.is_missing() {
             let error =
                 "the object was replaced or removed while it was being copied; copy it again";
             return self.named(Error::conflict(error));
         }
-        self.unchanged(trouble)
+        self.write_failed(failure)
     }
 }
 

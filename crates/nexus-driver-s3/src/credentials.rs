@@ -79,7 +79,7 @@ impl ProvideCredentials for Source {
 
 /// The SDK's default credentials cache, which is reset when the source has new credentials.
 #[derive(Clone, Debug)]
-pub(crate) struct Renewable {
+pub(crate) struct RenewableCredentials {
     source: Source,
     loaded: Arc<Mutex<Loaded>>,
 }
@@ -100,7 +100,7 @@ impl Loaded {
     }
 }
 
-impl Renewable {
+impl RenewableCredentials {
     pub(crate) async fn load(source: Source) -> Result<Self, Error> {
         let read = tokio::time::timeout(LOAD_WITHIN, source.read()).await;
         let read = read.unwrap_or_else(|_| Err(CredentialsError::provider_timed_out(LOAD_WITHIN)));
@@ -147,7 +147,7 @@ fn not_loaded(error: CredentialsError) -> Error {
     Error::denied(message).because(DisplayErrorContext(error).to_string())
 }
 
-impl ResolveCachedIdentity for Renewable {
+impl ResolveCachedIdentity for RenewableCredentials {
     fn resolve_cached_identity<'a>(
         &'a self,
         resolver: SharedIdentityResolver,
@@ -195,7 +195,7 @@ fn profile(from: &ProviderConfig, metadata_service: bool) -> profile::Builder {
     let mut profile = ProfileFileCredentialsProvider::builder().configure(from);
     if !metadata_service {
         for name in ["EcsContainer", "Ec2InstanceMetadata"] {
-            profile = profile.with_custom_provider(Cow::Borrowed(name), NotAsked);
+            profile = profile.with_custom_provider(Cow::Borrowed(name), DisabledMetadataService);
         }
     }
     profile
@@ -203,9 +203,9 @@ fn profile(from: &ProviderConfig, metadata_service: bool) -> profile::Builder {
 
 /// A provider that replaces a metadata service and always fails.
 #[derive(Debug)]
-struct NotAsked;
+struct DisabledMetadataService;
 
-impl ProvideCredentials for NotAsked {
+impl ProvideCredentials for DisabledMetadataService {
     fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
     where
         Self: 'a,

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use aws_sdk_s3::operation::get_object::GetObjectOutput;
-use aws_sdk_s3::primitives::ByteStream as Answered;
+use aws_sdk_s3::primitives::ByteStream as ResponseBody;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use nexus_kernel::{ByteStream, Error, Result};
@@ -12,7 +12,7 @@ use nexus_store_api::ExternalBlob;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::bucket::Bucket;
-use crate::calls::Trouble;
+use crate::calls::RequestError;
 
 /// The largest offset in a `Range` header, whose numbers are treated as signed.
 const LAST_BYTE: u64 = i64::MAX as u64;
@@ -32,18 +32,18 @@ impl Bucket {
             return self.open_nothing(&name, range, etag).await;
         }
         let bytes = range.as_ref().map(header);
-        let answer = match self.ask_for(&name, bytes, etag).await {
+        let answer = match self.request_range(&name, bytes, etag).await {
             Ok(answer) => answer,
-            Err(trouble) if trouble.status == Some(416) => {
+            Err(failure) if failure.status == Some(416) => {
                 return self.open_nothing(&name, range, etag).await;
             }
-            Err(trouble) if trouble.is_missing() => return Ok(None),
-            Err(trouble) if trouble.is_refusal() => return Err(self.changed(key)),
-            Err(trouble) if trouble.is_archived() => return Err(self.archived(&name)),
-            Err(trouble) => return Err(self.failed(trouble)),
+            Err(failure) if failure.is_missing() => return Ok(None),
+            Err(failure) if failure.is_precondition_failed() => return Err(self.changed(key)),
+            Err(failure) if failure.is_archived() => return Err(self.archived(&name)),
+            Err(failure) => return Err(self.failed(failure)),
         };
         let size = match &range {
-            Some(range) => self.size_beside(&answer, range.start)?,
+            Some(range) => self.total_size(&answer, range.start)?,
             None => answer.content_length.unwrap_or_default(),
         };
         let etag = answer.e_tag.clone();
@@ -72,7 +72,7 @@ impl Bucket {
         range: Option<Range<u64>>,
         etag: Option<&str>,
     ) -> Result<Option<ExternalBlob>> {
-        let Some(seen) = self.look(name).await? else {
+        let Some(seen) = self.head_object(name).await? else {
             return Ok(None);
         };
         let object = seen.object;
@@ -90,12 +90,12 @@ impl Bucket {
         }))
     }
 
-    async fn ask_for(
+    async fn request_range(
         &self,
         name: &str,
         range: Option<String>,
         etag: Option<&str>,
-    ) -> Result<GetObjectOutput, Trouble> {
+    ) -> Result<GetObjectOutput, RequestError> {
         let request = self.s3.get_object().bucket(&self.config.bucket).key(name);
         let request = request
             .set_range(range)
@@ -105,7 +105,7 @@ impl Bucket {
 
     /// Returns the size of the whole object from the `Content-Range` of a response, such as
     /// `bytes 2-4/10`.
-    fn size_beside(&self, answer: &GetObjectOutput, start: u64) -> Result<i64> {
+    fn total_size(&self, answer: &GetObjectOutput, start: u64) -> Result<i64> {
         let range = answer.content_range.as_deref().unwrap_or_default();
         let size = range
             .strip_prefix(&format!("bytes {start}-"))
@@ -124,7 +124,7 @@ impl Bucket {
     }
 }
 
-impl Trouble {
+impl RequestError {
     /// Returns whether the object is archived. The second code comes from copies; see the SDK's
     /// `CopyObjectError`.
     pub(crate) fn is_archived(&self) -> bool {
@@ -147,7 +147,7 @@ struct Reading {
     etag: String,
     at: u64,
     end: u64,
-    body: Option<Answered>,
+    body: Option<ResponseBody>,
     quiet_since: Instant,
 }
 
@@ -200,21 +200,23 @@ impl Reading {
         }
         sleep(calls.up_to(calls.deadline / 100)).await;
         let range = Some(header(&(self.at..self.end)));
-        let answer = self.bucket.ask_for(&self.name, range, Some(&self.etag));
+        let answer = self
+            .bucket
+            .request_range(&self.name, range, Some(&self.etag));
         match answer.await {
             Ok(answer) => {
-                self.bucket.size_beside(&answer, self.at)?;
+                self.bucket.total_size(&answer, self.at)?;
                 self.body = Some(answer.body);
             }
-            Err(trouble) if trouble.is_missing() || trouble.is_refusal() => {
+            Err(failure) if failure.is_missing() || failure.is_precondition_failed() => {
                 let error = Error::unavailable(
                     "the object was replaced or removed while it was being read; read it \
                      again",
                 );
                 return Err(self.bucket.named(error));
             }
-            Err(trouble) if trouble.is_archived() => return Err(self.bucket.archived(&self.name)),
-            Err(trouble) => return Err(self.bucket.failed(trouble)),
+            Err(failure) if failure.is_archived() => return Err(self.bucket.archived(&self.name)),
+            Err(failure) => return Err(self.bucket.failed(failure)),
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use crate::bucket::Bucket;
 use crate::config::S3Config;
 use crate::copy::Copied;
 use crate::listing::Page;
-use crate::probe::Needs;
+use crate::probe::RequiredConditions;
 
 /// An object store in an S3 bucket, or below a prefix in one. No other program may write there.
 ///
@@ -40,7 +40,10 @@ impl S3Store {
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Bucket::connect(config, entropy).await?;
         check_blob_prefix(&bucket.prefix).map_err(|error| bucket.named(error))?;
-        let mut bucket = Arc::new(bucket).probe(Needs::Absent).await?.opened();
+        let mut bucket = Arc::new(bucket)
+            .probe(RequiredConditions::Absent)
+            .await?
+            .opened();
         bucket.holds_blobs = true;
         Ok(Self {
             bucket: Arc::new(bucket),
@@ -105,7 +108,7 @@ impl ObjectStore for S3Store {
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
         let name = self.bucket.name(key.as_str())?;
-        let seen = self.bucket.look(&name).await?;
+        let seen = self.bucket.head_object(&name).await?;
         let seen = seen.ok_or_else(|| self.missing(key))?;
         Ok(seen.object.meta(key.clone()))
     }

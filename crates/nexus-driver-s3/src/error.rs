@@ -3,26 +3,26 @@
 use nexus_kernel::{Error, Kind};
 
 use crate::bucket::Bucket;
-use crate::calls::Trouble;
+use crate::calls::RequestError;
 
 impl Bucket {
     /// Returns the error for a failed request that changes nothing.
-    pub(crate) fn failed(&self, trouble: Trouble) -> Error {
-        let (mut kind, message) = self.explain(&trouble);
+    pub(crate) fn failed(&self, failure: RequestError) -> Error {
+        let (mut kind, message) = self.explain(&failure);
         // A caller that reads a blob did not choose the credentials, so it sees a rejection as an
         // outage.
         if self.holds_blobs && kind != Kind::LimitExceeded {
             kind = Kind::Unavailable;
         }
         let mut error = Error::new(kind, message);
-        if let Some(region) = self.other_region(&trouble) {
+        if let Some(region) = self.other_region(&failure) {
             error = error.with("region of the bucket", region);
         } else if let (Kind::InvalidArgument | Kind::Unavailable, Some(code)) =
-            (kind, &trouble.code)
+            (kind, &failure.code)
         {
             error = error.with("answer", code.escape_debug());
         }
-        self.named(error).because(trouble.detail)
+        self.named(error).because(failure.detail)
     }
 
     /// Returns the error for an object that is in an archive storage class, such as Glacier.
@@ -36,20 +36,20 @@ impl Bucket {
 
     /// Returns the error for a 412 response when the object still has the expected etag, so that a
     /// concurrent write cannot be the cause.
-    pub(crate) fn refused_unchanged(&self, name: &str, trouble: Trouble) -> Error {
+    pub(crate) fn refused_unchanged(&self, name: &str, failure: RequestError) -> Error {
         let error = Error::unsupported(
             "the S3 server rejected the change although the object has the expected etag; \
              check the bucket's locks and policies",
         );
         let key = name[self.prefix.len()..].escape_debug();
-        self.named(error.with("key", key)).because(trouble.detail)
+        self.named(error.with("key", key)).because(failure.detail)
     }
 
     /// Returns the error for a failed write. Its outcome is unknown if an attempt may have been
     /// applied.
-    pub(crate) fn unchanged(&self, trouble: Trouble) -> Error {
-        let maybe_done = trouble.maybe_done;
-        let error = self.failed(trouble);
+    pub(crate) fn write_failed(&self, failure: RequestError) -> Error {
+        let maybe_done = failure.maybe_done;
+        let error = self.failed(failure);
         if maybe_done {
             return error.outcome_unknown();
         }
@@ -67,27 +67,27 @@ impl Bucket {
 
     /// Returns the bucket's region if the request was sent to the wrong one. Every region reports
     /// where a bucket is. <https://docs.aws.amazon.com/AmazonS3/latest/userguide/Redirects.html>
-    fn other_region<'a>(&self, trouble: &'a Trouble) -> Option<&'a str> {
-        let region = trouble.region.as_deref()?;
-        let redirected = matches!(trouble.status, Some(301 | 307 | 400));
+    fn other_region<'a>(&self, failure: &'a RequestError) -> Option<&'a str> {
+        let region = failure.region.as_deref()?;
+        let redirected = matches!(failure.status, Some(301 | 307 | 400));
         (redirected && region != self.region).then_some(region)
     }
 
-    fn explain(&self, trouble: &Trouble) -> (Kind, &'static str) {
-        if self.other_region(trouble).is_some() {
+    fn explain(&self, failure: &RequestError) -> (Kind, &'static str) {
+        if self.other_region(failure).is_some() {
             return (
                 Kind::InvalidArgument,
                 "the bucket is in another region; set `region` to the bucket's region",
             );
         }
-        let Some(status) = trouble.status else {
+        let Some(status) = failure.status else {
             return (
                 Kind::Unavailable,
                 "the S3 server does not respond; check that it is running, and check its \
                  URL and the network",
             );
         };
-        match trouble.code.as_deref().unwrap_or_default() {
+        match failure.code.as_deref().unwrap_or_default() {
             "RequestTimeTooSkewed" => (
                 Kind::Unavailable,
                 "the clocks of this machine and the S3 server differ too much; \
@@ -98,7 +98,7 @@ impl Bucket {
                 "the S3 credentials have expired; renew the credentials file, or restart \
                  the node with new credentials",
             ),
-            _ if trouble.refuses_credentials() => (
+            _ if failure.refuses_credentials() => (
                 Kind::PermissionDenied,
                 "the S3 server does not recognise the credentials; check the access key \
                  and its secret",

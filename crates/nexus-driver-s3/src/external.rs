@@ -15,7 +15,7 @@ use crate::bucket::Bucket;
 use crate::config::S3Config;
 use crate::copy::Copied;
 use crate::listing::{PAGE_NAMES_MAX, Page};
-use crate::probe::Needs;
+use crate::probe::RequiredConditions;
 use crate::upload::Written;
 
 /// An S3 bucket, or a prefix in one, that other programs also use.
@@ -35,7 +35,7 @@ impl S3Bucket {
     /// Returns the same errors as [`S3Store::open`](crate::S3Store::open).
     pub async fn open(config: S3Config, entropy: Arc<dyn Entropy>) -> Result<Self> {
         let bucket = Arc::new(Bucket::connect(config, entropy).await?);
-        let bucket = match bucket.probe(Needs::AbsentAndEtag).await {
+        let bucket = match bucket.probe(RequiredConditions::AbsentAndEtag).await {
             Err(refused) if refused.kind() == Kind::PermissionDenied => {
                 bucket.page(Page::default()).await?;
                 let error = Error::denied(
@@ -99,7 +99,11 @@ impl S3Bucket {
 
     async fn seen(&self, key: &str) -> Result<Option<ExternalObject>> {
         let name = self.bucket.name(key)?;
-        Ok(self.bucket.look(&name).await?.map(|seen| seen.object))
+        Ok(self
+            .bucket
+            .head_object(&name)
+            .await?
+            .map(|seen| seen.object))
     }
 
     fn missing(&self, key: &str) -> Error {

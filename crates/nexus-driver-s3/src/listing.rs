@@ -40,7 +40,7 @@ impl Bucket {
             // XML cannot represent some characters that are valid in names.
             .encoding_type(EncodingType::Url);
         let answer = self.calls.ask(|| request.clone().send()).await;
-        let answer = answer.map_err(|trouble| self.failed(trouble))?;
+        let answer = answer.map_err(|failure| self.failed(failure))?;
         let encoded = answer.encoding_type == Some(EncodingType::Url);
         let name = |name: Option<String>| self.listed(name.unwrap_or_default(), encoded);
         let mut listing = Listing {

@@ -51,7 +51,7 @@ impl Upload {
         let (bucket, name) = (bucket.clone(), name.to_owned());
         let begin = async move {
             let begun = bucket.calls.ask(|| request.clone().send()).await;
-            let begun = begun.map_err(|trouble| bucket.failed(trouble))?;
+            let begun = begun.map_err(|failure| bucket.failed(failure))?;
             Ok(Self {
                 bucket,
                 name,
@@ -99,7 +99,7 @@ impl Upload {
             request.part_number(number).body(body).send()
         };
         let sent = bucket.upload(&part, send).await;
-        let sent = sent.map_err(|trouble| bucket.failed(trouble))?;
+        let sent = sent.map_err(|failure| bucket.failed(failure))?;
         Ok((completed(number, sent.e_tag), part.len() as u64))
     }
 
@@ -136,7 +136,7 @@ impl Upload {
             .copy_source_if_match(etag)
             .copy_source_range(format!("bytes={}-{}", piece.start, piece.end - 1));
         let copied = bucket.calls.ask(|| request.clone().send()).await;
-        let copied = copied.map_err(|trouble| bucket.not_copied(from, trouble))?;
+        let copied = copied.map_err(|failure| bucket.not_copied(from, failure))?;
         let etag = copied.copy_part_result.and_then(|copied| copied.e_tag);
         Ok((completed(number, etag), piece.end - piece.start))
     }
@@ -150,16 +150,12 @@ impl Upload {
     ) -> Result<Option<Written>> {
         let (bucket, name) = (self.bucket.clone(), self.name.clone());
         let (condition, size) = (condition.clone(), sent.size);
-        let complete = |_| async { self.complete_in_turn(sent, condition).await }.boxed();
+        let complete = |_| async { self.complete_locked(sent, condition).await }.boxed();
         let etag = bucket.change(&name, complete).await?;
         Ok(etag.map(|etag| Written { size, etag }))
     }
 
-    async fn complete_in_turn(
-        mut self,
-        sent: Sent,
-        condition: Condition,
-    ) -> Result<Option<String>> {
+    async fn complete_locked(mut self, sent: Sent, condition: Condition) -> Result<Option<String>> {
         let bucket = self.bucket.clone();
         let Some(condition) = bucket.to_be_checked(&self.name, condition).await? else {
             return Ok(None);
@@ -176,9 +172,11 @@ impl Upload {
             .set_if_match(bucket.if_match(&condition));
         let etag = match bucket.calls.ask(|| request.clone().send()).await {
             Ok(answer) => bucket.etag(answer.e_tag).map(Some),
-            Err(trouble) => {
+            Err(failure) => {
                 let mark = Some(self.mark.as_str());
-                bucket.settle(&self.name, mark, &condition, trouble).await
+                bucket
+                    .resolve_outcome(&self.name, mark, &condition, failure)
+                    .await
             }
         };
         self.is_complete = matches!(etag, Ok(Some(_)));
@@ -199,12 +197,12 @@ impl Drop for Upload {
             .key(&self.name)
             .upload_id(&self.id);
         self.runtime.spawn(async move {
-            if let Err(trouble) = bucket.calls.ask(|| request.clone().send()).await
-                && !trouble.is("NoSuchUpload")
+            if let Err(failure) = bucket.calls.ask(|| request.clone().send()).await
+                && !failure.is("NoSuchUpload")
             {
                 tracing::warn!(
                     store = bucket.address,
-                    ?trouble,
+                    ?failure,
                     "could not abort a multipart upload; its parts stay in the bucket \
                      until a lifecycle rule removes them"
                 );

@@ -20,7 +20,7 @@ const CONTENT: Bytes = Bytes::from_static(b"Nexus tries whether it can write her
 
 /// The conditions that the server must enforce for concurrent writers to be safe.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub(crate) enum RequiredConditions {
     /// Only `If-None-Match`, because blobs are never read and then replaced.
     Absent,
     /// Also `If-Match`, because objects are edited.
@@ -29,12 +29,12 @@ pub(crate) enum Needs {
 
 /// The method of an upload. Servers implement conditions separately for each method.
 #[derive(Clone, Copy)]
-enum Way {
+enum UploadMethod {
     AtOnce,
     InParts,
 }
 
-const WAYS: [Way; 2] = [Way::AtOnce, Way::InParts];
+const UPLOAD_METHODS: [UploadMethod; 2] = [UploadMethod::AtOnce, UploadMethod::InParts];
 
 impl Bucket {
     /// Stores and deletes a small object. Returns the bucket, adapted to the features that the
@@ -44,7 +44,7 @@ impl Bucket {
     ///
     /// Fails if a request fails, or if conditional puts are enabled and the server does not enforce
     /// them correctly.
-    pub(crate) async fn probe(self: &Arc<Self>, needs: Needs) -> Result<Self> {
+    pub(crate) async fn probe(self: &Arc<Self>, needs: RequiredConditions) -> Result<Self> {
         // Blob keys never contain `~`, so the probe never appears in a listing of blobs.
         let name = self.name(&format!(".nexus~probe-{}", self.mark()))?;
         self.put_at_once(&name, CONTENT, &Condition::None, Arc::default())
@@ -53,14 +53,14 @@ impl Bucket {
         let removed = self.delete(&name, None).await;
         let adapted = adapted?;
         match removed {
-            Err(trouble) if !trouble.is_missing() => Err(self.failed(trouble)),
+            Err(failure) if !failure.is_missing() => Err(self.failed(failure)),
             _ => Ok(adapted),
         }
     }
 
-    async fn adapted(self: &Arc<Self>, name: &str, needs: Needs) -> Result<Self> {
+    async fn adapted(self: &Arc<Self>, name: &str, needs: RequiredConditions) -> Result<Self> {
         let mut bucket = self.clone();
-        let is_edited = needs == Needs::AbsentAndEtag;
+        let is_edited = needs == RequiredConditions::AbsentAndEtag;
         if self.config.conditional_puts {
             self.check_refused(name, &Condition::Absent).await?;
             self.check_created(name).await?;
@@ -78,7 +78,7 @@ impl Bucket {
 
     /// Checks that a put is rejected if its condition does not hold.
     async fn check_refused(self: &Arc<Self>, name: &str, condition: &Condition) -> Result<()> {
-        for way in WAYS {
+        for way in UPLOAD_METHODS {
             let written = self.put_by(way, name, condition).await;
             if written
                 .map_err(|error| self.unimplemented(error))?
@@ -95,9 +95,9 @@ impl Bucket {
 
     /// Checks that a put with `If-None-Match` can create an object.
     async fn check_created(self: &Arc<Self>, name: &str) -> Result<()> {
-        for way in WAYS {
+        for way in UPLOAD_METHODS {
             let removed = self.delete(name, None).await;
-            removed.map_err(|trouble| self.failed(trouble))?;
+            removed.map_err(|failure| self.failed(failure))?;
             if self.put_by(way, name, &Condition::Absent).await?.is_none() {
                 return Err(self.without_conditions("rejects `If-None-Match` for a new object"));
             }
@@ -125,7 +125,7 @@ impl Bucket {
     }
 
     async fn replaces(self: &Arc<Self>, name: &str) -> Result<bool> {
-        for way in WAYS {
+        for way in UPLOAD_METHODS {
             let current = self.current(name).await?;
             if self.put_by(way, name, &current).await?.is_none() {
                 return Ok(false);
@@ -138,7 +138,7 @@ impl Bucket {
     async fn deletes_conditionally(&self, name: &str) -> Result<bool> {
         let stale = self.if_match(&Condition::Etag(NO_ETAG.into()));
         let answer = self.delete(name, stale).await;
-        if !answer.is_err_and(|trouble| trouble.is_refusal()) {
+        if !answer.is_err_and(|failure| failure.is_precondition_failed()) {
             return Ok(false);
         }
         let current = self.if_match(&self.current(name).await?);
@@ -147,7 +147,7 @@ impl Bucket {
 
     /// Returns the condition that matches the object's current etag.
     async fn current(&self, name: &str) -> Result<Condition> {
-        let seen = self.look(name).await?.ok_or_else(|| {
+        let seen = self.head_object(name).await?.ok_or_else(|| {
             self.named(Error::unavailable(
                 "the S3 server does not return an object that was just stored; use a \
                  server with read-after-write consistency",
@@ -158,11 +158,11 @@ impl Bucket {
 
     async fn put_by(
         self: &Arc<Self>,
-        way: Way,
+        way: UploadMethod,
         name: &str,
         condition: &Condition,
     ) -> Result<Option<Written>> {
-        if let Way::AtOnce = way {
+        if let UploadMethod::AtOnce = way {
             let put = self.put_at_once(name, CONTENT, condition, Arc::default());
             return put.await;
         }

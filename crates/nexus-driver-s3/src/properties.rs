@@ -174,7 +174,7 @@ impl Bucket {
     }
 
     async fn properties_at(&self, name: &str) -> Result<Properties> {
-        match self.look(name).await? {
+        match self.head_object(name).await? {
             Some(seen) => self.properties_of(name, seen.answer).await,
             None => Ok(Properties::default()),
         }
@@ -202,8 +202,8 @@ impl Bucket {
             .key(name);
         let tags = match self.calls.ask(|| request.clone().send()).await {
             Ok(answer) => answer.tag_set,
-            Err(trouble) if trouble.passes || trouble.refuses_credentials() => {
-                return Err(self.failed(trouble));
+            Err(failure) if failure.is_transient || failure.refuses_credentials() => {
+                return Err(self.failed(failure));
             }
             // The tags may not be read, the server does not support tags, or the object was
             // deleted.

@@ -7,7 +7,7 @@ use nexus_kernel::Result;
 use nexus_store_api::{Changed, Condition};
 
 use crate::bucket::Bucket;
-use crate::calls::Trouble;
+use crate::calls::RequestError;
 use crate::upload::holds;
 
 impl Bucket {
@@ -19,15 +19,15 @@ impl Bucket {
         let (name, condition) = (self.name(key)?, condition.clone());
         let key = name.clone();
         let remove = move |bucket: Arc<Self>| {
-            async move { bucket.remove_in_turn(&key, &condition).await }.boxed()
+            async move { bucket.remove_locked(&key, &condition).await }.boxed()
         };
         self.change(&name, remove).await
     }
 
-    async fn remove_in_turn(&self, name: &str, condition: &Condition) -> Result<Changed<bool>> {
+    async fn remove_locked(&self, name: &str, condition: &Condition) -> Result<Changed<bool>> {
         // Look the object up first, because the response to a delete does not show whether it
         // existed.
-        let seen = self.look(name).await?;
+        let seen = self.head_object(name).await?;
         if !holds(condition, seen.as_ref()) {
             return Ok(Changed::Refused(seen.map(|seen| seen.object)));
         }
@@ -37,19 +37,23 @@ impl Bucket {
         let checked = self.if_match(condition).filter(|_| self.checks_deletes);
         match self.delete(name, checked).await {
             Ok(()) => Ok(Changed::Made(true)),
-            Err(trouble) if trouble.is_missing() => Ok(Changed::Made(trouble.maybe_done)),
-            Err(trouble) if trouble.is_refusal() => {
-                let instead = self.look(name).await?;
+            Err(failure) if failure.is_missing() => Ok(Changed::Made(failure.maybe_done)),
+            Err(failure) if failure.is_precondition_failed() => {
+                let instead = self.head_object(name).await?;
                 if instead.is_some() && holds(condition, instead.as_ref()) {
-                    return Err(self.refused_unchanged(name, trouble));
+                    return Err(self.refused_unchanged(name, failure));
                 }
                 Ok(Changed::Refused(instead.map(|seen| seen.object)))
             }
-            Err(trouble) => Err(self.unchanged(trouble)),
+            Err(failure) => Err(self.write_failed(failure)),
         }
     }
 
-    pub(crate) async fn delete(&self, name: &str, etag: Option<String>) -> Result<(), Trouble> {
+    pub(crate) async fn delete(
+        &self,
+        name: &str,
+        etag: Option<String>,
+    ) -> Result<(), RequestError> {
         let request = self.s3.delete_object().bucket(&self.config.bucket);
         let request = request.key(name).set_if_match(etag);
         self.calls.ask(|| request.clone().send()).await.map(drop)

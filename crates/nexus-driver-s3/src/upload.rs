@@ -8,8 +8,8 @@ use futures::FutureExt;
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_store_api::Condition;
 
-use crate::bucket::{Bucket, MARK, Seen, quoted};
-use crate::calls::Trouble;
+use crate::bucket::{Bucket, MARK, ObjectHead, quoted};
+use crate::calls::RequestError;
 use crate::multipart::Upload;
 use crate::parts::Parts;
 use crate::properties::{Properties, with_properties};
@@ -76,18 +76,13 @@ impl Bucket {
         let size = bytes.len() as u64;
         let (key, condition) = (name.to_owned(), condition.clone());
         let put = move |bucket: Arc<Self>| {
-            async move {
-                bucket
-                    .put_in_turn(&key, bytes, condition, &properties)
-                    .await
-            }
-            .boxed()
+            async move { bucket.put_locked(&key, bytes, condition, &properties).await }.boxed()
         };
         let etag = self.change(name, put).await?;
         Ok(etag.map(|etag| Written { size, etag }))
     }
 
-    async fn put_in_turn(
+    async fn put_locked(
         &self,
         name: &str,
         bytes: Bytes,
@@ -111,8 +106,8 @@ impl Bucket {
         };
         match self.upload(&bytes, send).await {
             Ok(answer) => self.etag(answer.e_tag).map(Some),
-            Err(trouble) => {
-                self.settle(name, mark.as_deref(), &condition, trouble)
+            Err(failure) => {
+                self.resolve_outcome(name, mark.as_deref(), &condition, failure)
                     .await
             }
         }
@@ -120,49 +115,52 @@ impl Bucket {
 
     /// Determines the outcome of a conditional write that the server rejected. The cause may be
     /// that an earlier attempt succeeded and its response was lost.
-    pub(crate) async fn settle(
+    pub(crate) async fn resolve_outcome(
         &self,
         name: &str,
         mark: Option<&str>,
         condition: &Condition,
-        trouble: Trouble,
+        failure: RequestError,
     ) -> Result<Option<String>> {
         let has_etag = matches!(condition, Condition::Etag(_));
-        let refused = trouble.is_refusal() && *condition != Condition::None
+        let refused = failure.is_precondition_failed() && *condition != Condition::None
             // The request had `If-Match`, and the object does not exist.
-            || trouble.is_missing() && has_etag && !trouble.is("NoSuchUpload");
+            || failure.is_missing() && has_etag && !failure.is("NoSuchUpload");
         // Users of an attached bucket see conflicts, so a write must never conflict with its own
         // retry.
         let maybe_own =
-            trouble.maybe_done || trouble.is("NoSuchUpload") || refused && !self.holds_blobs;
-        if let (true, Some(mark), Some(_)) = (maybe_own, mark, trouble.status) {
-            let seen = self.look(name).await.map_err(Error::outcome_unknown)?;
+            failure.maybe_done || failure.is("NoSuchUpload") || refused && !self.holds_blobs;
+        if let (true, Some(mark), Some(_)) = (maybe_own, mark, failure.status) {
+            let seen = self
+                .head_object(name)
+                .await
+                .map_err(Error::outcome_unknown)?;
             if let Some(seen) = seen.as_ref().filter(|seen| seen.is_marked(mark)) {
                 return Ok(Some(seen.object.etag.clone()));
             }
-            if trouble.is_refusal() && has_etag && holds(condition, seen.as_ref()) {
-                return Err(self.refused_unchanged(name, trouble));
+            if failure.is_precondition_failed() && has_etag && holds(condition, seen.as_ref()) {
+                return Err(self.refused_unchanged(name, failure));
             }
-            if trouble.is("NoSuchUpload") {
+            if failure.is("NoSuchUpload") {
                 if !holds(condition, seen.as_ref()) {
                     return Ok(None);
                 }
-                return Err(self.was_ended(&trouble));
+                return Err(self.was_ended(&failure));
             }
         }
         match refused {
             true => Ok(None),
-            false => Err(self.unchanged(trouble)),
+            false => Err(self.write_failed(failure)),
         }
     }
 
     /// Returns the error for an upload that S3 ended because of a concurrent write
     /// (`ConditionalRequestConflict`). S3 requires all parts again, but the body cannot be
     /// replayed.
-    fn was_ended(&self, trouble: &Trouble) -> Error {
+    fn was_ended(&self, failure: &RequestError) -> Error {
         let error = "another writer changed the object during the upload; store it again";
         let error = self.named(Error::unavailable(error));
-        match trouble.maybe_done {
+        match failure.maybe_done {
             true => error.outcome_unknown(),
             false => error,
         }
@@ -185,7 +183,7 @@ impl Bucket {
     async fn holds(&self, name: &str, condition: &Condition) -> Result<bool> {
         Ok(match condition {
             Condition::None => true,
-            _ => holds(condition, self.look(name).await?.as_ref()),
+            _ => holds(condition, self.head_object(name).await?.as_ref()),
         })
     }
 
@@ -207,7 +205,7 @@ impl Bucket {
     }
 }
 
-pub(crate) fn holds(condition: &Condition, seen: Option<&Seen>) -> bool {
+pub(crate) fn holds(condition: &Condition, seen: Option<&ObjectHead>) -> bool {
     condition.holds(seen.map(|seen| &*seen.object.etag))
 }
 

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use crate::config::TieredConfig;
-use crate::nearby::has_name;
+use crate::local_cache::has_name;
 
 /// The maximum number of blobs in a pack. All of them are added to the index in one transaction.
 const PACK_BLOBS_MAX: usize = 20_000;
@@ -40,7 +40,7 @@ pub(crate) struct Backlog {
 }
 
 /// An exclusive lock on a key, which is released on drop.
-pub(crate) struct Turn {
+pub(crate) struct KeyLock {
     backlog: Arc<Backlog>,
     key: ObjectKey,
 }
@@ -55,7 +55,7 @@ enum Change {
 
 /// A guard for blobs that are being added to the index. Deletes of these keys wait until it is
 /// dropped, because the index would otherwise restore the deleted blobs.
-pub(crate) struct Settling<'a> {
+pub(crate) struct IndexingGuard<'a> {
     backlog: &'a Backlog,
     pub(crate) blobs: Vec<(ObjectKey, Stored)>,
 }
@@ -78,7 +78,7 @@ struct State {
     /// The keys that are locked.
     taken: HashMap<ObjectKey, Change>,
     /// The keys that are being added to the index.
-    settling: HashSet<ObjectKey>,
+    indexing: HashSet<ObjectKey>,
 }
 
 struct Waiting {
@@ -149,9 +149,9 @@ impl Backlog {
     /// Requests an immediate upload of a key. The receiver completes when the remote store has the
     /// key's latest content, and is closed if the key is deleted first. Returns `None` if the key
     /// is not in the backlog.
-    pub(crate) fn ask(&self, key: &ObjectKey) -> Option<oneshot::Receiver<()>> {
+    pub(crate) fn request_upload(&self, key: &ObjectKey) -> Option<oneshot::Receiver<()>> {
         let mut state = self.state.lock();
-        let asked = state.blobs.get_mut(key)?.ask();
+        let asked = state.blobs.get_mut(key)?.request_upload();
         state.hurry = true;
         drop(state);
         self.queued.notify_waiters();
@@ -159,9 +159,13 @@ impl Backlog {
     }
 
     /// Requests an immediate upload of all keys in the backlog.
-    pub(crate) fn ask_all(&self) -> Vec<oneshot::Receiver<()>> {
+    pub(crate) fn request_all_uploads(&self) -> Vec<oneshot::Receiver<()>> {
         let mut state = self.state.lock();
-        let asked: Vec<_> = state.blobs.values_mut().map(Waiting::ask).collect();
+        let asked: Vec<_> = state
+            .blobs
+            .values_mut()
+            .map(Waiting::request_upload)
+            .collect();
         state.hurry |= !asked.is_empty();
         drop(state);
         self.queued.notify_waiters();
@@ -170,9 +174,12 @@ impl Backlog {
 
     /// Requests an immediate upload of the keys that could not be recovered from the local cache
     /// after a restart.
-    pub(crate) fn ask_nameless(&self) -> Vec<oneshot::Receiver<()>> {
+    pub(crate) fn request_nameless_uploads(&self) -> Vec<oneshot::Receiver<()>> {
         let nameless: Vec<_> = self.state.lock().nameless.iter().cloned().collect();
-        nameless.iter().filter_map(|key| self.ask(key)).collect()
+        nameless
+            .iter()
+            .filter_map(|key| self.request_upload(key))
+            .collect()
     }
 
     /// Waits until the backlog is below its size limit. Returns false on timeout.
@@ -183,30 +190,30 @@ impl Backlog {
     }
 
     /// Waits for the lock on a key.
-    pub(crate) async fn turn(self: &Arc<Self>, key: &ObjectKey) -> Turn {
+    pub(crate) async fn lock_key(self: &Arc<Self>, key: &ObjectKey) -> KeyLock {
         let free = |state: &mut State| state.begin(key, Change::Put).then_some(());
         self.until(&self.freed, free).await;
-        self.turn_of(key)
+        self.guard_for(key)
     }
 
     /// Takes the lock on a key if it is free.
-    pub(crate) fn turn_at_once(self: &Arc<Self>, key: &ObjectKey) -> Option<Turn> {
+    pub(crate) fn try_lock_key(self: &Arc<Self>, key: &ObjectKey) -> Option<KeyLock> {
         let free = self.state.lock().begin(key, Change::Put);
-        free.then(|| self.turn_of(key))
+        free.then(|| self.guard_for(key))
     }
 
     /// Waits for the lock on a key, and also until the key is not being added to the index.
-    pub(crate) async fn turn_to_delete(self: &Arc<Self>, key: &ObjectKey) -> Turn {
+    pub(crate) async fn lock_key_for_delete(self: &Arc<Self>, key: &ObjectKey) -> KeyLock {
         let free = |state: &mut State| {
-            let idle = !state.settling.contains(key);
+            let idle = !state.indexing.contains(key);
             (idle && state.begin(key, Change::Delete)).then_some(())
         };
         self.until(&self.freed, free).await;
-        self.turn_of(key)
+        self.guard_for(key)
     }
 
-    fn turn_of(self: &Arc<Self>, key: &ObjectKey) -> Turn {
-        Turn {
+    fn guard_for(self: &Arc<Self>, key: &ObjectKey) -> KeyLock {
+        KeyLock {
             backlog: Arc::clone(self),
             key: key.clone(),
         }
@@ -253,19 +260,19 @@ impl Backlog {
 
     /// Marks blobs as being added to the index. Skips those that have left the backlog or are being
     /// deleted.
-    pub(crate) fn begin_to_settle(&self, blobs: &[(ObjectKey, Stored)]) -> Settling<'_> {
+    pub(crate) fn begin_indexing(&self, blobs: &[(ObjectKey, Stored)]) -> IndexingGuard<'_> {
         let mut state = self.state.lock();
-        let mut settling = Vec::new();
+        let mut indexing = Vec::new();
         for (key, stored) in blobs {
             let is_deleted = state.taken.get(key) == Some(&Change::Delete);
             if !is_deleted && state.waits(key, stored.number) {
-                state.settling.insert(key.clone());
-                settling.push((key.clone(), *stored));
+                state.indexing.insert(key.clone());
+                indexing.push((key.clone(), *stored));
             }
         }
-        Settling {
+        IndexingGuard {
             backlog: self,
-            blobs: settling,
+            blobs: indexing,
         }
     }
 
@@ -274,7 +281,7 @@ impl Backlog {
     }
 
     /// Records that blobs are in the index, and returns those that were still in the backlog.
-    pub(crate) fn settle(&self, blobs: &[(ObjectKey, Stored)]) -> Vec<(ObjectKey, Stored)> {
+    pub(crate) fn mark_indexed(&self, blobs: &[(ObjectKey, Stored)]) -> Vec<(ObjectKey, Stored)> {
         let mut state = self.state.lock();
         let mut settled = Vec::new();
         for (key, stored) in blobs {
@@ -291,7 +298,7 @@ impl Backlog {
     }
 }
 
-impl Drop for Turn {
+impl Drop for KeyLock {
     fn drop(&mut self) {
         let mut state = self.backlog.state.lock();
         if state.taken.remove(&self.key) == Some(Change::Delete) {
@@ -303,11 +310,11 @@ impl Drop for Turn {
     }
 }
 
-impl Drop for Settling<'_> {
+impl Drop for IndexingGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.backlog.state.lock();
         for (key, _) in &self.blobs {
-            state.settling.remove(key);
+            state.indexing.remove(key);
         }
         drop(state);
         self.backlog.freed.notify_waiters();
@@ -315,7 +322,7 @@ impl Drop for Settling<'_> {
 }
 
 impl Waiting {
-    fn ask(&mut self) -> oneshot::Receiver<()> {
+    fn request_upload(&mut self) -> oneshot::Receiver<()> {
         let (tell, told) = oneshot::channel();
         self.told.push(tell);
         told

@@ -19,10 +19,10 @@ use tokio::task::JoinHandle;
 use crate::backlog::Backlog;
 use crate::config::{Acknowledge, TieredConfig};
 use crate::error::{missing, read_only};
-use crate::fencing::Tenure;
+use crate::fencing::OwnerState;
 use crate::index::Index;
-use crate::nearby::{Nearby, Removals, has_name};
-use crate::owner::{self, Survey, Verdict};
+use crate::local_cache::{LocalCache, RemovalBarrier, has_name};
+use crate::owner::{self, OwnerCheck, Verdict};
 use crate::{sweeper, uploads};
 
 /// An object store that keeps blobs in packs in a remote store, and recently used blobs in a local
@@ -60,15 +60,15 @@ pub(crate) struct Core {
     pub(crate) far: Arc<dyn ObjectStore>,
     pub(crate) index: Index,
     pub(crate) config: TieredConfig,
-    pub(crate) tenure: Tenure,
+    pub(crate) owner_state: OwnerState,
     pub(crate) backlog: Arc<Backlog>,
-    pub(crate) nearby: Nearby,
-    pub(crate) removals: Arc<Removals>,
+    pub(crate) local_cache: LocalCache,
+    pub(crate) removals: Arc<RemovalBarrier>,
     /// The names of obsolete blobs in the local cache whose deletion failed and must be retried.
     pub(crate) leftovers: Mutex<Vec<ObjectKey>>,
     pub(crate) uploads: Arc<Semaphore>,
     /// Held while a pack is added to the index.
-    pub(crate) settling: tokio::sync::Mutex<()>,
+    pub(crate) indexing: tokio::sync::Mutex<()>,
     pub(crate) counters: Counters,
     pub(crate) numbers: AtomicU64,
     pub(crate) clock: Arc<dyn Clock>,
@@ -88,11 +88,11 @@ impl Counters {
         self.packs_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(crate) fn read_nearby(&self) {
+    pub(crate) fn count_local_read(&self) {
         self.near_reads.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn read_afar(&self) {
+    pub(crate) fn count_remote_read(&self) {
         self.far_reads.fetch_add(1, Ordering::Relaxed);
     }
 }
@@ -113,25 +113,25 @@ impl TieredStore {
         config: TieredConfig,
         (clock, entropy): (Arc<dyn Clock>, &dyn Entropy),
     ) -> Result<Self> {
-        let removals = Arc::new(Removals::new(Arc::clone(&near)));
+        let removals = Arc::new(RemovalBarrier::new(Arc::clone(&near)));
         rows.set_barrier(removals.clone());
         let mut core = Core {
-            tenure: Tenure::default(),
+            owner_state: OwnerState::default(),
             near,
             removals,
             far,
             index: Index::new(rows),
             backlog: Arc::new(Backlog::new(config.enough_bytes())),
-            nearby: Nearby::new(config.kept_bytes_max),
+            local_cache: LocalCache::new(config.kept_bytes_max),
             leftovers: Mutex::default(),
             uploads: Arc::new(Semaphore::new(config.uploads_max.max(1))),
-            settling: tokio::sync::Mutex::default(),
+            indexing: tokio::sync::Mutex::default(),
             counters: Counters::default(),
             numbers: AtomicU64::new(0),
             config,
             clock,
         };
-        core.take_up(entropy).await?;
+        core.recover(entropy).await?;
         let core = Arc::new(core);
         let tasks = match core.config.read_only {
             true => Vec::new(),
@@ -153,7 +153,7 @@ impl TieredStore {
         rows: Arc<dyn Metastore>,
         config: &TieredConfig,
     ) -> Result<bool> {
-        let survey = Survey::of(far, &Index::new(rows), config).await?;
+        let survey = OwnerCheck::of(far, &Index::new(rows), config).await?;
         Ok(matches!(survey.verdict, Verdict::Own))
     }
 
@@ -170,7 +170,10 @@ impl TieredStore {
         rows: Arc<dyn Metastore>,
         config: &TieredConfig,
     ) -> Result<()> {
-        match Survey::of(far, &Index::new(rows), config).await?.verdict {
+        match OwnerCheck::of(far, &Index::new(rows), config)
+            .await?
+            .verdict
+        {
             _ if config.read_only => Err(read_only()),
             Verdict::Foreign(refusal) if !config.adopt => Err(refusal),
             _ => owner::erase(far).await,
@@ -194,7 +197,7 @@ impl TieredStore {
     ///
     /// Returns the same errors as [`check_owner`](Self::check_owner).
     pub async fn check_not_superseded(&self) -> Result<()> {
-        let is_superseded = *self.core.tenure.is_superseded.borrow();
+        let is_superseded = *self.core.owner_state.is_superseded.borrow();
         match is_superseded {
             true => self.core.check_owner().await,
             false => Ok(()),
@@ -208,7 +211,9 @@ impl TieredStore {
     ///
     /// Returns `Unavailable` if no upload makes progress for [`TieredConfig::patience`].
     pub async fn upload_all(&self) -> Result<()> {
-        self.core.uploaded(self.core.backlog.ask_all()).await
+        self.core
+            .uploaded(self.core.backlog.request_all_uploads())
+            .await
     }
 
     /// Returns the store's counters and current sizes.
@@ -220,12 +225,12 @@ impl TieredStore {
         TieredStats {
             waiting_blobs: blobs as u64,
             waiting_bytes: bytes,
-            kept_bytes: self.core.nearby.bytes(),
+            kept_bytes: self.core.local_cache.bytes(),
             packs: count(&counters.packs),
             packs_bytes: count(&counters.packs_bytes),
             near_reads: count(&counters.near_reads),
             far_reads: count(&counters.far_reads),
-            protected_bytes: self.core.tenure.protected_bytes,
+            protected_bytes: self.core.owner_state.protected_bytes,
         }
     }
 
@@ -240,7 +245,7 @@ impl TieredStore {
         let all = u32::try_from(self.core.config.uploads_max.max(1)).unwrap_or(u32::MAX);
         // Let the uploads in progress finish, except after a takeover, when they never will.
         let idle = tokio::time::timeout(self.core.config.patience, uploads.acquire_many(all));
-        let mut is_superseded = self.core.tenure.is_superseded.subscribe();
+        let mut is_superseded = self.core.owner_state.is_superseded.subscribe();
         tokio::select! {
             _ = idle => {}
             _ = is_superseded.wait_for(|is| *is) => {}
@@ -248,7 +253,7 @@ impl TieredStore {
         uploads.close();
         self.tasks.iter().for_each(JoinHandle::abort);
         self.core.near.sync().await?;
-        self.core.end_tenure().await?;
+        self.core.write_final_record().await?;
         self.core.index.sync().await
     }
 }
@@ -306,7 +311,7 @@ impl ObjectStore for TieredStore {
     }
 
     async fn get_uncached(&self, key: &ObjectKey) -> Result<Option<Blob>> {
-        self.core.open_afar(key).await
+        self.core.open_remote(key).await
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
@@ -317,7 +322,7 @@ impl ObjectStore for TieredStore {
 
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
         let waiting = self.core.backlog.find(key);
-        match waiting.or_else(|| self.core.nearby.find(key)) {
+        match waiting.or_else(|| self.core.local_cache.find(key)) {
             Some(stored) => self.core.near.local_file(&stored.name(key)).await,
             None => Ok(None),
         }

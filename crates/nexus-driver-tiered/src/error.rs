@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nexus_kernel::{Error, ObjectKey};
 
-const WAYS_ON: &str = "start the node on the newest data folder instead, or open this folder with --set \
+const RECOVERY_ADVICE: &str = "start the node on the newest data folder instead, or open this folder with --set \
      read_only=true. If the other node is permanently gone, start once with --set \
      object_adopt=true";
 
@@ -21,7 +21,7 @@ pub(crate) fn missing(key: &ObjectKey) -> Error {
 }
 
 /// Returns the error for a put that timed out waiting for space in the backlog.
-pub(crate) fn falls_behind(waited: Duration) -> Error {
+pub(crate) fn backlog_full(waited: Duration) -> Error {
     Error::unavailable(
         "uploads to the bucket are failing and the backlog is full; check that the bucket \
          is reachable",
@@ -47,7 +47,7 @@ pub(crate) fn moved_wrong(key: &ObjectKey) -> Error {
     .with("key", key)
 }
 
-pub(crate) fn of_another() -> Error {
+pub(crate) fn owned_by_another_node() -> Error {
     Error::conflict(
         "this bucket prefix holds the contents of another node, and this data folder \
          lacks their metadata; choose another prefix, or restore that node's backup. If \
@@ -57,14 +57,14 @@ pub(crate) fn of_another() -> Error {
 
 pub(crate) fn stale() -> Error {
     Error::conflict(format!(
-        "this data folder is a stale copy: another node has used its bucket prefix since; {WAYS_ON}"
+        "this data folder is a stale copy: another node has used its bucket prefix since; {RECOVERY_ADVICE}"
     ))
 }
 
 pub(crate) fn copied_while_running() -> Error {
     Error::conflict(format!(
         "this data folder was copied from a node that had not been stopped, and that node owns the \
-         bucket prefix; {WAYS_ON}"
+         bucket prefix; {RECOVERY_ADVICE}"
     ))
 }
 

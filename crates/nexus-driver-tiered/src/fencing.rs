@@ -16,7 +16,7 @@ const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 /// An open store's ownership of the remote store.
 #[derive(Default)]
-pub(crate) struct Tenure {
+pub(crate) struct OwnerState {
     /// The record that names this store as the owner, or `None` if the store is read-only.
     pub(crate) record: parking_lot::Mutex<Option<Record>>,
     /// The token of the record that a clean shutdown writes.
@@ -34,14 +34,19 @@ pub(crate) struct Tenure {
 impl Core {
     /// Checks in the remote store that this store is still its owner.
     pub(crate) async fn check_owner(&self) -> Result<()> {
-        let record = self.tenure.record.lock().clone().ok_or_else(read_only)?;
+        let record = self
+            .owner_state
+            .record
+            .lock()
+            .clone()
+            .ok_or_else(read_only)?;
         let checked = record.check(&*self.far).await;
         let is_superseded = match &checked {
             Ok(()) => false,
             Err(error) if error.kind() == Kind::Conflict => true,
             Err(_) => return checked,
         };
-        if !self.tenure.is_superseded.send_replace(is_superseded) && is_superseded {
+        if !self.owner_state.is_superseded.send_replace(is_superseded) && is_superseded {
             tracing::error!("another node has taken over the bucket prefix; stop this node");
         }
         checked
@@ -50,7 +55,7 @@ impl Core {
     /// Checks that the store may be written to. Queries the remote store only if the last check
     /// failed, because a competing node may have withdrawn since.
     pub(crate) async fn check_writable(&self) -> Result<()> {
-        let is_superseded = *self.tenure.is_superseded.borrow();
+        let is_superseded = *self.owner_state.is_superseded.borrow();
         match is_superseded || self.config.read_only {
             true => self.check_owner().await,
             false => Ok(()),
@@ -60,7 +65,7 @@ impl Core {
     /// Durably records that a pack is about to be uploaded. If a later start finds a pack with a
     /// higher number than any announced, the index is a stale copy.
     pub(crate) async fn announce(&self, pack: PackId) -> Result<()> {
-        let mut announced = self.tenure.announced.lock().await;
+        let mut announced = self.owner_state.announced.lock().await;
         if pack.0 > *announced {
             self.index.announce(pack).await?;
             self.index.sync().await?;
@@ -70,13 +75,13 @@ impl Core {
     }
 
     pub(crate) fn is_protected(&self, pack: PackId) -> bool {
-        self.tenure.protected.contains(&pack.0)
+        self.owner_state.protected.contains(&pack.0)
     }
 
     /// Writes a final owner record, which invalidates the copies of the index that were taken while
     /// the store was open.
-    pub(crate) async fn end_tenure(&self) -> Result<()> {
-        let Some(held) = self.tenure.record.lock().clone() else {
+    pub(crate) async fn write_final_record(&self) -> Result<()> {
+        let Some(held) = self.owner_state.record.lock().clone() else {
             return Ok(());
         };
         let mut ownership = self.index.ownership().await?;
@@ -84,14 +89,17 @@ impl Core {
             return Ok(());
         }
         self.index.set_ownership(&ownership).await?;
-        let last = Record::new(held.generation.saturating_add(1), self.tenure.last_token);
+        let last = Record::new(
+            held.generation.saturating_add(1),
+            self.owner_state.last_token,
+        );
         let renewal = async {
             self.check_owner().await?;
             let claim = ownership.claim(&*self.far, &self.index, &last, held.generation);
             claim.await
         };
         match tokio::time::timeout(STOP_WITHIN, renewal).await {
-            Ok(Ok(())) => *self.tenure.record.lock() = Some(last),
+            Ok(Ok(())) => *self.owner_state.record.lock() = Some(last),
             Ok(Err(failure)) => tracing::warn!(%failure, "could not write the final owner record"),
             Err(_) => tracing::warn!(
                 "could not write the final owner record: the bucket did not respond in time"

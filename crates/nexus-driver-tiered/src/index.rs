@@ -2,7 +2,7 @@
 //!
 //! | row key | value |
 //! | --- | --- |
-//! | `b` + blob key | the blob's [`Place`] |
+//! | `b` + blob key | the blob's [`Location`] |
 //! | `p` + pack number | the pack's [`PackState`] and the total size of its blobs |
 //! | `l` + pack number | a counter of the pack's bytes that are in use |
 //!
@@ -13,7 +13,7 @@
 //! | `w` | the index's [`Ownership`] of the remote store, as JSON |
 //! | `h` | the highest number of a pack whose upload may have begun |
 //! | `r` | the generation of the store's last start |
-//! | `o`, `c` | the id with which a Nexus version without owner records marked the remote store, or was about to mark it |
+//! | `o`, `c` | the id that a Nexus version without owner records wrote, or was about to write, as its marker |
 //!
 //! Rows are committed without a flush, and callers that need them durable call
 //! [`sync`](Index::sync). Nothing depends on a pack until its rows are durable.
@@ -50,7 +50,7 @@ pub(crate) struct Index {
 
 /// The location of a blob in a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     pub(crate) pack: PackId,
     pub(crate) number: u64,
     pub(crate) offset: u64,
@@ -65,7 +65,7 @@ pub(crate) enum PackState {
     /// The pack exists and is intact.
     Whole,
     /// The pack's upload was never acknowledged. Its blobs are, or will be, in other packs.
-    GivenUp,
+    Abandoned,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub(crate) struct PackRow {
     pub(crate) bytes: u64,
 }
 
-impl Place {
+impl Location {
     pub(crate) fn of(pack: PackId, blob: &Packed) -> Self {
         Self {
             pack,
@@ -143,7 +143,7 @@ impl Index {
         }
     }
 
-    pub(crate) async fn find(&self, key: &ObjectKey) -> Result<Option<Place>> {
+    pub(crate) async fn find(&self, key: &ObjectKey) -> Result<Option<Location>> {
         Ok(self.find_row(key).await?.map(|(place, _)| place))
     }
 
@@ -151,22 +151,22 @@ impl Index {
     pub(crate) async fn find_many(
         &self,
         keys: impl Iterator<Item = &str>,
-    ) -> Result<Vec<Option<Place>>> {
+    ) -> Result<Vec<Option<Location>>> {
         let rows: Vec<Bytes> = keys.map(blob_row).collect();
         let found = self.rows.get_many(&rows, Freshness::Linearizable).await?;
-        let place = |value: Option<Value>| value.map(|value| Place::decode(&value.bytes));
+        let place = |value: Option<Value>| value.map(|value| Location::decode(&value.bytes));
         found
             .into_iter()
             .map(|value| place(value).transpose())
             .collect()
     }
 
-    async fn find_row(&self, key: &ObjectKey) -> Result<Option<(Place, Revision)>> {
+    async fn find_row(&self, key: &ObjectKey) -> Result<Option<(Location, Revision)>> {
         let row = blob_row(key.as_str());
         let Some(value) = self.rows.get(&row, Freshness::Linearizable).await? else {
             return Ok(None);
         };
-        Ok(Some((Place::decode(&value.bytes)?, value.revision)))
+        Ok(Some((Location::decode(&value.bytes)?, value.revision)))
     }
 
     /// Returns up to `limit` blobs, in key order.
@@ -175,7 +175,7 @@ impl Index {
         prefix: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Vec<(ObjectKey, Place)>> {
+    ) -> Result<Vec<(ObjectKey, Location)>> {
         let mut range = KeyRange::prefix(blob_row(prefix));
         if let Some(after) = after {
             let next = [&blob_row(after)[..], b"\0"].concat().into();
@@ -184,7 +184,7 @@ impl Index {
         let entries = self.rows(range, limit).await?;
         let blob = |entry: &Entry| {
             let name = String::from_utf8_lossy(&entry.key[1..]);
-            Ok((ObjectKey::new(name)?, Place::decode(&entry.value.bytes)?))
+            Ok((ObjectKey::new(name)?, Location::decode(&entry.value.bytes)?))
         };
         entries.iter().map(blob).collect()
     }
@@ -216,7 +216,7 @@ impl Index {
                 state: match state {
                     0 => PackState::Unreadable,
                     1 => PackState::Whole,
-                    2 => PackState::GivenUp,
+                    2 => PackState::Abandoned,
                     _ => return Err(wrong()),
                 },
                 bytes: number(bytes)?,
@@ -273,7 +273,10 @@ impl Index {
                 }
                 *changes.entry(earlier.pack).or_default() -= earlier.size as i64 + 1;
             }
-            ops.push(Op::Put(blob_row(&blob.key), Place::of(pack, blob).encode()));
+            ops.push(Op::Put(
+                blob_row(&blob.key),
+                Location::of(pack, blob).encode(),
+            ));
             *changes.entry(pack).or_default() += blob.size as i64 + 1;
         }
         let changes = changes.into_iter();
@@ -282,7 +285,7 @@ impl Index {
     }
 
     /// Removes a blob from the index, and returns its former location.
-    pub(crate) async fn remove(&self, key: &ObjectKey) -> Result<Option<Place>> {
+    pub(crate) async fn remove(&self, key: &ObjectKey) -> Result<Option<Location>> {
         loop {
             let Some((place, revision)) = self.find_row(key).await? else {
                 return Ok(None);
@@ -336,7 +339,7 @@ impl Index {
     }
 
     /// Returns the generation of the store's last start.
-    pub(crate) async fn last_run(&self) -> Result<u32> {
+    pub(crate) async fn last_generation(&self) -> Result<u32> {
         let last = self.rows.get(RUNS, Freshness::Linearizable).await?;
         let last = last.map_or(Ok(0), |value| number(&value.bytes))?;
         u32::try_from(last).map_err(|_| damaged("invalid row in the pack index"))
@@ -344,10 +347,14 @@ impl Index {
 
     /// Records that the store has started with this generation, and makes this and all earlier
     /// changes durable.
-    pub(crate) async fn begin_run(&self, run: u32, ownership: &Ownership) -> Result<()> {
+    pub(crate) async fn begin_generation(
+        &self,
+        generation: u32,
+        ownership: &Ownership,
+    ) -> Result<()> {
         self.apply(vec![
-            set_number(RUNS, run.into()),
-            set_number(ANNOUNCED, PackId::first_of(run).0),
+            set_number(RUNS, generation.into()),
+            set_number(ANNOUNCED, PackId::first_of(generation).0),
             set_ownership(ownership),
         ])
         .await?;
@@ -387,7 +394,7 @@ fn set_pack(pack: PackId, state: PackState, bytes: u64) -> Op {
     let state = match state {
         PackState::Unreadable => 0,
         PackState::Whole => 1,
-        PackState::GivenUp => 2,
+        PackState::Abandoned => 2,
     };
     let value = [&[state][..], &bytes.to_be_bytes()].concat();
     Op::Put(pack_row(b'p', pack), value.into())

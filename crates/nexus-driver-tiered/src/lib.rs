@@ -33,15 +33,15 @@
 #![deny(missing_docs)]
 
 mod backlog;
+mod completion;
 mod config;
 mod driver;
-mod ending;
 mod error;
 mod fencing;
 mod index;
+mod local_cache;
 mod managed;
 mod moving;
-mod nearby;
 mod opening;
 mod owner;
 mod pack;

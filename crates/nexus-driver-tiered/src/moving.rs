@@ -148,17 +148,17 @@ impl Stores {
 
     /// Tries the new store, then the old store, and then the new store again, because the blob may
     /// have moved meanwhile.
-    async fn find<T, F>(&self, ask: impl Fn(Arc<dyn ObjectStore>) -> F) -> Result<T>
+    async fn find<T, F>(&self, lookup: impl Fn(Arc<dyn ObjectStore>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
         for store in [&self.to, &self.from] {
-            match ask(Arc::clone(store)).await {
+            match lookup(Arc::clone(store)).await {
                 Err(error) if error.kind() == Kind::NotFound => {}
                 found => return found,
             }
         }
-        ask(Arc::clone(&self.to)).await
+        lookup(Arc::clone(&self.to)).await
     }
 }
 
@@ -208,16 +208,16 @@ impl ObjectStore for MovingStore {
     }
 
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
-        let ask = |store: Arc<dyn ObjectStore>| {
+        let lookup = |store: Arc<dyn ObjectStore>| {
             let range = range.clone();
             async move { store.get(key, range).await }
         };
-        self.stores.find(ask).await
+        self.stores.find(lookup).await
     }
 
     async fn head(&self, key: &ObjectKey) -> Result<ObjectMeta> {
-        let ask = |store: Arc<dyn ObjectStore>| async move { store.head(key).await };
-        self.stores.find(ask).await
+        let lookup = |store: Arc<dyn ObjectStore>| async move { store.head(key).await };
+        self.stores.find(lookup).await
     }
 
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {

@@ -12,46 +12,48 @@ use nexus_service_api::Entropy;
 use crate::backlog::Stored;
 use crate::driver::Core;
 use crate::error::emptied;
-use crate::index::{PackState, Place};
-use crate::nearby::parse_name;
-use crate::owner::{self, Ownership, Record, Survey, Verdict};
+use crate::index::{Location, PackState};
+use crate::local_cache::parse_name;
+use crate::owner::{self, OwnerCheck, Ownership, Record, Verdict};
 use crate::pack::PackId;
 
 const PAGE: usize = 1_000;
 const TABLES_AT_A_TIME: usize = 16;
 
 impl Core {
-    pub(crate) async fn take_up(&mut self, entropy: &dyn Entropy) -> Result<()> {
+    pub(crate) async fn recover(&mut self, entropy: &dyn Entropy) -> Result<()> {
         if self.config.read_only {
             owner::check_used(&*self.far).await?;
             let packs = owner::packs(&*self.far, None).await?;
             self.read_packs(self.unread(&packs, PackId(0)).await?)
                 .await?;
-            return self.take_up_nearby().await;
+            return self.recover_local_cache().await;
         }
         let (mut ownership, record) = self.claim(entropy).await?;
         let first = PackId::first_of(record.generation);
-        self.take_up_packs(&mut ownership, first).await?;
+        self.recover_packs(&mut ownership, first).await?;
         ownership.is_taking_over = false;
-        self.index.begin_run(record.generation, &ownership).await?;
+        self.index
+            .begin_generation(record.generation, &ownership)
+            .await?;
         self.numbers.store(first.0, Ordering::Relaxed);
-        self.tenure.protected = ownership.protected;
-        self.tenure.last_token = entropy.id();
-        *self.tenure.record.get_mut() = Some(record);
-        *self.tenure.announced.get_mut() = first.0;
+        self.owner_state.protected = ownership.protected;
+        self.owner_state.last_token = entropy.id();
+        *self.owner_state.record.get_mut() = Some(record);
+        *self.owner_state.announced.get_mut() = first.0;
         let packs = self.index.packs().await?;
         let protected = packs.iter().filter(|pack| self.is_protected(pack.id));
-        self.tenure.protected_bytes = protected.map(|pack| pack.bytes).sum();
-        self.take_up_nearby().await
+        self.owner_state.protected_bytes = protected.map(|pack| pack.bytes).sum();
+        self.recover_local_cache().await
     }
 
     /// Claims ownership of the remote store. If there were two owners, each would delete the
     /// other's packs.
     async fn claim(&self, entropy: &dyn Entropy) -> Result<(Ownership, Record)> {
-        let survey = Survey::of(&*self.far, &self.index, &self.config).await?;
+        let survey = OwnerCheck::of(&*self.far, &self.index, &self.config).await?;
         let mut ownership = survey.ownership;
         match survey.verdict {
-            Verdict::Vacant if self.index.last_run().await? > 0 => return Err(emptied()),
+            Verdict::Vacant if self.index.last_generation().await? > 0 => return Err(emptied()),
             Verdict::Vacant | Verdict::Own => {}
             Verdict::Foreign(_) if self.config.adopt => {
                 tracing::warn!("taking over the bucket prefix from another node");
@@ -71,14 +73,14 @@ impl Core {
 
     /// Updates the index with the packs before `first`, and protects the packs that another node's
     /// metadata may refer to.
-    async fn take_up_packs(&self, ownership: &mut Ownership, first: PackId) -> Result<()> {
+    async fn recover_packs(&self, ownership: &mut Ownership, first: PackId) -> Result<()> {
         // List after the claim, because a previous owner acknowledges nothing that it uploads
         // later.
         let packs = owner::packs(&*self.far, None).await?;
         let own_until = match self.index.announced().await? {
             _ if ownership.is_taking_over => PackId(0),
             Some(announced) => announced,
-            None => PackId::first_of(self.index.last_run().await?),
+            None => PackId::first_of(self.index.last_generation().await?),
         };
         let unread = self.unread(&packs, own_until).await?;
         let adopted = match ownership.is_taking_over || self.config.lacks_metadata {
@@ -114,10 +116,10 @@ impl Core {
         for &(pack, size) in packs {
             match known.get(&pack) {
                 None if pack <= own_until => {
-                    self.index.set_pack(pack, PackState::GivenUp, 0).await?;
+                    self.index.set_pack(pack, PackState::Abandoned, 0).await?;
                 }
                 None | Some(PackState::Unreadable) => unread.push((pack, size)),
-                Some(PackState::Whole | PackState::GivenUp) => {}
+                Some(PackState::Whole | PackState::Abandoned) => {}
             }
         }
         Ok(unread)
@@ -166,7 +168,7 @@ impl Core {
     }
 
     /// Scans the local cache to rebuild the backlog and the set of cached blobs.
-    async fn take_up_nearby(&self) -> Result<()> {
+    async fn recover_local_cache(&self) -> Result<()> {
         // Flush first, so that no content is deleted in favour of a newer one that is not yet
         // durable.
         self.near.sync().await?;
@@ -196,7 +198,7 @@ impl Core {
                 .index
                 .find_many(named.iter().map(|(key, _)| key.as_str()));
             for ((key, stored), place) in named.iter().zip(places.await?) {
-                self.take_up_blob(key, *stored, place).await?;
+                self.recover_blob(key, *stored, place).await?;
             }
             match page.objects.last().filter(|_| page.more) {
                 Some(last) => after = Some(last.key.clone()),
@@ -205,11 +207,11 @@ impl Core {
         }
     }
 
-    async fn take_up_blob(
+    async fn recover_blob(
         &self,
         key: &ObjectKey,
         stored: Stored,
-        place: Option<Place>,
+        place: Option<Location>,
     ) -> Result<()> {
         let waiting = self.backlog.find(key);
         let latest = place.map(|place| place.number);
@@ -217,13 +219,13 @@ impl Core {
         let outdated = match latest {
             Some(latest) if latest > stored.number => Some(stored),
             _ if place.is_some_and(|place| place.number == stored.number) => {
-                for (key, evicted) in self.nearby.keep(key.clone(), stored) {
+                for (key, evicted) in self.local_cache.keep(key.clone(), stored) {
                     self.near.delete(&evicted.name(&key)).await?;
                 }
                 None
             }
             _ => {
-                let kept = self.nearby.forget(key);
+                let kept = self.local_cache.forget(key);
                 self.backlog.add(key, stored).or(kept)
             }
         };

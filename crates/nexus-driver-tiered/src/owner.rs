@@ -20,7 +20,7 @@ use nexus_kernel::{
 use serde::{Deserialize, Serialize};
 
 use crate::config::TieredConfig;
-use crate::error::{copied_while_running, emptied, of_another, stale, superseded};
+use crate::error::{copied_while_running, emptied, owned_by_another_node, stale, superseded};
 use crate::index::Index;
 use crate::pack::{self, PackId};
 
@@ -65,7 +65,7 @@ pub(crate) enum Verdict {
 }
 
 /// The result of comparing the remote store's owner records with the index.
-pub(crate) struct Survey {
+pub(crate) struct OwnerCheck {
     pub(crate) verdict: Verdict,
     pub(crate) ownership: Ownership,
     /// The highest generation of any record in the remote store.
@@ -103,7 +103,7 @@ impl Record {
     }
 }
 
-impl Survey {
+impl OwnerCheck {
     /// Determines the owner, without modifying the remote store or the index.
     pub(crate) async fn of(
         far: &dyn ObjectStore,
@@ -111,10 +111,11 @@ impl Survey {
         config: &TieredConfig,
     ) -> Result<Self> {
         let (records, mark) = (records(far).await?, read_mark(far).await?);
-        let (ownership, last_run) = (index.ownership().await?, index.last_run().await?);
+        let (ownership, last_generation) =
+            (index.ownership().await?, index.last_generation().await?);
         let announced = index.announced().await?;
         let later_packs = packs(far, announced).await?;
-        let newest_run = later_packs.last().map_or(0, |(pack, _)| pack.run());
+        let newest_pack_generation = later_packs.last().map_or(0, |(pack, _)| pack.generation());
         let newest = newest(&records);
         let is_recorded_owner = match &mark {
             _ if !records.is_empty() => records
@@ -126,12 +127,12 @@ impl Survey {
         };
         let has_missed_packs = match announced {
             Some(_) => !later_packs.is_empty(),
-            None => last_run > 0 && newest_run > last_run,
+            None => last_generation > 0 && newest_pack_generation > last_generation,
         };
         let running_as = ownership.running_as.as_ref();
         let verdict = match is_recorded_owner {
             false if records.is_empty() && mark.is_none() => Verdict::Vacant,
-            false if last_run == 0 => Verdict::Foreign(of_another()),
+            false if last_generation == 0 => Verdict::Foreign(owned_by_another_node()),
             false => Verdict::Foreign(stale()),
             true if has_missed_packs && !ownership.is_taking_over => Verdict::Foreign(stale()),
             true if running_as.is_some_and(|identity| *identity != config.identity) => {
@@ -139,7 +140,11 @@ impl Survey {
             }
             true => Verdict::Own,
         };
-        let used = [self::newest(&ownership.records), last_run, newest_run];
+        let used = [
+            self::newest(&ownership.records),
+            last_generation,
+            newest_pack_generation,
+        ];
         Ok(Self {
             verdict,
             ownership,

@@ -23,11 +23,11 @@ pub(crate) struct PackId(pub(crate) u64);
 impl PackId {
     /// Returns the first pack number of a generation. The generation is the upper half of the
     /// number.
-    pub(crate) fn first_of(run: u32) -> Self {
-        Self(u64::from(run) << u32::BITS)
+    pub(crate) fn first_of(generation: u32) -> Self {
+        Self(u64::from(generation) << u32::BITS)
     }
 
-    pub(crate) fn run(self) -> u32 {
+    pub(crate) fn generation(self) -> u32 {
         (self.0 >> u32::BITS) as u32
     }
 

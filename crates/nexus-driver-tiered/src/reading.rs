@@ -8,10 +8,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{Blob, ByteStream, Kind, ObjectKey, Result};
 
 use crate::backlog::Stored;
+use crate::completion::RunToCompletion;
 use crate::driver::Core;
-use crate::ending::ToItsEnd;
 use crate::error::{damaged, missing};
-use crate::index::Place;
+use crate::index::Location;
 use crate::pack::{self, END_BYTES, PackId, Packed};
 
 /// Larger blobs are not added to the local cache when they are read.
@@ -60,18 +60,18 @@ impl Core {
     ) -> Result<Blob> {
         loop {
             let waiting = self.backlog.find(key);
-            if let Some(stored) = waiting.or_else(|| self.nearby.find(key)) {
+            if let Some(stored) = waiting.or_else(|| self.local_cache.find(key)) {
                 match self.near.get(&stored.name(key), range.clone()).await {
                     Err(error) if error.kind() == Kind::NotFound => {
                         if waiting.is_some() && self.backlog.find(key) == waiting {
                             return Err(error);
                         }
                         // The content was replaced or evicted.
-                        self.nearby.forget(key);
+                        self.local_cache.forget(key);
                         continue;
                     }
                     opened => {
-                        self.counters.read_nearby();
+                        self.counters.count_local_read();
                         let meta = stored.meta(key);
                         return opened.map(|blob| Blob { meta, ..blob });
                     }
@@ -96,8 +96,9 @@ impl Core {
     }
 
     /// Opens the remote copy of a blob that is also in the local cache.
-    pub(crate) async fn open_afar(self: &Arc<Self>, key: &ObjectKey) -> Result<Option<Blob>> {
-        let (Some(_), Some(place)) = (self.nearby.find(key), self.index.find(key).await?) else {
+    pub(crate) async fn open_remote(self: &Arc<Self>, key: &ObjectKey) -> Result<Option<Blob>> {
+        let (Some(_), Some(place)) = (self.local_cache.find(key), self.index.find(key).await?)
+        else {
             return Ok(None);
         };
         match self.fetch(key, place, None).await {
@@ -110,12 +111,12 @@ impl Core {
     async fn fetch(
         self: &Arc<Self>,
         key: &ObjectKey,
-        place: Place,
+        place: Location,
         range: Option<Range<u64>>,
     ) -> Result<Blob> {
         let meta = place.stored().meta(key);
         let range = meta.select(range)?;
-        self.counters.read_afar();
+        self.counters.count_remote_read();
         if place.size > KEPT_BLOB_BYTES_MAX {
             let part = place.offset + range.start..place.offset + range.end;
             let body = self.far.get(&place.pack.key(), Some(part)).await?.body;
@@ -126,7 +127,7 @@ impl Core {
             .await?;
         let (core, name, kept) = (Arc::clone(self), key.clone(), bytes.clone());
         // Finish caching even if the reader is cancelled, so that the key is not left half updated.
-        let keeping = ToItsEnd::new(async move { core.keep(&name, place, kept).await });
+        let keeping = RunToCompletion::new(async move { core.keep(&name, place, kept).await });
         if let Err(failure) = keeping.await {
             tracing::debug!(%failure, "could not add a blob to the local cache after reading it");
         }
@@ -136,16 +137,19 @@ impl Core {
     }
 
     /// Adds a blob that was read to the local cache, unless its key is being changed.
-    async fn keep(self: &Arc<Self>, key: &ObjectKey, place: Place, bytes: Bytes) -> Result<()> {
-        let Some(_turn) = self.backlog.turn_at_once(key) else {
+    async fn keep(self: &Arc<Self>, key: &ObjectKey, place: Location, bytes: Bytes) -> Result<()> {
+        let Some(_key_lock) = self.backlog.try_lock_key(key) else {
             return Ok(());
         };
         let is_current = self.index.find(key).await? == Some(place);
-        let is_nearby = self.backlog.find(key).or_else(|| self.nearby.find(key));
+        let is_nearby = self
+            .backlog
+            .find(key)
+            .or_else(|| self.local_cache.find(key));
         if is_current && is_nearby.is_none() {
             let body = stream::iter([Ok(bytes)]).boxed();
-            let stored = self.put_nearby(key, place.stored(), body, false).await?;
-            self.keep_nearby(key.clone(), stored);
+            let stored = self.put_local(key, place.stored(), body, false).await?;
+            self.add_to_cache(key.clone(), stored);
         }
         Ok(())
     }
@@ -185,8 +189,8 @@ impl Core {
 
     /// Records that an uploaded blob is also in the local cache, and deletes the blobs that this
     /// evicts.
-    pub(crate) fn keep_nearby(self: &Arc<Self>, key: ObjectKey, stored: Stored) {
-        for (key, evicted) in self.nearby.keep(key, stored) {
+    pub(crate) fn add_to_cache(self: &Arc<Self>, key: ObjectKey, stored: Stored) {
+        for (key, evicted) in self.local_cache.keep(key, stored) {
             let core = Arc::clone(self);
             tokio::spawn(async move { core.evict(&key, evicted).await });
         }
@@ -195,8 +199,8 @@ impl Core {
     /// Deletes an evicted blob from the local cache. If that fails, the copy is deleted when the
     /// blob is replaced or deleted, or at the next start.
     async fn evict(&self, key: &ObjectKey, evicted: Stored) {
-        let _turn = self.backlog.turn(key).await;
-        if self.nearby.find(key) == Some(evicted) {
+        let _key_lock = self.backlog.lock_key(key).await;
+        if self.local_cache.find(key) == Some(evicted) {
             // The blob was cached again meanwhile.
             return;
         }

@@ -15,9 +15,9 @@ impl Core {
         self.finish_uploads().await?;
         let stale = self.packs_with_dead_blobs().await?;
         for (pack, _) in stale.iter().filter(|(_, used)| *used > 0) {
-            self.pack_anew(pack).await?;
+            self.repack(pack).await?;
             // Upload after each pack, so that the copies of its blobs fit on the local disk.
-            self.uploaded(self.backlog.ask_all()).await?;
+            self.uploaded(self.backlog.request_all_uploads()).await?;
         }
         self.sweep().await?;
         let stale: HashSet<_> = stale.iter().map(|(pack, _)| pack.id).collect();
@@ -29,7 +29,7 @@ impl Core {
                 "{left} of the packs in the bucket may hold deleted contents, and could not be removed yet"
             ));
         }
-        if self.tenure.protected_bytes > 0 {
+        if self.owner_state.protected_bytes > 0 {
             remains.push(
                 "contents stored before this node restored or took over its bucket prefix \
                  are protected and remain in the bucket; start the node once with --set \

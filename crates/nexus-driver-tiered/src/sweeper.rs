@@ -33,10 +33,10 @@ impl Core {
                 PackState::Unreadable => {}
                 PackState::Whole if used > 0 => {
                     if used < pack.bytes / 2 {
-                        self.pack_anew(&pack).await?;
+                        self.repack(&pack).await?;
                     }
                 }
-                PackState::Whole | PackState::GivenUp => dead.push(pack.id),
+                PackState::Whole | PackState::Abandoned => dead.push(pack.id),
             }
         }
         if dead.is_empty() {
@@ -53,11 +53,11 @@ impl Core {
     }
 
     /// Queues the blobs of a pack that are still in use for upload in a new pack.
-    pub(crate) async fn pack_anew(&self, pack: &PackRow) -> Result<()> {
+    pub(crate) async fn repack(&self, pack: &PackRow) -> Result<()> {
         let size = self.far.head(&pack.id.key()).await?.size;
         for blob in self.read_table(pack.id, size).await? {
             let key = blob.key()?;
-            let _turn = self.backlog.turn(&key).await;
+            let _key_lock = self.backlog.lock_key(&key).await;
             let place = self.index.find(&key).await?;
             let Some(place) = place.filter(|place| place.pack == pack.id) else {
                 continue;
@@ -71,14 +71,14 @@ impl Core {
                 number: self.next_number(),
                 ..place.stored()
             };
-            let copy = self.put_nearby(&key, copy, body, false).await?;
+            let copy = self.put_local(&key, copy, body, false).await?;
             if copy.size != place.size {
-                self.remove_nearby(&key, Some(copy)).await;
+                self.remove_local(&key, Some(copy)).await;
                 return Err(damaged("the pack is truncated").with("pack", pack.id.key()));
             }
             self.backlog.add(&key, copy);
-            self.nearby.forget(&key);
-            self.remove_nearby(&key, Some(place.stored())).await;
+            self.local_cache.forget(&key);
+            self.remove_local(&key, Some(place.stored())).await;
         }
         Ok(())
     }

@@ -85,12 +85,12 @@ impl Core {
                 .with("pack", pack.key()));
             }
             Err(error) => {
-                self.index.set_pack(pack, PackState::GivenUp, 0).await?;
+                self.index.set_pack(pack, PackState::Abandoned, 0).await?;
                 return Err(error);
             }
         }
         let packed = std::mem::take(&mut *packed.lock());
-        self.settle(pack, &packed).await;
+        self.index_pack(pack, &packed).await;
         Ok(())
     }
 
@@ -131,7 +131,7 @@ impl Core {
     /// Adds an uploaded pack to the index and removes its blobs from the backlog. Blobs that were
     /// replaced or deleted meanwhile count as unused. Retries until the index is durable, because
     /// recovery discards a pack that the index does not have.
-    async fn settle(self: &Arc<Self>, pack: PackId, packed: &[Packed]) {
+    async fn index_pack(self: &Arc<Self>, pack: PackId, packed: &[Packed]) {
         let keyed = packed
             .iter()
             .filter_map(|blob| Some((blob.key().ok()?, blob.stored())));
@@ -139,9 +139,9 @@ impl Core {
         while !self.uploads.is_closed() {
             // Serialise index updates, because two packs may hold different contents of the same
             // key.
-            let turn = self.settling.lock().await;
-            let settling = self.backlog.begin_to_settle(&keyed);
-            let numbers = settling.blobs.iter().map(|(_, stored)| stored.number);
+            let guard = self.indexing.lock().await;
+            let indexing = self.backlog.begin_indexing(&keyed);
+            let numbers = indexing.blobs.iter().map(|(_, stored)| stored.number);
             let numbers: HashSet<_> = numbers.collect();
             let used = packed.iter().filter(|blob| numbers.contains(&blob.number));
             let used: Vec<_> = used.collect();
@@ -150,12 +150,12 @@ impl Core {
                 self.index.sync().await
             };
             let Err(failure) = noted.await else {
-                for (key, stored) in self.backlog.settle(&settling.blobs) {
-                    self.keep_nearby(key, stored);
+                for (key, stored) in self.backlog.mark_indexed(&indexing.blobs) {
+                    self.add_to_cache(key, stored);
                 }
                 return;
             };
-            drop((settling, turn));
+            drop((indexing, guard));
             tracing::warn!(%failure, pack = %pack.key(), "could not add a pack to the index; retrying");
             tokio::time::sleep(self.config.pause).await;
         }

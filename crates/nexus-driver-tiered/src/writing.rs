@@ -11,11 +11,11 @@ use nexus_kernel::{ByteStream, Durability, ObjectKey, PutMode, PutOptions, PutOu
 use tokio::sync::oneshot;
 
 use crate::backlog::Stored;
+use crate::completion::RunToCompletion;
 use crate::config::Acknowledge;
 use crate::driver::Core;
-use crate::ending::ToItsEnd;
-use crate::error::{falls_behind, not_uploaded, superseded};
-use crate::nearby::unnamed;
+use crate::error::{backlog_full, not_uploaded, superseded};
+use crate::local_cache::unnamed;
 
 /// The largest body that is buffered in memory. A larger body is spooled to the local cache.
 const GATHERED_BYTES_MAX: usize = 8 << 20;
@@ -25,7 +25,7 @@ const RELAXED: PutOptions = PutOptions {
     durability: Durability::Relaxed,
 };
 
-type Told = Option<oneshot::Receiver<()>>;
+type UploadWaiter = Option<oneshot::Receiver<()>>;
 
 impl Core {
     pub(crate) async fn store(
@@ -38,21 +38,21 @@ impl Core {
         if options.mode == PutMode::IfAbsent {
             // This check avoids reading the body. Taking the lock first waits for any pending
             // delete.
-            drop(self.backlog.turn(key).await);
+            drop(self.backlog.lock_key(key).await);
             if self.find(key).await?.is_some() {
                 return self.taken(key, options).await;
             }
         }
         if !self.backlog.has_room(&self.config).await {
-            return Err(falls_behind(self.config.patience));
+            return Err(backlog_full(self.config.patience));
         }
         let body = self.gather(body).await?;
-        let turn = self.backlog.turn(key).await;
+        let key_lock = self.backlog.lock_key(key).await;
         let (core, name) = (Arc::clone(self), key.clone());
         // Once started, the put completes even if its caller is cancelled. The key's next change
         // waits for it.
-        let placed = ToItsEnd::new(async move {
-            let _turn = turn;
+        let placed = RunToCompletion::new(async move {
+            let _key_lock = key_lock;
             core.place(&name, body, options).await
         });
         let (outcome, told) = placed.await?;
@@ -88,7 +88,7 @@ impl Core {
         key: &ObjectKey,
         body: ByteStream,
         options: PutOptions,
-    ) -> Result<(PutOutcome, Told)> {
+    ) -> Result<(PutOutcome, UploadWaiter)> {
         let (waiting, place) = (self.backlog.find(key), self.index.find(key).await?);
         if options.mode == PutMode::IfAbsent && (waiting.is_some() || place.is_some()) {
             return Ok((PutOutcome::AlreadyExists, None));
@@ -103,18 +103,20 @@ impl Core {
         // A content in the backlog may be durable locally, as every recovered content is. It may
         // then be replaced only by a content that is also durable.
         let durable_near = waiting.is_some() || durable && !far;
-        let stored = self.put_nearby(key, stored, body, durable_near).await?;
+        let stored = self.put_local(key, stored, body, durable_near).await?;
         self.backlog.add(key, stored);
-        self.nearby.forget(key);
+        self.local_cache.forget(key);
         for earlier in [place.map(|place| place.stored()), waiting] {
-            self.remove_nearby(key, earlier).await;
+            self.remove_local(key, earlier).await;
         }
-        let told = (durable && far).then(|| self.backlog.ask(key)).flatten();
+        let told = (durable && far)
+            .then(|| self.backlog.request_upload(key))
+            .flatten();
         Ok((PutOutcome::Stored { size: stored.size }, told))
     }
 
     /// Writes a content to the local cache. The caller must hold the key's lock.
-    pub(crate) async fn put_nearby(
+    pub(crate) async fn put_local(
         &self,
         key: &ObjectKey,
         stored: Stored,
@@ -133,7 +135,7 @@ impl Core {
             Ok(PutOutcome::AlreadyExists) => unreachable!("the put overwrites"),
             Err(error) => {
                 // A failed put may still have stored the content.
-                self.remove_nearby(key, Some(stored)).await;
+                self.remove_local(key, Some(stored)).await;
                 Err(error)
             }
         }
@@ -144,7 +146,7 @@ impl Core {
     async fn taken(&self, key: &ObjectKey, options: PutOptions) -> Result<PutOutcome> {
         if options.durability == Durability::Sync && self.backlog.find(key).is_some() {
             if self.needs_upload(key) {
-                self.uploaded(self.backlog.ask(key)).await?;
+                self.uploaded(self.backlog.request_upload(key)).await?;
             } else {
                 self.near.sync().await?;
             }
@@ -159,7 +161,7 @@ impl Core {
     ) -> Result<()> {
         let patience = self.config.patience;
         let all = futures::future::join_all(asked);
-        let mut is_superseded = self.tenure.is_superseded.subscribe();
+        let mut is_superseded = self.owner_state.is_superseded.subscribe();
         let all = tokio::select! {
             biased;
             all = self.backlog.progress.timeout(patience, all) => all,
@@ -176,16 +178,16 @@ impl Core {
 
     pub(crate) async fn delete(self: &Arc<Self>, key: &ObjectKey) -> Result<bool> {
         self.check_writable().await?;
-        if !self.tenure.protected.is_empty()
+        if !self.owner_state.protected.is_empty()
             && let Some(place) = self.index.find(key).await?
             && self.is_protected(place.pack)
         {
             return Ok(false);
         }
-        let turn = self.backlog.turn_to_delete(key).await;
+        let key_lock = self.backlog.lock_key_for_delete(key).await;
         let (core, key) = (Arc::clone(self), key.clone());
-        let removal = ToItsEnd::new(async move {
-            let _turn = turn;
+        let removal = RunToCompletion::new(async move {
+            let _key_lock = key_lock;
             core.remove(&key).await
         });
         removal.await
@@ -193,7 +195,7 @@ impl Core {
 
     /// Removes a key. The caller must hold the key's lock for deletion.
     async fn remove(&self, key: &ObjectKey) -> Result<bool> {
-        self.nearby.forget(key);
+        self.local_cache.forget(key);
         let place = self.index.remove(key).await?;
         let waiting = self.backlog.find(key);
         if waiting.is_some() {
@@ -202,14 +204,14 @@ impl Core {
         }
         self.backlog.remove(key);
         for stored in [place.map(|place| place.stored()), waiting] {
-            self.remove_nearby(key, stored).await;
+            self.remove_local(key, stored).await;
         }
         Ok(place.is_some() || waiting.is_some())
     }
 
     /// Removes from the local cache a content that must not be recovered after a restart. If that
     /// fails, [`sync`](Self::sync) retries it.
-    pub(crate) async fn remove_nearby(&self, key: &ObjectKey, stored: Option<Stored>) {
+    pub(crate) async fn remove_local(&self, key: &ObjectKey, stored: Option<Stored>) {
         let Some(name) = stored.map(|stored| stored.name(key)) else {
             return;
         };
@@ -226,8 +228,8 @@ impl Core {
     /// Makes all earlier changes durable.
     pub(crate) async fn sync(&self) -> Result<()> {
         let waiting = match self.config.acknowledge {
-            Acknowledge::Far => self.backlog.ask_all(),
-            Acknowledge::Near => self.backlog.ask_nameless(),
+            Acknowledge::Far => self.backlog.request_all_uploads(),
+            Acknowledge::Near => self.backlog.request_nameless_uploads(),
         };
         self.uploaded(waiting).await?;
         loop {

@@ -7,8 +7,8 @@ fn found(variables: &[(&str, &str)]) -> String {
         found.map(|(_, value)| (*value).to_owned())
     };
     crate::transport::transport(&"http://127.0.0.1".parse().unwrap()).unwrap();
-    match Proof::find(&config, variable).unwrap() {
-        Proof::Token(token) => format!("{token:?}"),
+    match AuthMethod::find(&config, variable).unwrap() {
+        AuthMethod::Token(token) => format!("{token:?}"),
         _ => panic!("the usual credentials give a token"),
     }
 }

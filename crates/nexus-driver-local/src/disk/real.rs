@@ -16,13 +16,13 @@ use rustix::fs::{
 use rustix::io::{Errno, ReadWriteFlags};
 use rustix::process::Resource;
 
-use super::{Access, Disk, DiskFile, Facts, Item, LossListener, parent};
+use super::{Access, Disk, DiskFile, FileStat, FilesystemSync, Item, parent};
 use crate::error::Failure;
 
 mod losses;
 mod root;
 
-use losses::{RealLossListener, side_by_side};
+use losses::{RealFilesystemSync, in_parallel};
 use root::Root;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
@@ -89,7 +89,7 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile(self.root.open(path, flags)?.into())))
     }
 
-    fn facts(&self, path: &str) -> io::Result<Facts> {
+    fn facts(&self, path: &str) -> io::Result<FileStat> {
         let fd = self.root.open(path, OFlags::PATH)?;
         facts_of(&rustix::fs::fstat(&fd)?)
     }
@@ -143,15 +143,15 @@ impl Disk for RealDisk {
     }
 
     fn sync_each(&self, files: &[Arc<dyn DiskFile>], dirs: &[&str]) -> Vec<io::Result<()>> {
-        side_by_side(files.len() + dirs.len(), |at| match files.get(at) {
+        in_parallel(files.len() + dirs.len(), |at| match files.get(at) {
             Some(file) => file.sync(),
             None => self.sync_dir(dirs[at - files.len()]),
         })
     }
 
-    fn loss_listener(&self) -> io::Result<Box<dyn LossListener>> {
+    fn filesystem_sync(&self) -> io::Result<Box<dyn FilesystemSync>> {
         let root = self.root.open("", OFlags::RDONLY | OFlags::DIRECTORY)?;
-        Ok(Box::new(RealLossListener::new(root)))
+        Ok(Box::new(RealFilesystemSync::new(root)))
     }
 
     fn free(&self) -> io::Result<u64> {
@@ -223,7 +223,7 @@ impl DiskFile for RealFile {
         self.0.sync_data()
     }
 
-    fn facts(&self) -> io::Result<Facts> {
+    fn facts(&self) -> io::Result<FileStat> {
         facts_of(&rustix::fs::fstat(&self.0)?)
     }
 
@@ -276,7 +276,7 @@ fn is_dir(dir: &OwnedFd, name: &str) -> io::Result<bool> {
     Ok(FileType::from_raw_mode(stat.st_mode) == FileType::Directory)
 }
 
-fn facts_of(stat: &Stat) -> io::Result<Facts> {
+fn facts_of(stat: &Stat) -> io::Result<FileStat> {
     match FileType::from_raw_mode(stat.st_mode) {
         FileType::RegularFile => {}
         FileType::Symlink => return Err(Errno::LOOP.into()),
@@ -284,7 +284,7 @@ fn facts_of(stat: &Stat) -> io::Result<Facts> {
     }
     let nanos = stat.st_mtime.saturating_mul(NANOS_PER_SECOND);
     let nanos = nanos.saturating_add(i64::try_from(stat.st_mtime_nsec).unwrap_or(0));
-    Ok(Facts {
+    Ok(FileStat {
         size: u64::try_from(stat.st_size).unwrap_or(0),
         modified: Timestamp(nanos),
     })

@@ -5,8 +5,8 @@
 //! name are applied in order, a rename is atomic, and a lost directory has no entries. Every
 //! journalling filesystem provides these.
 //!
-//! Data whose write-back fails is lost as it is on Linux. See [`Trouble::SyncFails`], `errseq_t` in
-//! the kernel's documentation, and Rebello and others, "Can Applications Recover from fsync
+//! Data whose write-back fails is lost as it is on Linux. See [`DiskFault::SyncFails`], `errseq_t`
+//! in the kernel's documentation, and Rebello and others, "Can Applications Recover from fsync
 //! Failures?", ATC 2020.
 
 use std::collections::{BTreeMap, HashSet};
@@ -21,7 +21,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::io::Errno;
 
-use super::{Access, Disk, DiskFile, Facts, Item, LossListener, parent};
+use super::{Access, Disk, DiskFile, FileStat, FilesystemSync, Item, parent};
 use crate::record::HEADER_BYTES;
 
 mod power;
@@ -32,7 +32,7 @@ use state::{Change, Inode, Node, State};
 
 /// A fault that can be injected into a simulated disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Trouble {
+pub enum DiskFault {
     /// The disk works normally.
     #[default]
     None,
@@ -86,7 +86,7 @@ impl SimDisk {
     /// Stops flushes of the whole disk from reporting write-back errors, as on overlayfs.
     #[must_use]
     pub fn that_hides_losses(self) -> Self {
-        self.0.lock().tells_losses = false;
+        self.0.lock().reports_errors = false;
         self
     }
 
@@ -117,7 +117,7 @@ impl SimDisk {
     }
 
     /// Sets the fault to inject. A restart clears it.
-    pub fn set_trouble(&self, trouble: Trouble) {
+    pub fn set_trouble(&self, trouble: DiskFault) {
         self.0.lock().trouble = trouble;
     }
 
@@ -184,7 +184,7 @@ impl Disk for SimDisk {
         Ok(self.file(inode, heard))
     }
 
-    fn facts(&self, path: &str) -> io::Result<Facts> {
+    fn facts(&self, path: &str) -> io::Result<FileStat> {
         let mut state = self.0.lock();
         let inode = state.find(path)?;
         Ok(state.file_mut(inode)?.facts())
@@ -239,8 +239,8 @@ impl Disk for SimDisk {
         state.begin()?;
         let inode = state.find(dir)?;
         match state.trouble {
-            Trouble::SyncDirLies => Ok(()),
-            Trouble::SyncDirFails => {
+            DiskFault::SyncDirLies => Ok(()),
+            DiskFault::SyncDirFails => {
                 state.drop_changes(|change| change.touches(inode));
                 Err(Errno::IO.into())
             }
@@ -258,9 +258,9 @@ impl Disk for SimDisk {
             .collect()
     }
 
-    fn loss_listener(&self) -> io::Result<Box<dyn LossListener>> {
+    fn filesystem_sync(&self) -> io::Result<Box<dyn FilesystemSync>> {
         let heard = self.0.lock().failures();
-        Ok(Box::new(SimLossListener {
+        Ok(Box::new(SimFilesystemSync {
             disk: self.clone(),
             heard: AtomicU64::new(heard),
         }))
@@ -276,32 +276,32 @@ impl Disk for SimDisk {
 }
 
 #[derive(Debug)]
-struct SimLossListener {
+struct SimFilesystemSync {
     disk: SimDisk,
     /// The number of write-back errors that this listener has reported or that preceded its
     /// creation.
     heard: AtomicU64,
 }
 
-impl LossListener for SimLossListener {
+impl FilesystemSync for SimFilesystemSync {
     fn sync_all(&self) -> io::Result<()> {
         let mut state = self.disk.0.lock();
         state.begin()?;
-        if state.trouble == Trouble::SyncAllLies {
+        if state.trouble == DiskFault::SyncAllLies {
             return Ok(());
         }
         state.keep_changes(|_| true);
         state.write_back_all();
         let failures = state.failures();
         let is_news = self.heard.swap(failures, Ordering::Relaxed) < failures;
-        match is_news && state.tells_losses {
+        match is_news && state.reports_errors {
             true => Err(Errno::IO.into()),
             false => Ok(()),
         }
     }
 
-    fn hears_all(&self) -> bool {
-        self.disk.0.lock().tells_losses
+    fn reports_all_errors(&self) -> bool {
+        self.disk.0.lock().reports_errors
     }
 }
 
@@ -328,7 +328,7 @@ impl DiskFile for SimFile {
             return begun;
         }
         begun?;
-        if trouble == Trouble::Full && at + bytes.len() as u64 > file.reserved {
+        if trouble == DiskFault::Full && at + bytes.len() as u64 > file.reserved {
             return Err(Errno::NOSPC.into());
         }
         let written = written_before_failing(trouble, &bytes, at);
@@ -366,7 +366,7 @@ impl DiskFile for SimFile {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.disk.0.lock();
         state.begin()?;
-        if state.trouble == Trouble::SyncLies {
+        if state.trouble == DiskFault::SyncLies {
             return Ok(());
         }
         let failures = state.write_back(self.inode)?;
@@ -376,7 +376,7 @@ impl DiskFile for SimFile {
         Ok(())
     }
 
-    fn facts(&self) -> io::Result<Facts> {
+    fn facts(&self) -> io::Result<FileStat> {
         Ok(self.disk.0.lock().file_mut(self.inode)?.facts())
     }
 
@@ -394,10 +394,10 @@ impl DiskFile for SimFile {
 
 /// Returns how many bytes of a write succeed before the injected fault, or `None` if the write does
 /// not fail.
-fn written_before_failing(trouble: Trouble, bytes: &[u8], at: u64) -> Option<usize> {
+fn written_before_failing(trouble: DiskFault, bytes: &[u8], at: u64) -> Option<usize> {
     match trouble {
-        Trouble::WriteFails => (bytes.len() > HEADER_BYTES).then_some(bytes.len() / 2),
-        Trouble::SomeWritesFail => {
+        DiskFault::WriteFails => (bytes.len() > HEADER_BYTES).then_some(bytes.len() / 2),
+        DiskFault::SomeWritesFail => {
             let mut random = StdRng::seed_from_u64(at ^ u64::from(crc32fast::hash(bytes)));
             let fails = random.random_ratio(1, 5);
             fails.then(|| random.random_range(0..=bytes.len()))

@@ -9,10 +9,10 @@ use nexus_testkit::object_store::{IF_ABSENT, body, key, read};
 
 use super::*;
 use crate::disk::sim::SimDisk;
-use crate::journal::Journal;
 use crate::queue::Taken;
+use crate::wal::WalWriter;
 
-fn without_threads() -> (Arc<LocalObjectStore>, Journal) {
+fn without_threads() -> (Arc<LocalObjectStore>, WalWriter) {
     let config = LocalConfig::new("");
     let queue = Arc::new(Queue::new(config.queue_bytes_max));
     let (core, journal) = recovery::open(config, Arc::new(SimDisk::new()), 0).unwrap();
@@ -26,7 +26,7 @@ fn without_threads() -> (Arc<LocalObjectStore>, Journal) {
     (Arc::new(store), journal)
 }
 
-fn commit_what_waits(store: &LocalObjectStore, journal: &mut Journal) {
+fn commit_what_waits(store: &LocalObjectStore, journal: &mut WalWriter) {
     match store.queue.take(Some(Duration::ZERO)) {
         Taken::Group(group) => journal.commit(group),
         nothing => panic!("nothing waits for the journal: {nothing:?}"),

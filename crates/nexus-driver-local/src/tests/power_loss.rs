@@ -13,12 +13,12 @@ use tokio::sync::oneshot;
 
 use crate::checkpoint::checkpoint;
 use crate::core::Core;
-use crate::disk::sim::{SimDisk, Trouble};
+use crate::disk::sim::{DiskFault, SimDisk};
 use crate::error::Result;
-use crate::journal::Journal;
 use crate::lookup::Source;
 use crate::queue::{Change, Content, Done, HeldByRequest, Request};
 use crate::staging::Stager;
+use crate::wal::WalWriter;
 use crate::{LocalConfig, layout, listing, recovery};
 
 mod model;
@@ -48,7 +48,7 @@ fn config() -> LocalConfig {
 struct Machine {
     disk: SimDisk,
     core: Arc<Core>,
-    journal: Journal,
+    journal: WalWriter,
     model: Model,
     random: StdRng,
 }
@@ -80,7 +80,7 @@ impl Machine {
             13 | 14 => drop(self.sync()),
             15 => drop(self.journal.rotate()),
             16..=18 => self.checkpoint_first(),
-            _ => drop(self.journal.settle()),
+            _ => drop(self.journal.flush_and_rotate()),
         }
     }
 
@@ -251,7 +251,7 @@ impl Machine {
         let size = usize::try_from(opened.meta.size).expect("blobs are small here");
         let bytes = match opened.source {
             Source::File(file) => file.read_at(0, size),
-            Source::Journal { segment, at } => segment.file.read_at(at, size),
+            Source::Wal { segment, at } => segment.file.read_at(at, size),
         };
         let bytes = bytes.map_err(|cause| format!("{name}: {cause}"))?;
         let seed = bytes.first().copied().unwrap_or(0);
@@ -299,12 +299,12 @@ fn restart(mut machine: Machine, stop: Stop, interruptions: u32) -> Result<Machi
     Ok(machine)
 }
 
-fn live(seed: u64, trouble: Trouble) -> Result<u32, String> {
+fn live(seed: u64, trouble: DiskFault) -> Result<u32, String> {
     live_on(SimDisk::new(), seed, trouble)
 }
 
 /// A life of many stops.
-fn live_on(disk: SimDisk, seed: u64, trouble: Trouble) -> Result<u32, String> {
+fn live_on(disk: SimDisk, seed: u64, trouble: DiskFault) -> Result<u32, String> {
     let mut random = StdRng::seed_from_u64(seed);
     let first: u64 = random.random_range(0..40);
     disk.power_off_after(first);
@@ -343,7 +343,7 @@ fn live_on(disk: SimDisk, seed: u64, trouble: Trouble) -> Result<u32, String> {
 #[test]
 fn nothing_promised_is_lost_and_nothing_torn_is_shown() {
     for seed in 0..600 {
-        live(seed, Trouble::None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        live(seed, DiskFault::None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }
 
@@ -351,7 +351,7 @@ fn nothing_promised_is_lost_and_nothing_torn_is_shown() {
 #[test]
 fn what_a_failed_write_left_never_shows() {
     for seed in 0..600 {
-        let lived = live(seed, Trouble::SomeWritesFail);
+        let lived = live(seed, DiskFault::SomeWritesFail);
         lived.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }
@@ -365,7 +365,7 @@ fn what_a_disk_failed_to_store_was_not_promised() {
             0 => SimDisk::new(),
             _ => SimDisk::new().that_hides_losses(),
         };
-        let lived = live_on(disk, seed, Trouble::SomeSyncsFail);
+        let lived = live_on(disk, seed, DiskFault::SomeSyncsFail);
         lived.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }
@@ -373,9 +373,9 @@ fn what_a_disk_failed_to_store_was_not_promised() {
 #[test]
 fn a_disk_whose_syncs_lie_is_caught() {
     for lie in [
-        Trouble::SyncLies,
-        Trouble::SyncDirLies,
-        Trouble::SyncAllLies,
+        DiskFault::SyncLies,
+        DiskFault::SyncDirLies,
+        DiskFault::SyncAllLies,
     ] {
         let caught = (0..200).any(|seed| live(seed, lie).is_err());
         assert!(
@@ -412,7 +412,7 @@ fn scenario(machine: &mut Machine) {
         drop(machine.journal.rotate());
         machine.checkpoint_first();
     }
-    drop(machine.journal.settle());
+    drop(machine.journal.flush_and_rotate());
     machine.checkpoint_first();
 }
 

@@ -39,7 +39,7 @@ fn theirs(store: &S3Bucket, key: &str) -> PutObjectFluentBuilder {
 }
 
 async fn head(store: &S3Bucket, key: &str) -> HeadObjectOutput {
-    store.bucket.look(key).await.unwrap().unwrap().answer
+    store.bucket.head_object(key).await.unwrap().unwrap().answer
 }
 
 async fn assert_like_theirs(store: &S3Bucket, key: &str) {

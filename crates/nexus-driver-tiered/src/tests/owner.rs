@@ -134,7 +134,7 @@ async fn of_two_copies_that_start_together_at_most_one_is_the_owner() {
     let mut claims = Vec::new();
     for parts in [&original, &copy] {
         let index = crate::index::Index::new(parts.rows.clone());
-        let survey = crate::owner::Survey::of(&*parts.far, &index, &usual()).await;
+        let survey = crate::owner::OwnerCheck::of(&*parts.far, &index, &usual()).await;
         claims.push((index, survey.unwrap()));
     }
     let mut outcomes = Vec::new();

@@ -7,40 +7,46 @@ use std::thread;
 
 use rustix::fs::fstatfs;
 
-use super::LossListener;
+use super::FilesystemSync;
 
 /// The filesystems whose `syncfs` fails if any file could not be written back. ext2 to ext4, XFS,
 /// Btrfs and F2FS record the error in their superblock (`mapping_set_error` in the kernel's
 /// pagemap.h), and tmpfs has no write-back. overlayfs does not check the underlying filesystem, and
 /// FUSE servers receive the call only if they opt in.
-const THAT_TELL: [u64; 5] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010, 0x0102_1994];
+const ERROR_REPORTING_FILESYSTEMS: [u64; 5] =
+    [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010, 0x0102_1994];
 
 /// The first kernel version whose `syncfs` reports write-back errors; see syncfs(2).
-const KERNEL_THAT_TELLS: (u32, u32) = (5, 8);
+const ERROR_REPORTING_KERNEL: (u32, u32) = (5, 8);
 
 #[derive(Debug)]
-pub(super) struct RealLossListener {
+pub(super) struct RealFilesystemSync {
     root: OwnedFd,
-    hears_all: bool,
+    reports_all_errors: bool,
 }
 
-impl RealLossListener {
+impl RealFilesystemSync {
     /// `root` must be opened only for this listener, because each error is reported once per open
     /// file.
     pub(super) fn new(root: OwnedFd) -> Self {
-        let hears_all = kernel().is_some_and(|version| version >= KERNEL_THAT_TELLS)
-            && fstatfs(&root).is_ok_and(|fs| THAT_TELL.contains(&(fs.f_type as u64 & 0xFFFF_FFFF)));
-        Self { root, hears_all }
+        let reports_all_errors = kernel().is_some_and(|version| version >= ERROR_REPORTING_KERNEL)
+            && fstatfs(&root).is_ok_and(|fs| {
+                ERROR_REPORTING_FILESYSTEMS.contains(&(fs.f_type as u64 & 0xFFFF_FFFF))
+            });
+        Self {
+            root,
+            reports_all_errors,
+        }
     }
 }
 
-impl LossListener for RealLossListener {
+impl FilesystemSync for RealFilesystemSync {
     fn sync_all(&self) -> io::Result<()> {
         Ok(rustix::fs::syncfs(self.root.as_fd())?)
     }
 
-    fn hears_all(&self) -> bool {
-        self.hears_all
+    fn reports_all_errors(&self) -> bool {
+        self.reports_all_errors
     }
 }
 
@@ -56,7 +62,7 @@ fn kernel() -> Option<(u32, u32)> {
 
 /// Calls `work` for each index below `count`, on several threads. Concurrent flushes can share one
 /// flush of the device.
-pub(super) fn side_by_side<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+pub(super) fn in_parallel<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     const THREADS_MAX: usize = 32;
     let next = AtomicUsize::new(0);
     let take = || {

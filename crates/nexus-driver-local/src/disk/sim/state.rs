@@ -18,11 +18,11 @@ pub(super) struct State {
     /// The directory changes that are not yet durable, oldest first.
     changes: Vec<Change>,
     pub(super) power: Power,
-    pub(super) trouble: Trouble,
+    pub(super) trouble: DiskFault,
     /// The number of free bytes that the disk reports.
     pub(super) free: u64,
     /// Whether a flush of the whole disk reports write-back errors.
-    pub(super) tells_losses: bool,
+    pub(super) reports_errors: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -63,9 +63,9 @@ impl State {
             nodes: vec![Node::dir()],
             changes: Vec::new(),
             power: Power::default(),
-            trouble: Trouble::None,
+            trouble: DiskFault::None,
             free: u64::MAX,
-            tells_losses: true,
+            reports_errors: true,
         }
     }
 
@@ -76,7 +76,7 @@ impl State {
 
     pub(super) fn begin_growing(&mut self) -> io::Result<()> {
         self.begin()?;
-        if self.trouble == Trouble::Full {
+        if self.trouble == DiskFault::Full {
             return Err(Errno::NOSPC.into());
         }
         Ok(())
@@ -84,7 +84,7 @@ impl State {
 
     pub(super) fn restart(&mut self) {
         self.power = Power::default();
-        self.trouble = Trouble::None;
+        self.trouble = DiskFault::None;
     }
 
     pub(super) fn add(&mut self, node: Node) -> Inode {
@@ -270,8 +270,8 @@ impl Change {
 }
 
 impl FileNode {
-    pub(super) fn facts(&self) -> Facts {
-        Facts {
+    pub(super) fn facts(&self) -> FileStat {
+        FileStat {
             size: self.now.len() as u64,
             modified: self.modified,
         }
@@ -284,14 +284,14 @@ impl FileNode {
     }
 
     /// Writes the pending data back. As on Linux, a failed write-back is not retried.
-    fn write_back(&mut self, trouble: Trouble, seed: u64) {
+    fn write_back(&mut self, trouble: DiskFault, seed: u64) {
         if self.writes.is_empty() {
             return;
         }
-        let mut random = (trouble == Trouble::SomeSyncsFail).then(|| StdRng::seed_from_u64(seed));
+        let mut random = (trouble == DiskFault::SomeSyncsFail).then(|| StdRng::seed_from_u64(seed));
         let fails = match &mut random {
             Some(random) => random.random_ratio(1, 5),
-            None => trouble == Trouble::SyncFails,
+            None => trouble == DiskFault::SyncFails,
         };
         self.failures += u64::from(fails);
         self.store(|| !fails || random.as_mut().is_some_and(Rng::random::<bool>));

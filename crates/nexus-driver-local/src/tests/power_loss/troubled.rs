@@ -46,7 +46,7 @@ fn put_relaxed(machine: &mut Machine, at: usize, size: usize) {
 fn a_full_disk_refuses_puts_and_keeps_what_is_there() {
     let mut machine = machine();
     put(&mut machine, 0, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::Full);
+    machine.disk.set_trouble(DiskFault::Full);
     let mut refused = Vec::new();
     for _ in 0..10 {
         refused.extend(put(&mut machine, 1, 1400).err());
@@ -61,7 +61,7 @@ fn a_full_disk_refuses_puts_and_keeps_what_is_there() {
         );
         assert!(error.message().contains("free some space"));
     }
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     put(&mut machine, 1, 1400).unwrap();
     put(&mut machine, 2, 2500).unwrap();
     machine.check_now().unwrap();
@@ -75,12 +75,12 @@ fn a_checkpoint_on_a_full_disk_loses_nothing() {
         put(&mut machine, at, 1400).unwrap();
     }
     machine.journal.rotate().unwrap();
-    machine.disk.set_trouble(Trouble::Full);
+    machine.disk.set_trouble(DiskFault::Full);
     let behind = machine.core.backlog.len();
     machine.checkpoint_first();
     assert_eq!(machine.core.backlog.len(), behind);
     machine.check_now().unwrap();
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     while machine.core.backlog.len() > 0 {
         machine.checkpoint_first();
     }
@@ -125,14 +125,14 @@ fn blobs_that_were_deleted_leave_the_journal_of_a_full_disk() {
 fn a_failed_append_leaves_no_garbage_in_the_journal() {
     let mut machine = machine();
     put(&mut machine, 0, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::WriteFails);
+    machine.disk.set_trouble(DiskFault::WriteFails);
     let error = put(&mut machine, 1, 1000).unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
         (Kind::Unavailable, Outcome::NotApplied)
     );
     machine.check_now().unwrap();
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     put(&mut machine, 2, 1000).unwrap();
     let machine = restart(machine, Stop::PowerLoss, 0).unwrap();
     machine.check_now().unwrap();
@@ -144,7 +144,7 @@ fn a_failed_append_leaves_no_garbage_in_the_journal() {
 fn the_later_records_of_a_failed_append_do_not_come_back() {
     let mut machine = machine();
     put(&mut machine, 1, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::WriteFails);
+    machine.disk.set_trouble(DiskFault::WriteFails);
     let planned = |at, state: State| Planned {
         at,
         state,
@@ -157,10 +157,10 @@ fn the_later_records_of_a_failed_append_do_not_come_back() {
         planned(2, Some((3, 1400))),
     ]);
     machine.check_now().unwrap();
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     put(&mut machine, 0, 500).unwrap();
     let after_power_loss = machine.disk.after_power_loss(1);
-    machine.journal.settle().unwrap();
+    machine.journal.flush_and_rotate().unwrap();
     while machine.core.backlog.len() > 0 {
         machine.checkpoint_first();
     }
@@ -190,13 +190,13 @@ fn a_segment_that_reads_shorter_than_it_was_written_does_not_leave_the_journal()
 fn after_a_failed_flush_nothing_more_is_promised() {
     let mut machine = machine();
     put(&mut machine, 0, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::SyncFails);
+    machine.disk.set_trouble(DiskFault::SyncFails);
     let error = put(&mut machine, 1, 1000).unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
         (Kind::Unavailable, Outcome::Unknown)
     );
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     let error = put(&mut machine, 2, 1000).unwrap_err();
     assert_eq!(
         (error.kind(), error.outcome()),
@@ -219,12 +219,12 @@ fn what_could_not_be_flushed_is_written_again() {
         for at in 0..blobs {
             put_relaxed(&mut machine, at, 2500);
         }
-        machine.disk.set_trouble(Trouble::SyncFails);
+        machine.disk.set_trouble(DiskFault::SyncFails);
         for _ in 0..2 {
             assert!(machine.sync().is_err());
             machine.check_now().unwrap();
         }
-        machine.disk.set_trouble(Trouble::None);
+        machine.disk.set_trouble(DiskFault::None);
         machine.sync().unwrap();
         assert_eq!(machine.disk_list(layout::STAGED).len(), blobs);
         restart(machine, Stop::PowerLoss, 0).unwrap();
@@ -240,11 +240,11 @@ fn a_checkpoint_whose_files_are_lost_is_done_again() {
             put(&mut machine, at, 1400).unwrap();
         }
         machine.journal.rotate().unwrap();
-        machine.disk.set_trouble(Trouble::SyncFails);
+        machine.disk.set_trouble(DiskFault::SyncFails);
         let behind = machine.core.backlog.len();
         machine.checkpoint_first();
         assert_eq!(machine.core.backlog.len(), behind);
-        machine.disk.set_trouble(Trouble::None);
+        machine.disk.set_trouble(DiskFault::None);
         while machine.core.backlog.len() > 0 {
             machine.checkpoint_first();
         }
@@ -258,7 +258,7 @@ fn a_checkpoint_whose_files_are_lost_is_done_again() {
 fn what_a_start_finds_in_the_journal_is_durable() {
     let mut machine = machine();
     put(&mut machine, 0, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::SyncFails);
+    machine.disk.set_trouble(DiskFault::SyncFails);
     put(&mut machine, 1, 1000).unwrap_err();
     let mut machine = restart(machine, Stop::Kill, 0).unwrap();
     assert!(machine.model.now(1).is_some(), "it is still readable");
@@ -270,9 +270,9 @@ fn what_a_start_finds_in_the_journal_is_durable() {
 fn after_a_directory_could_not_be_flushed_nothing_more_is_promised() {
     let mut machine = machine();
     put(&mut machine, 0, 1000).unwrap();
-    machine.disk.set_trouble(Trouble::SyncDirFails);
+    machine.disk.set_trouble(DiskFault::SyncDirFails);
     put(&mut machine, 1, 2500).unwrap_err();
-    machine.disk.set_trouble(Trouble::None);
+    machine.disk.set_trouble(DiskFault::None);
     put(&mut machine, 2, 2500).unwrap_err();
     machine.check_now().unwrap();
     let mut machine = restart(machine, Stop::PowerLoss, 0).unwrap();

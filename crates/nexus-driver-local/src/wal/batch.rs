@@ -21,7 +21,7 @@ pub(super) type Unlogged = (ObjectKey, StagedFile, Arc<UnflushedFile>);
 
 /// The changes that will be appended in one write.
 #[derive(Debug, Default)]
-pub(super) struct Run {
+pub(super) struct Batch {
     pub(super) records: Vec<Record>,
     pub(super) bytes: u64,
     pub(super) keys: HashSet<ObjectKey>,
@@ -47,7 +47,7 @@ pub(super) struct Place {
     pub(super) file: Option<StagedFile>,
 }
 
-impl Run {
+impl Batch {
     /// Returns whether a change depends on changes in this batch, which are not visible yet.
     pub(super) fn meets(&self, change: &Change) -> bool {
         match change {

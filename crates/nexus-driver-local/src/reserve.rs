@@ -9,12 +9,12 @@ use crate::disk::Disk;
 use crate::error::{Failure, Result};
 
 #[derive(Clone, Debug)]
-pub(crate) struct DiskRoom {
+pub(crate) struct DiskReserve {
     disk: Arc<dyn Disk>,
     reserve: u64,
 }
 
-impl DiskRoom {
+impl DiskReserve {
     pub(crate) fn new(disk: Arc<dyn Disk>, reserve: u64) -> Self {
         Self { disk, reserve }
     }

@@ -23,12 +23,12 @@ use crate::record::HEADER_BYTES;
 use crate::segments::{Sealed, Segment, unless_missing};
 use crate::staging::slices;
 
-mod run;
+mod batch;
 
-use run::{Record, Reply, Run, Unlogged};
+use batch::{Batch, Record, Reply, Unlogged};
 
 #[derive(Debug)]
-pub(crate) struct Journal {
+pub(crate) struct WalWriter {
     core: Arc<Core>,
     active: Arc<Segment>,
     /// The current length of the active segment.
@@ -39,7 +39,7 @@ pub(crate) struct Journal {
     room: u64,
     /// Whether the active segment must not be appended to, because a failed write or an earlier use
     /// left data in it.
-    spoilt: bool,
+    must_rotate: bool,
     /// Set when the log's contents are uncertain: it may contain rejected changes or lack
     /// acknowledged ones.
     broken: Option<Failure>,
@@ -47,7 +47,7 @@ pub(crate) struct Journal {
     idle: bool,
 }
 
-impl Journal {
+impl WalWriter {
     pub(crate) fn new(core: Arc<Core>, active: Arc<Segment>, end: u64) -> Self {
         Self {
             room: active.room(),
@@ -55,7 +55,7 @@ impl Journal {
             active,
             end,
             begin: end,
-            spoilt: false,
+            must_rotate: false,
             broken: None,
             idle: false,
         }
@@ -81,10 +81,10 @@ impl Journal {
                     self.commit(group);
                 }
                 Taken::Idle => {
-                    self.settle_or_warn();
+                    self.flush_and_rotate_or_warn();
                     self.set_idle(true);
                 }
-                Taken::Closed => return self.settle_or_warn(),
+                Taken::Closed => return self.flush_and_rotate_or_warn(),
             }
         }
     }
@@ -98,7 +98,7 @@ impl Journal {
 
     /// Applies a group of changes in order, with as few writes and flushes as possible.
     pub(crate) fn commit(&mut self, group: Vec<Request>) {
-        let mut run = Run::default();
+        let mut batch = Batch::default();
         let mut durable = Vec::new();
         // Release these only after the buffers are freed and the deletes are visible.
         let mut held = Vec::with_capacity(group.len());
@@ -108,12 +108,12 @@ impl Journal {
             }
             held.push(request.held);
             let (change, reply) = (request.change, request.reply);
-            match self.plan(&mut run, change, &mut durable) {
-                Ok(done) => run.answers.push((reply, request.durable, done)),
+            match self.plan(&mut batch, change, &mut durable) {
+                Ok(done) => batch.answers.push((reply, request.durable, done)),
                 Err(failure) => answer(reply, Err(failure)),
             }
         }
-        self.append(&mut run, &mut durable);
+        self.append(&mut batch, &mut durable);
         if !durable.is_empty() {
             let flushed = self.flush();
             for (reply, done) in durable {
@@ -125,15 +125,15 @@ impl Journal {
     /// Converts a change to records and adds them to the batch.
     fn plan(
         &mut self,
-        run: &mut Run,
+        batch: &mut Batch,
         change: Change,
         flushing: &mut Vec<(Reply, Done)>,
     ) -> Result<Done> {
         if let Some(failure) = &self.broken {
             return Err(failure.clone().not_applied());
         }
-        if run.meets(&change) {
-            self.append(run, flushing);
+        if batch.meets(&change) {
+            self.append(batch, flushing);
         }
         let (records, done) = match change {
             Change::Put {
@@ -150,8 +150,8 @@ impl Journal {
                 None => match file.relaxed() {
                     None => (vec![Record::place(key, file)], Done::Stored),
                     Some(relaxed) => {
-                        run.keys.insert(key.clone());
-                        run.unlogged.push((key, file, relaxed));
+                        batch.keys.insert(key.clone());
+                        batch.unlogged.push((key, file, relaxed));
                         return Ok(Done::Stored);
                     }
                 },
@@ -163,21 +163,21 @@ impl Journal {
             }
             Change::Log { staged } => (self.log(&staged), Done::Nothing),
             Change::Renew => {
-                self.append(run, flushing);
+                self.append(batch, flushing);
                 self.core.segments.lock().stop_reusing()?;
-                self.spoilt = true;
+                self.must_rotate = true;
                 self.rotate()?;
                 return Ok(Done::Nothing);
             }
             Change::Rotate => {
-                self.append(run, flushing);
+                self.append(batch, flushing);
                 self.rotate()?;
                 return Ok(Done::Nothing);
             }
         };
         for record in records {
-            self.make_room(run, &record, flushing)?;
-            run.push(record);
+            self.make_room(batch, &record, flushing)?;
+            batch.push(record);
         }
         Ok(done)
     }
@@ -201,36 +201,36 @@ impl Journal {
 
     fn make_room(
         &mut self,
-        run: &mut Run,
+        batch: &mut Batch,
         record: &Record,
         flushing: &mut Vec<(Reply, Done)>,
     ) -> Result<()> {
         let bytes = record.header.record_bytes();
-        if self.spoilt || self.end + run.bytes + bytes > self.room {
-            self.append(run, flushing);
+        if self.must_rotate || self.end + batch.bytes + bytes > self.room {
+            self.append(batch, flushing);
             self.rotate()?;
         }
-        match self.end + run.bytes + bytes > self.room {
+        match self.end + batch.bytes + bytes > self.room {
             true => Err(Failure::nearly_full()),
             false => Ok(()),
         }
     }
 
     /// Writes the batch, makes it visible, and replies to the callers that do not need a flush.
-    fn append(&mut self, run: &mut Run, flushing: &mut Vec<(Reply, Done)>) {
-        let run = mem::take(run);
-        if let Err(failure) = self.write(&run) {
+    fn append(&mut self, batch: &mut Batch, flushing: &mut Vec<(Reply, Done)>) {
+        let batch = mem::take(batch);
+        if let Err(failure) = self.write(&batch) {
             if self.broken.is_some() {
                 // The records may have been written anyway, so keep the files that they refer to.
-                run.records.into_iter().for_each(Record::keep_file);
+                batch.records.into_iter().for_each(Record::keep_file);
             }
-            for (reply, ..) in run.answers {
+            for (reply, ..) in batch.answers {
                 answer(reply, Err(failure.clone()));
             }
             return;
         }
-        self.show(run.records, run.unlogged);
-        for (reply, durable, done) in run.answers {
+        self.make_visible(batch.records, batch.unlogged);
+        for (reply, durable, done) in batch.answers {
             if durable {
                 flushing.push((reply, done));
             } else {
@@ -239,11 +239,11 @@ impl Journal {
         }
     }
 
-    fn write(&mut self, run: &Run) -> Result<()> {
+    fn write(&mut self, batch: &Batch) -> Result<()> {
         if let Some(failure) = &self.broken {
             return Err(failure.clone().not_applied());
         }
-        if run.places
+        if batch.places
             && let Err(cause) = self.core.disk.sync_dir(layout::STAGED)
         {
             // The directory entries may be lost, and a later flush would report success without
@@ -252,37 +252,37 @@ impl Journal {
             self.broken = Some(failure.clone());
             return Err(failure);
         }
-        if run.records.is_empty() {
+        if batch.records.is_empty() {
             return Ok(());
         }
         let number = self.active.number;
-        let headers = run
+        let headers = batch
             .records
             .iter()
             .map(|record| record.header.encode(number));
         let headers: Vec<[u8; HEADER_BYTES]> = headers.collect();
-        let mut pieces = Vec::with_capacity(run.records.len() * 3);
-        for (header, record) in headers.iter().zip(&run.records) {
+        let mut pieces = Vec::with_capacity(batch.records.len() * 3);
+        for (header, record) in headers.iter().zip(&batch.records) {
             pieces.push(IoSlice::new(header));
             pieces.push(IoSlice::new(record.key.as_str().as_bytes()));
             pieces.extend(slices(&record.content.pieces));
         }
         self.core.unflushed.store(true, Ordering::Release);
         if let Err(cause) = self.active.file.write_at(&mut pieces, self.end) {
-            return Err(self.take_back(cause));
+            return Err(self.invalidate_failed_write(cause));
         }
-        self.core.counters.journal_bytes.add(run.bytes);
+        self.core.counters.journal_bytes.add(batch.bytes);
         self.core
             .counters
             .journal_records
-            .add(run.records.len() as u64);
+            .add(batch.records.len() as u64);
         Ok(())
     }
 
     /// Invalidates a failed write, part of which may be in the file, by erasing its first header.
     /// Its later records may be intact, so nothing more may be appended before them.
-    fn take_back(&mut self, cause: std::io::Error) -> Failure {
-        self.spoilt = true;
+    fn invalidate_failed_write(&mut self, cause: std::io::Error) -> Failure {
+        self.must_rotate = true;
         let nothing = [0; HEADER_BYTES];
         let file = &self.active.file;
         let erased = file.write_at(&mut [IoSlice::new(&nothing)], self.end);
@@ -297,7 +297,7 @@ impl Journal {
     }
 
     /// Makes written changes visible in the overlay.
-    fn show(&mut self, records: Vec<Record>, unlogged: Vec<Unlogged>) {
+    fn make_visible(&mut self, records: Vec<Record>, unlogged: Vec<Unlogged>) {
         let mut replaced = Vec::new();
         let mut overlay = self.core.overlay.write();
         for record in records {
@@ -350,7 +350,7 @@ impl Journal {
         if let Some(failure) = &self.broken {
             return Err(failure.clone().not_applied());
         }
-        if !self.is_used() && !self.spoilt {
+        if !self.is_used() && !self.must_rotate {
             return Ok(());
         }
         self.core.backlog.wait_for_room()?;
@@ -364,7 +364,7 @@ impl Journal {
         self.core.backlog.push(sealed);
         self.begin = begin;
         self.room = self.active.room();
-        self.spoilt = false;
+        self.must_rotate = false;
         Ok(())
     }
 
@@ -380,7 +380,7 @@ impl Journal {
     }
 
     /// Makes all changes durable and queues the active segment for a checkpoint.
-    pub(crate) fn settle(&mut self) -> Result<()> {
+    pub(crate) fn flush_and_rotate(&mut self) -> Result<()> {
         let staged = self.core.flush_staged()?;
         if !staged.is_empty() {
             let (reply, mut done) = oneshot::channel();
@@ -396,8 +396,8 @@ impl Journal {
         self.rotate()
     }
 
-    fn settle_or_warn(&mut self) {
-        if let Err(failure) = self.settle() {
+    fn flush_and_rotate_or_warn(&mut self) {
+        if let Err(failure) = self.flush_and_rotate() {
             tracing::warn!(
                 ?failure,
                 "could not flush and seal the write-ahead log; its current segment stays in use"

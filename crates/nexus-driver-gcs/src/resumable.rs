@@ -23,12 +23,12 @@ use reqwest::{Body, RequestBuilder, Response, Url};
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use crate::bucket::{Bucket, Found};
-use crate::error::Refusal;
+use crate::bucket::{Bucket, ObjectInfo};
+use crate::error::FailureReason;
 use crate::writing::PIECE_BYTES;
 
 /// The HTTP client for uploads, both resumable and single-request.
-pub(crate) struct Sessions {
+pub(crate) struct Uploader {
     http: reqwest::Client,
     /// The bucket's upload URL.
     uploads: Url,
@@ -41,13 +41,13 @@ pub(crate) enum Failure {
     /// The stream that supplies the content failed.
     Body(Error),
     /// The server or the network failed.
-    Refused(Refusal, Box<dyn std::error::Error + Send + Sync>),
+    Refused(FailureReason, Box<dyn std::error::Error + Send + Sync>),
 }
 
 /// The state of an upload on the server: the number of bytes received, or the finished object.
 enum Answer {
     Part(u64),
-    Object(Found),
+    Object(ObjectInfo),
 }
 
 impl Bucket {
@@ -59,25 +59,25 @@ impl Bucket {
         begun: Vec<Bytes>,
         body: ByteStream,
         generation: Option<i64>,
-    ) -> Result<Found, Failure> {
-        let sessions = &self.sessions;
-        let mut patience = Patience::new(self);
-        let session = patience.retry(|| sessions.start(name, generation)).await?;
+    ) -> Result<ObjectInfo, Failure> {
+        let uploader = &self.uploader;
+        let mut retrier = UploadRetrier::new(self);
+        let session = retrier.retry(|| uploader.start(name, generation)).await?;
         let mut content = Content::new(begun, body);
         let (mut interrupted, mut advanced) = (false, true);
         loop {
             content.fill().await.map_err(Failure::Body)?;
             if std::mem::take(&mut advanced) {
-                patience = Patience::new(self);
+                retrier = UploadRetrier::new(self);
             }
             let answer = if interrupted {
-                patience.attempt(sessions.ask(&session)).await
+                retrier.attempt(uploader.ask(&session)).await
             } else {
                 let (piece, is_last) = content.next_piece();
                 match is_last {
-                    false => patience.attempt(sessions.send(&session, piece)).await,
+                    false => retrier.attempt(uploader.send(&session, piece)).await,
                     true => {
-                        self.finish(name, session.clone(), piece, &mut patience)
+                        self.finish(name, session.clone(), piece, &mut retrier)
                             .await
                     }
                 }
@@ -87,14 +87,14 @@ impl Bucket {
                 Ok(Answer::Part(end)) => {
                     advanced = content.advance(end)?;
                     if !advanced && !interrupted {
-                        patience
-                            .wait(trouble("the server stored no bytes of a chunk"))
+                        retrier
+                            .wait(transient("the server stored no bytes of a chunk"))
                             .await?;
                     }
                     interrupted = false;
                 }
                 Err(failure) => {
-                    patience.wait(failure).await?;
+                    retrier.wait(failure).await?;
                     interrupted = true;
                 }
             }
@@ -107,24 +107,24 @@ impl Bucket {
         name: &str,
         session: String,
         piece: Piece,
-        patience: &mut Patience,
+        retrier: &mut UploadRetrier,
     ) -> Result<Answer, Failure> {
         // The attempt continues if the caller is cancelled, so it must own its timeout.
-        let mut moved = std::mem::replace(patience, Patience::new(self));
+        let mut moved = std::mem::replace(retrier, UploadRetrier::new(self));
         let send = move |bucket: Arc<Self>| {
             async move {
-                let answer = moved.attempt(bucket.sessions.send(&session, piece)).await;
+                let answer = moved.attempt(bucket.uploader.send(&session, piece)).await;
                 (answer, moved)
             }
             .boxed()
         };
         let answer;
-        (answer, *patience) = self.change(name, send).await;
+        (answer, *retrier) = self.change(name, send).await;
         answer
     }
 }
 
-impl Sessions {
+impl Uploader {
     pub(crate) fn new(uploads: Url, who: Credentials, backoff: ExponentialBackoff) -> Result<Self> {
         let mut http = reqwest::Client::builder()
             .http1_only()
@@ -169,14 +169,15 @@ impl Sessions {
         generation: Option<i64>,
         boundary: &str,
         body: Vec<Bytes>,
-    ) -> Result<Found, Failure> {
+    ) -> Result<ObjectInfo, Failure> {
         let kind = format!("multipart/related; boundary={boundary}");
         let request = self.post("multipart", name, generation);
         let answer = self
             .request(request.header("content-type", kind), body)
             .await;
-        let answer =
-            answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::MissingBucket))?;
+        let answer = answer.map_err(|failure| {
+            failure.instead(FailureReason::Missing, FailureReason::MissingBucket)
+        })?;
         let object: StoredObject = answer.json().await.map_err(broken)?;
         Ok(object.into())
     }
@@ -186,13 +187,14 @@ impl Sessions {
     async fn start(&self, name: &str, generation: Option<i64>) -> Result<String, Failure> {
         let request = self.post("resumable", name, generation);
         let answer = self.request(request, Vec::new()).await;
-        let answer =
-            answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::MissingBucket))?;
+        let answer = answer.map_err(|failure| {
+            failure.instead(FailureReason::Missing, FailureReason::MissingBucket)
+        })?;
         let session = answer.headers().get("location");
         let session = session.and_then(|session| session.to_str().ok());
         session
             .map(str::to_owned)
-            .ok_or_else(|| trouble("the response has no Location header"))
+            .ok_or_else(|| transient("the response has no Location header"))
     }
 
     async fn send(&self, session: &str, piece: Piece) -> Result<Answer, Failure> {
@@ -207,8 +209,9 @@ impl Sessions {
     async fn put(&self, session: &str, range: String, body: Vec<Bytes>) -> Result<Answer, Failure> {
         let request = self.http.put(session).header("content-range", range);
         let answer = self.request(request, body).await;
-        let answer =
-            answer.map_err(|failure| failure.instead(Refusal::Missing, Refusal::Forgotten))?;
+        let answer = answer.map_err(|failure| {
+            failure.instead(FailureReason::Missing, FailureReason::UploadLost)
+        })?;
         if answer.status() != http::StatusCode::PERMANENT_REDIRECT {
             let object: StoredObject = answer.json().await.map_err(broken)?;
             return Ok(Answer::Object(object.into()));
@@ -222,7 +225,7 @@ impl Sessions {
             .and_then(|last| str::from_utf8(last).ok());
         let last = last.and_then(|last| last.parse::<u64>().ok());
         let end = last.map(|last| Answer::Part(last + 1));
-        end.ok_or_else(|| trouble("the response has an invalid Range header"))
+        end.ok_or_else(|| transient("the response has an invalid Range header"))
     }
 
     async fn request(
@@ -239,12 +242,12 @@ impl Sessions {
         }
         let headers = self.who.headers(Extensions::new()).await.map_err(|error| {
             let passes = error.is_transient();
-            let refusal = if passes {
-                Refusal::Trouble
+            let reason = if passes {
+                FailureReason::Transient
             } else {
-                Refusal::Unknown
+                FailureReason::Unknown
             };
-            Failure::Refused(refusal, error.into())
+            Failure::Refused(reason, error.into())
         })?;
         let request = match headers {
             CacheableResource::New { data, .. } => request.headers(data),
@@ -256,44 +259,41 @@ impl Sessions {
             return Ok(answer);
         }
         let text = answer.text().await.unwrap_or_default();
-        let refusal = Refusal::of_http(status.as_u16(), &text);
-        Err(Failure::Refused(
-            refusal,
-            format!("{status}: {text}").into(),
-        ))
+        let reason = FailureReason::of_http(status.as_u16(), &text);
+        Err(Failure::Refused(reason, format!("{status}: {text}").into()))
     }
 }
 
 /// Converts a network error, omitting the URL, which is a secret.
 fn broken(error: reqwest::Error) -> Failure {
-    Failure::Refused(Refusal::Trouble, error.without_url().into())
+    Failure::Refused(FailureReason::Transient, error.without_url().into())
 }
 
-fn trouble(why: &str) -> Failure {
-    Failure::Refused(Refusal::Trouble, why.into())
+fn transient(why: &str) -> Failure {
+    Failure::Refused(FailureReason::Transient, why.into())
 }
 
 impl Failure {
-    fn instead(self, seen: Refusal, meant: Refusal) -> Self {
+    fn instead(self, seen: FailureReason, meant: FailureReason) -> Self {
         match self {
-            Self::Refused(refusal, cause) if refusal == seen => Self::Refused(meant, cause),
+            Self::Refused(reason, cause) if reason == seen => Self::Refused(meant, cause),
             other => other,
         }
     }
 }
 
 /// The deadline and backoff of an upload that is making no progress.
-pub(crate) struct Patience {
+pub(crate) struct UploadRetrier {
     attempts: Attempts,
     backoff: Arc<ExponentialBackoff>,
     failures: u32,
 }
 
-impl Patience {
+impl UploadRetrier {
     pub(crate) fn new(bucket: &Bucket) -> Self {
         Self {
             attempts: Attempts::new(bucket.deadline, bucket.deadline / 2),
-            backoff: bucket.sessions.backoff.clone(),
+            backoff: bucket.uploader.backoff.clone(),
             failures: 0,
         }
     }
@@ -316,12 +316,12 @@ impl Patience {
         request: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let answer = self.attempts.run(Box::pin(request)).await;
-        answer.unwrap_or_else(|| Err(trouble("the request timed out")))
+        answer.unwrap_or_else(|| Err(transient("the request timed out")))
     }
 
     /// Pauses before a retry, or returns the failure if it is permanent or the deadline has passed.
     async fn wait(&mut self, failure: Failure) -> Result<(), Failure> {
-        let may_pass = matches!(failure, Failure::Refused(Refusal::Trouble, _));
+        let may_pass = matches!(failure, Failure::Refused(FailureReason::Transient, _));
         if !may_pass || Instant::now() >= self.attempts.until() {
             return Err(failure);
         }
@@ -412,7 +412,7 @@ impl Content {
                 "the server reports {end} bytes, but had confirmed {}",
                 self.offset
             );
-            return Err(Failure::Refused(Refusal::Forgotten, why.into()));
+            return Err(Failure::Refused(FailureReason::UploadLost, why.into()));
         };
         let mut left = more;
         while let Some(piece) = self.held.pop_front() {
@@ -427,10 +427,10 @@ impl Content {
         Ok(more > 0)
     }
 
-    fn check(&self, object: Found) -> Result<Found, Failure> {
+    fn check(&self, object: ObjectInfo) -> Result<ObjectInfo, Failure> {
         if object.crc32c.is_some_and(|sum| sum != self.crc32c) {
             let why = format!("generation {} has the wrong checksum", object.generation);
-            return Err(Failure::Refused(Refusal::Damaged, why.into()));
+            return Err(Failure::Refused(FailureReason::Damaged, why.into()));
         }
         Ok(object)
     }
@@ -448,7 +448,7 @@ struct StoredObject {
     crc32c: Option<String>,
 }
 
-impl From<StoredObject> for Found {
+impl From<StoredObject> for ObjectInfo {
     fn from(object: StoredObject) -> Self {
         let sum = object
             .crc32c

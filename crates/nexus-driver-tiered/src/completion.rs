@@ -9,15 +9,15 @@ use tokio::runtime::Handle;
 
 /// Polls the work in the caller's task, because spawning it would cost each put a switch to another
 /// thread. The remaining work is spawned only if the caller drops this future.
-pub(crate) struct ToItsEnd<T: Send + 'static>(Option<BoxFuture<'static, T>>);
+pub(crate) struct RunToCompletion<T: Send + 'static>(Option<BoxFuture<'static, T>>);
 
-impl<T: Send + 'static> ToItsEnd<T> {
+impl<T: Send + 'static> RunToCompletion<T> {
     pub(crate) fn new(work: impl Future<Output = T> + Send + 'static) -> Self {
         Self(Some(work.boxed()))
     }
 }
 
-impl<T: Send + 'static> Future for ToItsEnd<T> {
+impl<T: Send + 'static> Future for RunToCompletion<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
@@ -34,7 +34,7 @@ impl<T: Send + 'static> Future for ToItsEnd<T> {
     }
 }
 
-impl<T: Send + 'static> Drop for ToItsEnd<T> {
+impl<T: Send + 'static> Drop for RunToCompletion<T> {
     fn drop(&mut self) {
         // If there is no runtime, the process or the store is shutting down.
         if let (Some(rest), Ok(runtime)) = (self.0.take(), Handle::try_current()) {

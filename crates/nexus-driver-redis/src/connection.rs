@@ -11,21 +11,21 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::error::{RedisStats, Tally, Trouble};
+use crate::error::{CallCounters, FailureKind, RedisStats};
 
 /// After a timeout, further calls fail immediately for this long.
-const REST: Duration = Duration::from_secs(1);
+const BACKOFF_AFTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between reconnections while the URL still leads to a replica.
 const SEEK_PRIMARY_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(nexus_macros::SendSync)]
-pub(crate) struct Link {
+pub(crate) struct Connection {
     client: Client,
     deadline: Duration,
     rests_until: Mutex<Option<Instant>>,
     sought_primary: Mutex<Option<Instant>>,
     failures: Mutex<Failures>,
-    tally: Tally,
+    counters: CallCounters,
 }
 
 /// The most recent connection error. The client reports these errors only to subscribers; see
@@ -47,7 +47,7 @@ impl Failures {
     }
 }
 
-impl Link {
+impl Connection {
     /// Starts connecting in the background, and retries indefinitely.
     pub(crate) fn new(client: Client, deadline: Duration) -> Self {
         let failures = Mutex::new(Failures {
@@ -61,16 +61,16 @@ impl Link {
             rests_until: Mutex::default(),
             sought_primary: Mutex::default(),
             failures,
-            tally: Tally::default(),
+            counters: CallCounters::default(),
         }
     }
 
     /// Waits up to one second for the first connection.
-    pub(crate) async fn settle(&self) {
+    pub(crate) async fn wait_for_first_connection(&self) {
         const SETTLES_IN: Duration = Duration::from_secs(1);
         let connected = timeout(SETTLES_IN, self.client.wait_for_connect()).await;
         if !matches!(connected, Ok(Ok(()))) && !self.client.is_connected() {
-            self.tell_unconnected();
+            self.report_disconnected();
         }
     }
 
@@ -80,44 +80,44 @@ impl Link {
         F: Future<Output = Result<T, Error>>,
     {
         if !self.client.is_connected() {
-            self.tell_unconnected();
+            self.report_disconnected();
             return None;
         }
         let rests = { *self.rests_until.lock() }.is_some_and(|until| Instant::now() < until);
         if rests {
-            self.tally.trouble(Trouble::Away, None);
+            self.counters.trouble(FailureKind::Unreachable, None);
             return None;
         }
         let end = Instant::now() + self.deadline;
         match timeout_at(end, call(self.client.clone())).await {
             Ok(Ok(answer)) => {
-                self.tally.answered();
+                self.counters.answered();
                 return Some(answer);
             }
             Ok(Err(error)) => {
-                let trouble = Trouble::of(&error);
-                self.tally.trouble(trouble, Some(&error));
-                if trouble == Trouble::Replica && self.takes_turn_to_seek_primary() {
+                let trouble = FailureKind::of(&error);
+                self.counters.trouble(trouble, Some(&error));
+                if trouble == FailureKind::Replica && self.takes_turn_to_seek_primary() {
                     // After a failover, the URL leads to another server. fred's router continues to
                     // connect even if this wait times out; see its `process_reconnect`.
                     let _ = timeout_at(end, self.client.force_reconnection()).await;
                 }
             }
             Err(_) => {
-                *self.rests_until.lock() = Some(Instant::now() + REST);
-                self.tally.trouble(Trouble::Slow, None);
+                *self.rests_until.lock() = Some(Instant::now() + BACKOFF_AFTER_TIMEOUT);
+                self.counters.trouble(FailureKind::Slow, None);
             }
         }
         None
     }
 
-    fn tell_unconnected(&self) {
+    fn report_disconnected(&self) {
         let cause = self.failures.lock().last();
-        let trouble = match cause.as_ref().map(Trouble::of) {
-            Some(Trouble::Denied) => Trouble::Denied,
-            _ => Trouble::Away,
+        let trouble = match cause.as_ref().map(FailureKind::of) {
+            Some(FailureKind::Denied) => FailureKind::Denied,
+            _ => FailureKind::Unreachable,
         };
-        self.tally.trouble(trouble, cause.as_ref());
+        self.counters.trouble(trouble, cause.as_ref());
     }
 
     fn takes_turn_to_seek_primary(&self) -> bool {
@@ -130,7 +130,7 @@ impl Link {
     }
 
     pub(crate) fn stats(&self) -> RedisStats {
-        self.tally.stats(self.client.is_connected())
+        self.counters.stats(self.client.is_connected())
     }
 
     pub(crate) async fn close(&self) {

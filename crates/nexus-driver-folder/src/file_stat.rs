@@ -24,10 +24,10 @@ const TICK_NANOS_MAX: i64 = 10_000_000;
 /// within one tick are therefore indistinguishable if they leave the same size. git has the same
 /// problem: it calls such a file "racy" and compares its content again (see its
 /// Documentation/technical/racy-git). This driver pairs content with an etag only after the tick of
-/// the last write has ended ([`Facts::settled`]), so every later write has a later time. Writes
+/// the last write has ended ([`FileStat::settled`]), so every later write has a later time. Writes
 /// through a shared memory map are detected when the kernel writes them back, or at `msync`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct FileStat {
     inode: u64,
     pub(crate) size: u64,
     /// The modification time. Both it and `changed` are in nanoseconds.
@@ -38,17 +38,17 @@ pub(crate) struct Facts {
 }
 
 /// The kind of entry that a name refers to.
-pub(crate) enum Seen {
+pub(crate) enum EntryKind {
     Nothing,
     Folder,
-    File(Facts),
+    File(FileStat),
 }
 
-impl Seen {
+impl EntryKind {
     /// Classifies a `stat` result. Fails for anything other than a regular file or a folder.
     pub(crate) fn of(stat: &Stat) -> Result<Self> {
         Ok(match FileType::from_raw_mode(stat.st_mode) {
-            FileType::RegularFile => Self::File(Facts::of(stat)),
+            FileType::RegularFile => Self::File(FileStat::of(stat)),
             FileType::Directory => Self::Folder,
             FileType::Symlink => return Err(failed(rustix::io::Errno::LOOP)),
             _ => {
@@ -59,7 +59,7 @@ impl Seen {
         })
     }
 
-    pub(crate) fn file(self) -> Option<Facts> {
+    pub(crate) fn file(self) -> Option<FileStat> {
         match self {
             Self::File(facts) => Some(facts),
             Self::Nothing | Self::Folder => None,
@@ -67,7 +67,7 @@ impl Seen {
     }
 }
 
-impl Facts {
+impl FileStat {
     fn of(stat: &Stat) -> Self {
         Self {
             inode: stat.st_ino,
@@ -81,7 +81,9 @@ impl Facts {
     /// Returns the metadata of an open file.
     pub(crate) fn of_open(file: impl AsFd) -> Result<Self> {
         let stat = rustix::fs::fstat(file).map_err(failed)?;
-        Seen::of(&stat)?.file().ok_or_else(crate::error::missing)
+        EntryKind::of(&stat)?
+            .file()
+            .ok_or_else(crate::error::missing)
     }
 
     pub(crate) fn object(&self, key: &str) -> ExternalObject {
@@ -131,8 +133,8 @@ impl Facts {
 }
 
 /// Returns whether `condition` fails for the current file, or for its absence.
-pub(crate) fn refuses(condition: &Condition, there: Option<&Facts>) -> bool {
-    !condition.holds(there.map(Facts::etag).as_deref())
+pub(crate) fn refuses(condition: &Condition, there: Option<&FileStat>) -> bool {
+    !condition.holds(there.map(FileStat::etag).as_deref())
 }
 
 fn nanos(seconds: i64, nanos: impl TryInto<i64>) -> i64 {

@@ -16,7 +16,7 @@ const BLOB_BYTES: u64 = 512;
 /// The initial capacity of the cache's table, which grows as needed.
 const BLOBS_EXPECTED: usize = 10_000;
 
-pub(crate) struct Nearby(Cache<ObjectKey, Stored, Sizes, DefaultHashBuilder, Evicted>);
+pub(crate) struct LocalCache(Cache<ObjectKey, Stored, Sizes, DefaultHashBuilder, Evicted>);
 
 #[derive(Clone)]
 struct Sizes;
@@ -43,7 +43,7 @@ impl Lifecycle<ObjectKey, Stored> for Evicted {
     }
 }
 
-impl Nearby {
+impl LocalCache {
     pub(crate) fn new(bytes_max: u64) -> Self {
         Self(Cache::with(
             BLOBS_EXPECTED,
@@ -75,12 +75,12 @@ impl Nearby {
 /// A barrier that makes earlier removals from the local cache durable before the index is flushed.
 /// Otherwise a crash could restore an obsolete content after the index has dropped the newer
 /// content that superseded it.
-pub(crate) struct Removals {
+pub(crate) struct RemovalBarrier {
     near: Arc<dyn ObjectStore>,
     waiting: AtomicBool,
 }
 
-impl Removals {
+impl RemovalBarrier {
     pub(crate) fn new(near: Arc<dyn ObjectStore>) -> Self {
         Self {
             near,
@@ -95,7 +95,7 @@ impl Removals {
 }
 
 #[async_trait]
-impl FlushBarrier for Removals {
+impl FlushBarrier for RemovalBarrier {
     fn is_clean(&self) -> bool {
         !self.waiting.load(Ordering::Acquire)
     }
