@@ -1,8 +1,8 @@
-//! A manual page made of a program's own help, so that the two cannot differ.
+//! Generates a manual page from a program's own help, so that the two cannot differ.
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::shell::output;
 
@@ -13,11 +13,17 @@ pub(super) fn page(program: &Path, name: &str, version: &str) -> Result<String> 
         ".TH {} 1 \"\" \"Nexus {version}\"\n.SH NAME\n{name} \\- {about}\n",
         name.to_uppercase()
     );
-    page.push_str(&format!(
-        ".SH DESCRIPTION\n.nf\n{}\n.fi\n.SH COMMANDS\n",
-        escaped(&help)
-    ));
-    let mut ahead: Vec<Vec<String>> = commands(&help).rev().map(|command| vec![command]).collect();
+    page.push_str(&section("DESCRIPTION", &help));
+    let mut top: Vec<String> = commands(&help).collect();
+    // `nexus --help` is only an overview. Its commands and its global options are help topics.
+    if top.is_empty() {
+        let options = output(program, ["help", "options"])?;
+        page.push_str(&section("OPTIONS", &options));
+        top = grouped_commands(&output(program, ["help", "all"])?);
+    }
+    ensure!(!top.is_empty(), "the help of {name} lists no commands");
+    page.push_str(".SH COMMANDS\n");
+    let mut ahead: Vec<Vec<String>> = top.into_iter().rev().map(|command| vec![command]).collect();
     while let Some(words) = ahead.pop() {
         let help = output(program, words.iter().map(String::as_str).chain(["--help"]))?;
         let title = escaped(&words.join(" "));
@@ -34,7 +40,21 @@ pub(super) fn page(program: &Path, name: &str, version: &str) -> Result<String> 
     Ok(page)
 }
 
-/// Those that a help lists.
+/// Formats a section of the page whose text is shown verbatim.
+fn section(heading: &str, text: &str) -> String {
+    format!(".SH {heading}\n.nf\n{}\n.fi\n", escaped(text))
+}
+
+/// Returns the command names in the output of `nexus help all`, where each is on an indented line.
+fn grouped_commands(all: &str) -> Vec<String> {
+    all.lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Returns the names in the `Commands:` or `Actions:` section of a help text.
 fn commands(help: &str) -> impl DoubleEndedIterator<Item = String> {
     let list = help.split("\n\n").find_map(|part| {
         part.strip_prefix("Commands:\n")
@@ -49,7 +69,7 @@ fn commands(help: &str) -> impl DoubleEndedIterator<Item = String> {
         .map(str::to_owned)
 }
 
-/// They stand once, at the top.
+/// Removes the global options from a command's help, because the page lists them once at the top.
 fn without_global_options(help: &str) -> String {
     let mut is_global = false;
     let lines = help.lines().filter(|line| {
@@ -61,7 +81,7 @@ fn without_global_options(help: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Text that roff shows as it is.
+/// Escapes text so that roff shows it verbatim.
 fn escaped(text: &str) -> String {
     let line = |line: &str| {
         let line = line
@@ -81,4 +101,25 @@ fn escaped(text: &str) -> String {
         .map(line)
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_found_under_every_heading_of_help_all() {
+        let all = "Getting started:\n  run     Run a command\n  status  Show the node\n\n\
+                   Searching:\n  find-duplicates  Find files\n\n\
+                   Run `nexus help COMMAND` to see the options of a command, with examples.\n";
+        assert_eq!(grouped_commands(all), ["run", "status", "find-duplicates"]);
+        assert_eq!(commands(all).count(), 0);
+    }
+
+    #[test]
+    fn subcommands_are_found_in_the_help_of_a_command() {
+        let help = "Usage: nexus keys <COMMAND>\n\n\
+                    Commands:\n  create  Create a key\n          and print it\n  help    Print help";
+        assert_eq!(commands(help).collect::<Vec<_>>(), ["create"]);
+    }
 }
