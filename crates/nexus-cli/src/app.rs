@@ -1,4 +1,4 @@
-//! One run of the command.
+//! The state of one invocation of `nexus`: its connection to the node, its API key and its output.
 
 use std::path::Path;
 
@@ -14,21 +14,21 @@ use crate::profile::Profile;
 use crate::report::{self, Voice};
 use crate::{known_nodes, points};
 
-/// What a command works with.
+/// The context that every command runs in.
 pub struct App {
     connection: Connection,
     extras: Extras,
     client: Option<Client>,
-    /// Where results go.
+    /// The destination of the command's results.
     pub(crate) out: Output,
-    /// When the command was started.
+    /// The time at which the command was started.
     pub(crate) now: Timestamp,
-    /// How the command ends if it has no error.
+    /// The exit status to use if the command returns no error.
     pub(crate) exit: Exit,
 }
 
 impl App {
-    /// A run that has not begun.
+    /// Creates the context. It does not connect to the node until a command needs the connection.
     #[must_use]
     pub fn new(connection: Connection, out: Output, now: Timestamp) -> Self {
         Self {
@@ -41,13 +41,13 @@ impl App {
         }
     }
 
-    /// The same, with what else was typed.
+    /// Adds the options that are not part of [`Connection`].
     #[must_use]
     pub fn with(self, extras: Extras) -> Self {
         Self { extras, ..self }
     }
 
-    /// The connection to the node, made at its first use.
+    /// Returns the client for the node, connecting on first use.
     pub(crate) async fn client(&mut self) -> Result<Client> {
         if let Some(client) = &self.client {
             return Ok(client.clone());
@@ -61,8 +61,8 @@ impl App {
         Ok(self.client.insert(client).clone())
     }
 
-    /// A connection whose calls all have this request id, and belong to this run unless another
-    /// is named.
+    /// Connects a client whose calls all carry `request_id`. The calls belong to the session `run`,
+    /// unless the user has named another session.
     pub(crate) async fn client_named(&self, request_id: &str, run: Option<&str>) -> Result<Client> {
         let session = self.connection.session.clone();
         let session = session.or_else(|| run.map(str::to_owned));
@@ -70,7 +70,7 @@ impl App {
             .await
     }
 
-    /// A connection to one of the nodes that the URL names.
+    /// Connects a client to `url`, which may be one of several nodes that `--url` lists.
     pub(crate) async fn client_at(&self, url: &str) -> Result<Client> {
         self.connect(url, None, None).await
     }
@@ -100,7 +100,7 @@ impl App {
         Ok(client)
     }
 
-    /// Which certificate the node must show, if it has TLS.
+    /// Returns the rule for verifying the node's TLS certificate.
     pub(crate) async fn trust(&self) -> Result<Trust> {
         match self.extras.fingerprint {
             Some(given) => Ok(Trust::Pinned(given)),
@@ -108,12 +108,13 @@ impl App {
         }
     }
 
-    /// For a command whose `--as` means something else.
+    /// Ignores the global `--as`, for a command that gives that option another meaning.
     pub(crate) fn act_for_nobody(&mut self) {
         self.connection.on_behalf_of = None;
     }
 
-    /// A moment to come: a time, or a while from now by the clock of the node, which ends things.
+    /// Parses a future time. A duration is added to the node's clock rather than the local clock,
+    /// because the node enforces expiry.
     pub(crate) async fn moment(&mut self, when: &str) -> Result<Timestamp> {
         let now = match points::length(when) {
             Ok(_) => self.client().await?.whoami().await?.now,
@@ -122,7 +123,7 @@ impl App {
         points::moment(when, now.unwrap_or(self.now))
     }
 
-    /// The same for an option that may be left out.
+    /// Like [`Self::moment`], for an optional argument.
     pub(crate) async fn optional_moment(
         &mut self,
         when: Option<&str>,
@@ -143,17 +144,18 @@ impl App {
         session.filter(|name| !name.is_empty())
     }
 
-    /// For whom the command acts.
+    /// The principal that the command acts on behalf of.
     pub(crate) fn on_behalf_of(&self) -> Option<&str> {
         self.connection.on_behalf_of.as_deref()
     }
 
-    /// The leases that the command's changes stand on.
+    /// The leases that must still be held when the command's changes are committed.
     pub(crate) fn fences(&self) -> &[Fence] {
         &self.connection.fences
     }
 
-    /// Who calls, as headers of an HTTP request that belongs to this run unless another is named.
+    /// Returns the HTTP headers that identify the caller. The request belongs to the session `run`,
+    /// unless the user has named another session.
     pub(crate) fn headers(&self, run: &str) -> Result<HeaderMap> {
         let key = self.api_key()?.map(|key| format!("Bearer {key}"));
         let run = self.connection.session.as_deref().unwrap_or(run);
@@ -168,8 +170,11 @@ impl App {
         ] {
             let Some(value) = value else { continue };
             let value = value.parse().map_err(|_| {
-                Error::invalid("only printable ASCII can be sent here; was it copied whole?")
-                    .with("header", name)
+                Error::invalid(
+                    "an HTTP header can contain only printable ASCII; check that the value \
+                     was copied correctly",
+                )
+                .with("header", name)
             })?;
             headers.insert(name, value);
         }
@@ -181,10 +186,10 @@ impl App {
         Ok(headers)
     }
 
-    /// The key that was given, that the file given holds, or that the profile has for this node.
+    /// Returns the API key from `--key`, from the key file, or from the profile, in that order.
     pub(crate) fn api_key(&self) -> Result<Option<String>> {
         if self.extras.url_of_profile {
-            // A key is not to go to the usual node because the profile could not be read.
+            // If the profile is unreadable, fail rather than send the key to the default URL.
             Profile::load()?;
         }
         match (&self.connection.key, &self.connection.key_file) {
@@ -197,7 +202,7 @@ impl App {
         }
     }
 
-    /// Where that is from, in words.
+    /// Describes where the API key came from.
     pub(crate) fn key_source(&self) -> &'static str {
         match (&self.connection.key, &self.connection.key_file) {
             (Some(_), _) => "--key or NEXUS_API_KEY",

@@ -1,7 +1,7 @@
-//! An exported tree as one stream that proves it is whole.
+//! The self-verifying archive format that `nexus export` writes and `nexus import` reads.
 //!
-//! The stream is a POSIX tar, so that any tar can list and unpack it, with what a tar
-//! lacks carried in PAX records:
+//! An archive is a POSIX tar stream, so any tar program can list and unpack it. PAX records carry
+//! the information that plain tar lacks. The stream consists of:
 //!
 //! 1. A global header with `NEXUS.archive=1`.
 //! 2. Every entry, a directory before what is in it and names in byte order, each once. An
@@ -12,11 +12,11 @@
 //!    of every byte before it.
 //! 4. Two blocks of zeros.
 //!
-//! A reader hands out an entry only after its path passed the rules, the last bytes of a
-//! content only if they hash to its etag, and the end only if the total is right. Whoever
-//! must not act on a damaged archive calls [`verify`] first. The order of entries lets both
-//! sides detect a repeated name, or an entry outside its directory, without remembering
-//! names; nothing here grows with the archive.
+//! The reader returns an entry only after validating its path. It reports the end of a file's
+//! content only if the content matches the etag, and the end of the archive only if the total hash
+//! matches. A caller that must not act on a damaged archive calls [`verify`] first. Because entries
+//! are sorted, the reader and the writer can detect a repeated name, or an entry outside its
+//! directory, without remembering earlier names. Their memory use does not grow with the archive.
 
 use nexus_client::{Error, Result, Timestamp};
 
@@ -32,12 +32,12 @@ pub(crate) use order::check_path;
 pub use reader::{Reader, verify};
 pub use writer::Writer;
 
-/// One name in an archive.
+/// One file, directory or link in an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Relative to the top of the tree, `/`-separated; the top directory itself is `.`.
+    /// The `/`-separated path, relative to the top of the tree. The top directory itself is `.`.
     pub path: String,
-    /// What it is.
+    /// The type of the entry.
     pub kind: EntryKind,
     /// Permission bits.
     pub mode: u32,
@@ -45,7 +45,7 @@ pub struct Entry {
     pub uid: u32,
     /// POSIX group.
     pub gid: u32,
-    /// When its content last changed.
+    /// The time at which the content last changed.
     pub modified: Timestamp,
     /// Custom metadata, in the order it was written.
     pub metadata: Vec<(String, Vec<u8>)>,
@@ -53,44 +53,44 @@ pub struct Entry {
     pub tags: Vec<String>,
 }
 
-/// What an entry is.
+/// The type of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryKind {
     /// A directory.
     Directory,
     /// A regular file, whose content follows.
     File {
-        /// Bytes of content.
+        /// The size of the content in bytes.
         size: u64,
         /// The content's hash.
         etag: String,
     },
     /// A symbolic link.
     Symlink {
-        /// What it points to, as it was written.
+        /// The link's target, stored verbatim.
         target: String,
     },
-    /// Another name of an earlier file.
+    /// A hard link to a file that appears earlier in the archive.
     HardLink {
         /// That file's path in the archive.
         target: String,
     },
 }
 
-/// What a whole archive holds.
+/// The totals of a complete archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Total {
-    /// Entries of all kinds.
+    /// The number of entries of all types.
     pub entries: u64,
-    /// Bytes of content.
+    /// The total size of the file contents in bytes.
     pub bytes: u64,
-    /// BLAKE3 of the archive up to its trailer, in hex.
+    /// The BLAKE3 hash of the archive up to its trailer, in hexadecimal.
     pub hash: String,
 }
 
 /// Bytes in a tar block.
 const BLOCK: usize = 512;
-/// Most bytes of PAX records before one entry: bounds what a reader holds in memory.
+/// The maximum size of the PAX records of one entry. It bounds the reader's memory use.
 const RECORDS_BYTES_MAX: usize = 4 << 20;
 /// The only version of the format so far.
 const VERSION: &str = "1";
@@ -103,7 +103,7 @@ const RECORD_BYTES: &str = "NEXUS.bytes";
 const RECORD_TOTAL: &str = "NEXUS.total";
 const RECORD_METADATA: &str = "SCHILY.xattr.user.";
 
-/// How many zero bytes fill the last block of `size` bytes.
+/// Returns the number of zero bytes that pad `size` bytes to a whole number of blocks.
 fn padding(size: u64) -> usize {
     let rest = usize::try_from(size % BLOCK as u64).expect("less than a block");
     (BLOCK - rest) % BLOCK
@@ -123,7 +123,7 @@ struct OpenFile {
 }
 
 impl OpenFile {
-    /// None for an entry that is not a file.
+    /// Returns `None` for an entry that is not a file.
     fn of(entry: &Entry) -> Result<Option<Self>> {
         let EntryKind::File { size, etag } = &entry.kind else {
             return Ok(None);

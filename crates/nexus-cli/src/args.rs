@@ -1,4 +1,4 @@
-//! What can be typed.
+//! The top level of the command line: the global options and the list of commands.
 
 use clap::{Parser, Subcommand};
 use nexus_client::Result;
@@ -23,20 +23,20 @@ use crate::connection::Connection;
     max_term_width = 100
 )]
 pub struct Cli {
-    /// Which node, and as whom.
+    /// The node to connect to, and the caller's identity.
     #[command(flatten)]
     pub connection: Connection,
-    /// Print JSON: one document, or one a line where there are many
+    /// Print JSON: one document, or one document per line if there are several results
     #[arg(long, global = true, help_heading = "Global options")]
     pub json: bool,
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
 macro_rules! commands {
     ($($(#[$about:meta])+ $name:ident($arguments:ty),)*) => {
-        /// Everything the command can do.
+        /// A top-level command with its arguments.
         #[derive(Debug, Subcommand)]
         pub enum Command {
             $($(#[$about])+ $name($arguments),)*

@@ -1,4 +1,4 @@
-//! The commands, one file for each group.
+//! The implementations of the commands. Each module holds one command or a few related commands.
 
 pub(crate) mod agents;
 pub(crate) mod archive;

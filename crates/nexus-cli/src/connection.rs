@@ -1,4 +1,4 @@
-//! Which node a command talks to, and as whom.
+//! The global options that select the node and identify the caller.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,11 +7,11 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use nexus_client::{Fence, Fingerprint};
 
-/// Which node to talk to, and as whom.
+/// The node to connect to, and the caller's identity.
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Global options")]
 pub struct Connection {
-    /// The node
+    /// The URL of the node
     #[arg(
         long,
         global = true,
@@ -25,14 +25,14 @@ pub struct Connection {
     /// A file that holds the API key
     #[arg(long, global = true, env = "NEXUS_KEY_FILE", value_name = "FILE")]
     pub key_file: Option<PathBuf>,
-    /// Names the run that these operations belong to, in the log; before the command
+    /// Record the operations under this session name in the log; must come before the command
     #[arg(long, env = "NEXUS_SESSION", value_name = "NAME")]
     pub session: Option<String>,
-    /// Names this request, in the log; before the command
+    /// Record this request id in the log; must come before the command
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,
-    /// Act for a principal, user:ID or agent:ID, in the log; only with an administrator's key,
-    /// which it gives no other rights
+    /// Record in the log that you act on behalf of this principal, user:ID or agent:ID; needs an
+    /// admin key, and does not change your rights
     #[arg(
         long = "as",
         global = true,
@@ -40,8 +40,8 @@ pub struct Connection {
         value_parser = NonEmptyStringValueParser::new()
     )]
     pub on_behalf_of: Option<String>,
-    /// Change files only while a lease is held: its token and what it is on, like '4711 ino:42';
-    /// may be given several times (in NEXUS_FENCE, one a line)
+    /// Change files only while this lease is held: its token and its resource, such as '4711
+    /// ino:42'; may be given more than once (in NEXUS_FENCE, one per line)
     #[arg(
         long = "fence",
         global = true,
@@ -52,17 +52,18 @@ pub struct Connection {
     pub fences: Vec<Fence>,
 }
 
-/// What was typed beside a [`Connection`], for [`App::with`](crate::App::with).
+/// The options that are not part of [`Connection`]. Pass them to [`App::with`](crate::App::with).
 #[derive(Debug, Default)]
 pub struct Extras {
     pub(crate) fingerprint: Option<Fingerprint>,
-    /// Whether the user's profile stands in for a key that is not given, and for the URL.
+    /// Whether the user's profile supplies the key if none is given, and whether it supplies the
+    /// URL.
     pub(crate) key_of_profile: bool,
     pub(crate) url_of_profile: bool,
 }
 
 impl fmt::Debug for Connection {
-    /// Without the key, which is a secret.
+    /// Omits the API key, which is a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Connection")
             .field("url", &self.url)

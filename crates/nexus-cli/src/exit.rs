@@ -1,32 +1,32 @@
-//! What the command's exit status says.
+//! The exit statuses of the `nexus` command, and how error kinds map to them.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
 
 use nexus_client::Kind;
 
-/// How a command ended.
+/// The exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
+    /// The command succeeded.
     Ok,
-    /// Not done, for a reason without its own number; `grep`: nothing matched.
+    /// The command failed for a reason that has no status of its own, or a search found nothing.
     Failure,
-    /// The command was not understood, or asks for what there is not.
+    /// The command line or an argument is invalid, or the operation is not supported.
     Usage,
-    /// What it names does not exist.
+    /// A file or another named object does not exist.
     NotFound,
-    /// Things are not as the command needs them: a stale etag, a name taken, a directory not empty.
+    /// There is a conflict, such as a stale etag, a name in use or a directory that is not empty.
     Conflict,
-    /// No valid key, or not allowed with it.
+    /// The API key is missing or invalid, or it does not allow the operation.
     Denied,
-    /// A limit was reached: a size, a count, a full disk.
+    /// A limit on a size or a count was reached, or the disk is full.
     Limit,
-    /// The node cannot be reached, or failed.
+    /// The node is unreachable or unavailable.
     Unavailable,
-    /// Data is not what was written.
+    /// Stored data is corrupt.
     Corrupt,
-    /// As the command that it ran.
+    /// The exit status of a program that the command ran.
     Of(u8),
 }
 
@@ -64,7 +64,8 @@ impl From<Kind> for Exit {
 }
 
 impl From<ExitStatus> for Exit {
-    /// As shells have it: the command's own status, or 128 and the signal that ended it.
+    /// Follows the convention of shells: the program's exit code, or 128 plus the number of the
+    /// signal that terminated it.
     fn from(status: ExitStatus) -> Self {
         let code = status.code().or_else(|| Some(128 + status.signal()?));
         let code = code.and_then(|code| u8::try_from(code).ok());

@@ -1,4 +1,4 @@
-//! Numbers, times and attributes as people read them.
+//! Formats sizes, counts, permissions and untrusted text for display.
 
 pub(crate) use nexus_api::time::format_rfc3339 as rfc3339;
 use nexus_client::{FileKind, Stat};
@@ -6,7 +6,7 @@ use nexus_client::{FileKind, Stat};
 use crate::style::Style;
 use crate::terminal::is_unsafe;
 
-/// `12 B`, `3.4 KiB`, `120 MiB`: three digits at most.
+/// Formats a size with a binary unit, such as `12 B`, `3.4 KiB` or `120 MiB`.
 pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     if bytes < 1024 {
@@ -22,7 +22,7 @@ pub(crate) fn size(bytes: u64) -> String {
     format!("{value:.digits$} {}", UNITS[unit])
 }
 
-/// `1 file`, `2 files`.
+/// Formats a number with its noun in the singular or plural: `1 file`, `2 files`.
 pub(crate) fn count(number: u64, noun: &str) -> String {
     let ending = match (number, noun.ends_with('y')) {
         (1, _) => return format!("1 {noun}"),
@@ -33,7 +33,7 @@ pub(crate) fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{ending}")
 }
 
-/// `drwxr-xr-x`.
+/// Formats a file's type and permissions as `ls -l` does: `drwxr-xr-x`.
 pub(crate) fn mode(kind: FileKind, mode: u32) -> String {
     let mut text = String::with_capacity(10);
     text.push(match kind {
@@ -67,7 +67,7 @@ pub(crate) fn long(stat: &Stat, style: Style) -> String {
     )
 }
 
-/// Text from users that has to stay on one line: control characters made visible, line ends too.
+/// Escapes control characters other than tabs, so that untrusted text stays on one line.
 pub(crate) fn printable(text: &str) -> String {
     let harmless = |c: char| !c.is_control() || c == '\t';
     if text.chars().all(harmless) {
@@ -84,7 +84,7 @@ pub(crate) fn printable(text: &str) -> String {
         .collect()
 }
 
-/// Each [`printable`], on a line of its own.
+/// Applies [`printable`] to each item, and joins the results with newlines.
 pub(crate) fn printable_lines(lines: impl IntoIterator<Item: AsRef<str>>) -> String {
     lines
         .into_iter()
@@ -93,7 +93,7 @@ pub(crate) fn printable_lines(lines: impl IntoIterator<Item: AsRef<str>>) -> Str
         .join("\n")
 }
 
-/// Text as a shell takes it for one word, to be copied.
+/// Quotes text as one shell word, for a command that the user can copy.
 pub(crate) fn shell_word(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+@%:,=".contains(c);
     if !text.is_empty() && text.chars().all(is_plain) {

@@ -1,4 +1,5 @@
-//! From the words that were typed to a command, with the options that [`Cli`] has no fields for.
+//! Builds the complete argument parser and parses the command line, including the options that
+//! [`Cli`] has no fields for.
 
 use std::ffi::OsString;
 
@@ -23,7 +24,7 @@ const WITH_VERBOSE: [&str; 11] = [
 ];
 
 impl Cli {
-    /// Reads what was typed, or ends the process with why it cannot.
+    /// Parses the command line. Exits the process after printing help or a usage error.
     #[must_use]
     pub fn parse_whole(mut words: Vec<OsString>) -> (Self, Extras) {
         let mut command = command();
@@ -39,7 +40,7 @@ impl Cli {
             key_of_profile: true,
             url_of_profile: matches.value_source("url") == Some(ValueSource::DefaultValue),
         };
-        // What is wrong with a profile is said by the commands that need a node.
+        // Ignore an invalid profile here. The commands that need a node report it.
         if extras.url_of_profile
             && let Ok(Some(profile)) = Profile::load()
         {
@@ -64,7 +65,8 @@ pub(crate) fn command() -> Command {
             given.map(str::parse::<Fingerprint>).transpose()
         })
         .help(
-            "The certificate that an https:// node must show, as it printed it; it is remembered",
+            "The certificate fingerprint that an https:// node must present, as the node \
+             printed it; it is saved for later commands",
         );
     let global = [zones::flag(), fingerprint].map(|flag| flag.global(true).help_heading(GLOBAL));
     let switch = |id: &'static str, long: &'static str, short: char| {
@@ -72,9 +74,9 @@ pub(crate) fn command() -> Command {
         flag.action(ArgAction::SetTrue).help_heading(GLOBAL)
     };
     let quiet = switch(QUIET, "quiet", 'q')
-        .help("Print no notes, no progress, and nothing of a change that has worked");
+        .help("Do not print notes, progress or confirmations of successful changes");
     let verbose = switch(VERBOSE, "verbose", 'v')
-        .help("Tell of every change, and which node and key are used");
+        .help("Print every change, and the node and key source in use");
     let command = with_switch(Cli::command().args(global), &quiet)
         .arg(&verbose)
         .mut_subcommands(synonyms::add)

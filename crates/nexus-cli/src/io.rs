@@ -1,4 +1,4 @@
-//! What the local disk, a pipe or a terminal said.
+//! Reads local files and standard input, and converts local I/O errors to Nexus errors.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -9,10 +9,10 @@ use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::ReaderStream;
 
-/// What means standard input or output in place of a file; `./-` is the file of that name.
+/// The file name that means standard input or output. A file with this name is written `./-`.
 pub(crate) const STANDARD: &str = "-";
 
-/// Bytes of standard input taken at once.
+/// The number of bytes that are read from standard input at a time.
 const PIECE: usize = 256 * 1024;
 
 pub(crate) fn is_standard(file: &Path) -> bool {
@@ -26,7 +26,7 @@ pub(crate) fn standard_input() -> ByteStream {
         .boxed()
 }
 
-/// Reads to the end of the input, or until it has so many bytes.
+/// Reads until the end of the input, or until `bytes_max` bytes have been read.
 pub(crate) async fn read_at_most(
     input: impl AsyncRead + Unpin,
     bytes_max: u64,
@@ -36,7 +36,8 @@ pub(crate) async fn read_at_most(
     Ok(bytes)
 }
 
-/// A short text from a file or standard input: in UTF-8, or in UTF-16 as Windows saves it.
+/// Reads less than 1 MiB of text from a file or standard input. The text may be UTF-8, or UTF-16 as
+/// Windows saves it.
 pub(crate) async fn read_text(file: &Path) -> Result<String> {
     const BYTES_MAX: u64 = 1 << 20;
     let failed = |why| io_error("could not read the text", &why).with("file", file.display());
@@ -47,18 +48,18 @@ pub(crate) async fn read_text(file: &Path) -> Result<String> {
     let bytes = read.map_err(failed)?;
     if bytes.len() as u64 == BYTES_MAX {
         return Err(
-            Error::limit("the text has a megabyte or more; is it the right file?")
+            Error::limit("the text is 1 MiB or larger; check that this is the right file")
                 .with("file", file.display()),
         );
     }
     nexus_text::decode(&bytes).ok_or_else(|| {
-        Error::invalid("the text is in a code page, or no text; save it as UTF-8")
+        Error::invalid("the file is binary or uses a legacy code page; save it as UTF-8")
             .with("file", file.display())
     })
 }
 
-/// The error for a failed read or write outside of the node. A closed pipe keeps its cause,
-/// so that [`is_broken_pipe`] finds it.
+/// Converts a local I/O error. The I/O error's kind is kept as the source, so that
+/// [`is_broken_pipe`] can recognise a closed pipe.
 pub(crate) fn io_error(what: &'static str, error: &std::io::Error) -> Error {
     let kind = match error.kind() {
         ErrorKind::NotFound => Kind::NotFound,
@@ -76,7 +77,7 @@ pub(crate) fn io_error(what: &'static str, error: &std::io::Error) -> Error {
         .because(std::io::Error::from(error.kind()))
 }
 
-/// Whether the error means that whoever read our output has had enough.
+/// Returns whether the error means that the reader of the output has closed the pipe.
 pub(crate) fn is_broken_pipe(error: &Error) -> bool {
     let source = std::error::Error::source(error);
     let io = source.and_then(|source| source.downcast_ref::<std::io::Error>());

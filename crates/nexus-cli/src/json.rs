@@ -1,4 +1,4 @@
-//! The shapes of `--json`: those of the REST interface.
+//! Builds the output of `--json`, which uses the same objects as the REST API.
 //!
 //! Times are RFC 3339. A field `NAME` that was released with times in another format keeps that
 //! format, and the field `NAME_rfc3339` beside it holds the same times as RFC 3339.
@@ -12,12 +12,12 @@ use serde_json::{Map, Value, json};
 
 use crate::format::rfc3339;
 
-/// A noun of the interface.
+/// Serialises an API type.
 pub(crate) fn of(noun: &impl Serialize) -> Value {
-    serde_json::to_value(noun).expect("a noun is plain data")
+    serde_json::to_value(noun).expect("API types always serialise to JSON")
 }
 
-/// The same, of a path that was asked for.
+/// Serialises an API type and adds the requested `path` to it.
 pub(crate) fn at_path(path: &str, noun: &impl Serialize) -> Value {
     let mut value = of(noun);
     value["path"] = path.into();
@@ -61,7 +61,7 @@ fn sql_time(text: &str) -> Option<Timestamp> {
     parse_rfc3339(&format!("{date}T{time}Z"))
 }
 
-/// An object without its nulls.
+/// Removes the null fields of an object.
 fn present(value: Value) -> Value {
     match value {
         Value::Object(map) => map
@@ -72,7 +72,7 @@ fn present(value: Value) -> Value {
     }
 }
 
-/// One change as the change feed tells it.
+/// Serialises one change as an event of the change feed.
 pub(crate) fn event(record: &Record, change: &Change, zone: &str) -> Value {
     present(json!({
         "type": change.kind.as_str(),
@@ -91,7 +91,7 @@ pub(crate) fn event(record: &Record, change: &Change, zone: &str) -> Value {
     }))
 }
 
-/// Bytes: text where they are, else `{"base64": …}`.
+/// Serialises bytes as a string if they are valid UTF-8, and otherwise as `{"base64": …}`.
 fn bytes(bytes: &[u8]) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) => text.into(),

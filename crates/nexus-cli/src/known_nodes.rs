@@ -1,5 +1,6 @@
-//! What each node with TLS is known by, since it was first met: a line `HOST:PORT FINGERPRINT`, or
-//! `HOST:PORT system` for one that an authority vouched for, and has to ever after.
+//! The `known_nodes` file, which records how each TLS node was verified on first use. A line is
+//! `HOST:PORT FINGERPRINT` for a pinned certificate, or `HOST:PORT system` for a node whose
+//! certificate was signed by a trusted authority and must be so on every later connection.
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use crate::user_files;
 const FILE: &str = "known_nodes";
 const SYSTEM: &str = "system";
 
-/// The node of an `https://` URL, as the file names it. Several go by the first.
+/// Returns the `HOST:PORT` of an `https://` URL. A list of URLs is identified by its first URL.
 pub(crate) fn name(url: &str) -> Option<String> {
     let url = url.split(',').next()?;
     let uri: http::Uri = url.parse().ok().filter(|_| url.starts_with("https://"))?;
@@ -19,7 +20,8 @@ pub(crate) fn name(url: &str) -> Option<String> {
     Some(format!("{}:{port}", uri.host()?.to_ascii_lowercase()))
 }
 
-/// What the node at `url` must show. One that is met for the first time is asked, and remembered.
+/// Returns the rule for verifying the node at `url`. On first use, fetches the node's certificate
+/// and records the result.
 pub(crate) async fn trust(url: &str) -> Result<Trust> {
     let Some(node) = name(url) else {
         return Ok(Trust::System);
@@ -30,16 +32,18 @@ pub(crate) async fn trust(url: &str) -> Result<Trust> {
     let met = Trust::at_first_use(url).await?;
     let stored = store(&node, met);
     if let Trust::Pinned(fingerprint) = met {
-        // Unremembered, every use would be a first one.
+        // Without a stored fingerprint, every connection would trust any certificate.
         stored.map_err(|error| error.with("hint", "or give --fingerprint each time"))?;
         warn(&format!(
-            "{node} is new, and known from now on by the fingerprint {fingerprint}; compare it with the one that the node printed"
+            "first connection to {node}; its certificate fingerprint {fingerprint} has \
+             been saved; compare it with the fingerprint that the node printed"
         ));
     }
     Ok(met)
 }
 
-/// Keeps what was given and has proved right. Where that cannot be, it is given again.
+/// Stores a fingerprint that the user gave and the node matched. Errors are ignored, because the
+/// user can give the fingerprint again.
 pub(crate) fn remember(url: &str, trust: Trust) {
     if let Some(node) = name(url)
         && known(&node).is_ok_and(|known| known != Some(trust))
@@ -48,11 +52,12 @@ pub(crate) fn remember(url: &str, trust: Trust) {
     }
 }
 
-/// What to do about a certificate that was refused.
+/// Returns the hint for a rejected certificate.
 pub(crate) fn advice() -> String {
     let file = user_files::path(FILE).unwrap_or_else(|| FILE.into());
     format!(
-        "once you know the node's fingerprint, give it by --fingerprint or NEXUS_FINGERPRINT, and it is remembered; to meet a node anew, delete its line in {}",
+        "confirm the node's fingerprint, then pass it with --fingerprint or \
+         NEXUS_FINGERPRINT to save it; to treat the node as new, delete its line in {}",
         file.display()
     )
 }

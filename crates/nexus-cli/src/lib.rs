@@ -1,8 +1,8 @@
-//! The parts of the `nexus` command. This crate is internal to Nexus.
+//! The implementation of the `nexus` command. This crate is internal to Nexus.
 //!
-//! [`Cli`] is what was typed, [`run`] does it. A command is an arguments struct with a `run`
-//! method in the file of its group under `commands`; what several share — copying trees,
-//! the archive format, output — lies beside them.
+//! [`Cli`] is the parsed command line, and [`run`] executes it. Each command is a struct of
+//! arguments with a `run` method, in a module under `commands`. Code that several commands share,
+//! such as tree transfers, the archive format and output, is in the other top-level modules.
 
 mod app;
 pub mod archive;

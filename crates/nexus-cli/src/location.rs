@@ -1,4 +1,4 @@
-//! Where a path points: onto the node or onto this computer's disk.
+//! Parses path arguments: paths on the node, paths at an earlier point, and local paths.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -9,10 +9,11 @@ use nexus_client::{At, Client, Error, Kind, Result};
 
 use crate::io::STANDARD;
 
-/// What marks a path on the node.
+/// The prefix that marks a path on the node.
 pub(crate) const MARK: &str = "nx:";
 
-/// A path on the node: absolute; `nx:` before it and the leading `/` or `./` may be left out.
+/// An absolute path on the node. The user may omit the `nx:` prefix and the leading `/`, or write
+/// `./`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemotePath(String);
 
@@ -21,7 +22,7 @@ impl RemotePath {
         &self.0
     }
 
-    /// The last name; none for the root.
+    /// Returns the last component, or `None` for the root.
     pub(crate) fn name(&self) -> Option<&str> {
         self.0.rsplit('/').next().filter(|name| !name.is_empty())
     }
@@ -45,8 +46,8 @@ impl fmt::Display for RemotePath {
     }
 }
 
-/// A path on the node, as it is or, written `path@{point}`, as it was. What is there under the whole
-/// name is meant as it is, once [`settle`](Self::settle) has looked.
+/// A path on the node, optionally with a point in history: `path@{point}`. If a file's name really
+/// ends in `@{...}`, [`settle`](Self::settle) makes the path refer to that file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PastPath {
     pub(crate) path: RemotePath,
@@ -59,7 +60,7 @@ impl PastPath {
         self.path.as_str()
     }
 
-    /// Takes what looks like a point as part of the name, where something of that name is there.
+    /// Treats the `@{...}` suffix as part of the name if a file with that full name exists.
     pub(crate) async fn settle(&mut self, client: &Client, at: At) -> Result<()> {
         if self.point.is_none() {
             return Ok(());
@@ -76,7 +77,7 @@ impl PastPath {
     }
 }
 
-/// Whether an error says that there is no such path, or none for this caller.
+/// Returns whether an error means that the path does not exist, is invalid or is inaccessible.
 fn is_of_the_path(kind: Kind) -> bool {
     matches!(
         kind,
@@ -111,13 +112,13 @@ impl fmt::Display for PastPath {
     }
 }
 
-/// One end of a copy: `nx:/path` on the node, `-` standard input or output, anything else on the
-/// disk.
+/// The source or destination of a copy: `nx:/path` on the node, `-` for standard input or output,
+/// and otherwise a local path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Location {
     Remote {
         path: PastPath,
-        /// Written with a slash at its end: must be a directory.
+        /// Whether the path ends in a slash, and therefore must be a directory.
         directory: bool,
     },
     Local(PathBuf),
@@ -139,7 +140,7 @@ impl FromStr for Location {
     }
 }
 
-/// The answer about a path, or none if the path does not exist.
+/// Converts a `NotFound` error to `None`.
 pub(crate) fn if_found<T>(answer: Result<T>) -> Result<Option<T>> {
     match answer {
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
@@ -147,7 +148,7 @@ pub(crate) fn if_found<T>(answer: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// `name` below the directory `parent`, both on the node; the top itself for an empty name.
+/// Joins two parts of a path on the node. Returns `parent` itself if `name` is empty.
 pub(crate) fn join(parent: &str, name: &str) -> String {
     match name {
         "" => parent.to_owned(),
@@ -155,10 +156,10 @@ pub(crate) fn join(parent: &str, name: &str) -> String {
     }
 }
 
-/// What is left of `path` below `top`, without a leading slash; empty for `top` itself.
+/// Returns `path` relative to `top`, without a leading slash. The result is empty for `top` itself.
 pub(crate) fn below<'a>(path: &'a str, top: &str) -> Result<&'a str> {
     nexus_api::path::below(path, top).ok_or_else(|| {
-        Error::corrupt("the node listed a path outside of the directory asked for")
+        Error::corrupt("the node listed a path outside the requested directory")
             .with("path", path.escape_debug())
     })
 }

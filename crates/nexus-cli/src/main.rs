@@ -1,4 +1,4 @@
-//! The `nexus` command.
+//! The entry point of the `nexus` command.
 
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
@@ -23,7 +23,7 @@ fn main() -> ExitCode {
     );
     let app = App::new(cli.connection, output, SystemClock.now()).with(extras);
     let exit = runtime.block_on(run(cli.command, app));
-    // Reading standard input cannot be cancelled; it must not keep the command from ending.
+    // A read of standard input cannot be cancelled, so do not wait for blocking tasks to finish.
     runtime.shutdown_background();
     exit.into()
 }

@@ -1,11 +1,12 @@
-//! Permission bits as `chmod` takes them: `755`, or `+x`, `u=rw,go-w`.
+//! Parses the mode argument of `nexus chmod`: octal (`755`) or symbolic (`+x`, `u=rw,go-w`).
 
 use std::str::FromStr;
 
 use crate::shared_args;
 
 const ALL: u32 = 0o777;
-/// What `+` and `=` give where nobody is named, as under the usual umask.
+/// The bits that `+` and `=` can set when the clause has no `u`, `g`, `o` or `a`, as with umask
+/// 022.
 const UNNAMED: u32 = 0o755;
 const EXECUTE: u32 = 0o111;
 const SIGNS: [char; 3] = ['+', '-', '='];

@@ -1,4 +1,4 @@
-//! `nexus-node`, for the commands that work on a data folder.
+//! Finds and executes `nexus-node`, for the commands that work directly on a data folder.
 
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use crate::io::io_error;
 
 const NODE: &str = "nexus-node";
 
-/// Beside this program, or on the PATH.
+/// Looks for `nexus-node` beside this program, and then on the `PATH`.
 pub(crate) fn find() -> Option<Command> {
     let beside = std::env::current_exe().ok();
     let beside = beside.and_then(|program| Some(program.parent()?.join(NODE)));
@@ -22,7 +22,7 @@ pub(crate) fn find() -> Option<Command> {
         .map(Command::new)
 }
 
-/// This process becomes it; answers why it cannot.
+/// Replaces this process with the command. Returns only if that fails.
 pub(crate) fn exec(command: &mut Command) -> Error {
     let error = command.exec();
     io_error("nexus-node could not be started", &error)

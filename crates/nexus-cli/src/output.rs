@@ -1,4 +1,4 @@
-//! Results on standard output, for people or for programs.
+//! Writes the results of commands to standard output, as text or as JSON.
 
 use std::io::{BufWriter, Write};
 
@@ -10,7 +10,8 @@ use crate::io::io_error;
 use crate::style::Style;
 use crate::terminal::{self, Pieces};
 
-/// Where results go, and in which form. A terminal gets everything escaped; a pipe or a file gets it unchanged.
+/// The destination and the format of results. Output to a terminal is escaped; output to a pipe or
+/// a file is not.
 pub struct Output {
     sink: BufWriter<Box<dyn Write + Send>>,
     json: bool,
@@ -20,8 +21,9 @@ pub struct Output {
 }
 
 impl Output {
-    /// Writes to `sink`: JSON, one document a line, or text, with colours if asked for. A live
-    /// output, which people watch, shows each line at once, and times in the zone of this machine.
+    /// Creates an output that writes to `sink`, either as one JSON document per line or as text,
+    /// optionally coloured. `live` means that the sink is a terminal: each line is flushed
+    /// immediately, and text shows times in the local time zone.
     #[must_use]
     pub fn new(sink: Box<dyn Write + Send>, json: bool, color: bool, live: bool) -> Self {
         let sink = BufWriter::with_capacity(64 * 1024, sink);
@@ -42,7 +44,7 @@ impl Output {
         self.json
     }
 
-    /// Whether a person watches the output.
+    /// Returns whether the output is a terminal.
     pub(crate) fn is_live(&self) -> bool {
         self.live
     }
@@ -51,7 +53,7 @@ impl Output {
         self.style
     }
 
-    /// Writes one result, in the form asked for. An empty text is not written.
+    /// Writes one result, as JSON or as text. Empty text is not written.
     pub(crate) fn show(
         &mut self,
         json: impl FnOnce() -> Value,
@@ -66,7 +68,7 @@ impl Output {
         }
     }
 
-    /// Writes one result whose JSON is that of the value itself.
+    /// Like [`Self::show`], using the serialised `value` as the JSON.
     pub(crate) fn show_value(
         &mut self,
         value: &impl serde::Serialize,
@@ -75,7 +77,7 @@ impl Output {
         self.show(|| crate::json::of(value), text)
     }
 
-    /// Shows things, a line for each.
+    /// Writes one line for each item.
     pub(crate) fn show_each<T: serde::Serialize>(
         &mut self,
         all: &[T],
@@ -131,7 +133,7 @@ impl Output {
         if self.live { self.flush() } else { Ok(()) }
     }
 
-    /// Writes a piece of content.
+    /// Writes a chunk of a file's content.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<()> {
         if !self.live {
             return self.write(bytes);
@@ -140,7 +142,7 @@ impl Output {
         self.write(shown.as_bytes())
     }
 
-    /// Refuses to write an archive to a terminal, where it would be escaped and so be damaged.
+    /// Fails if the output is a terminal, where escaping would damage an archive.
     pub(crate) fn check_takes_archive(&self) -> Result<()> {
         match self.live {
             true => Err(nexus_client::Error::invalid(
@@ -154,7 +156,7 @@ impl Output {
         self.sink.write_all(bytes).map_err(|error| failed(&error))
     }
 
-    /// Makes everything written so far visible.
+    /// Flushes all buffered output.
     pub(crate) fn flush(&mut self) -> Result<()> {
         let rest = self.pieces.finish();
         self.write(rest.as_bytes())?;

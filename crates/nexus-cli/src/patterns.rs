@@ -1,16 +1,16 @@
-//! Patterns as people type them, and what to say where nothing can match.
+//! Normalises glob patterns from the command line, and explains why a pattern matches nothing.
 
 use nexus_client::{At, Client, FileKind, Kind};
 
 use crate::location::MARK;
 
-/// A pattern for the node. As a path it may begin with `nx:`.
+/// Removes the optional `nx:` prefix from a pattern.
 pub(crate) fn pattern(text: &str) -> String {
     text.strip_prefix(MARK).unwrap_or(text).to_owned()
 }
 
-/// Why nothing can match a pattern now, if so: what it names, or is to be found in, is not there, or
-/// is a link to somewhere else.
+/// Returns the reason why a pattern cannot currently match, if there is one: its fixed part does
+/// not exist, or it names a symbolic link.
 pub(crate) async fn cannot_match(client: &Client, base: &str, pattern: &str) -> Option<String> {
     let path = match pattern.starts_with('/') {
         true => pattern.to_owned(),
@@ -29,10 +29,11 @@ pub(crate) async fn cannot_match(client: &Client, base: &str, pattern: &str) -> 
     let fixed = fixed_part(&path);
     let error = client.stat(fixed, At::latest()).await.err()?;
     let is_missing = matches!(error.kind(), Kind::NotFound | Kind::WrongType);
-    is_missing.then(|| format!("there is no {fixed}"))
+    is_missing.then(|| format!("{fixed} does not exist"))
 }
 
-/// The part of an absolute pattern before its first wildcard: a directory, or the path that it is.
+/// Returns the directory before the first wildcard of an absolute pattern, or the whole pattern if
+/// it has no wildcard.
 fn fixed_part(pattern: &str) -> &str {
     let Some(wild) = pattern.find(['*', '?', '[', '{', '\\']) else {
         return pattern;

@@ -1,4 +1,4 @@
-//! Points in time and history as people write them.
+//! Parses the arguments that name points in history, versions, revisions, times and durations.
 
 use std::time::Duration;
 
@@ -10,22 +10,24 @@ use crate::format::rfc3339;
 use crate::report::note;
 use crate::times::{Nearest, Written, shown};
 
-/// `--at`: `5 minutes ago` is an age, which the node counts from its own time, and times as people
-/// write them are taken in the zone of this machine; everything else the node understands itself. A time to the second names the state at the
-/// end of that second, so that what is shown with a time is there at that time.
+/// Parses `--at`. `5 minutes ago` becomes an age, which the node subtracts from its own clock. A
+/// time without an offset is in the local time zone. Any other text is passed to the node
+/// unchanged. A time without fractional seconds means the end of that second, so a change is
+/// visible at the time that is printed for it.
 pub(crate) fn at(text: &str, now: Timestamp) -> Result<At> {
     point(text, now, Written::end)
 }
 
-/// `--since`: as [`at`], but a time to the second begins with that second.
+/// Parses `--since`. It is like [`at`], but a time without fractional seconds means the start of
+/// that second.
 pub(crate) fn since(text: &str, now: Timestamp) -> Result<At> {
-    // What happened at the very time that is named comes after the point.
+    // Subtract a nanosecond, so that a change at exactly the given time is included.
     point(text, now, |time| Some(time.begin()?.plus_nanos(-1)))
 }
 
 fn point(text: &str, now: Timestamp, moment: fn(&Written) -> Option<Timestamp>) -> Result<At> {
     if let Some(span) = text.strip_suffix(" ago") {
-        // It counts in whole seconds; and an age is not to reach back further than it says.
+        // The node counts ages in whole seconds. Round down, so that the age is never too large.
         return Ok(At::from(&*format!("{}s", duration(span)?.as_secs())));
     }
     let is_exact = text.contains('T') && text.parse::<jiff::Timestamp>().is_ok();
@@ -37,17 +39,17 @@ fn point(text: &str, now: Timestamp, moment: fn(&Written) -> Option<Timestamp>) 
     Ok(time.map_or_else(|| At::from(text), |time| At::from(&*rfc3339(time))))
 }
 
-/// A time as people write it. Where they leave out the zone it is said which is taken.
+/// Parses a date or a time. If it has no offset, prints a note with the time that was assumed.
 fn written(text: &str, now: Timestamp, of: Nearest) -> Option<Written> {
     let time = Written::read(text, now, &TimeZone::system(), of)?;
     if !time.has_offset {
         let meant = shown(time.begin()?, time.time.time_zone().clone());
-        note(&format!("{text} is taken as {meant}"));
+        note(&format!("{text} is interpreted as {meant}"));
     }
     Some(time)
 }
 
-/// One side of a diff: `v3` is a version, everything else a point as for `--at`.
+/// Parses one side of a diff: `v3` is a version, and anything else is a point as for `--at`.
 pub(crate) fn version_at(text: &str, now: Timestamp) -> Result<VersionAt> {
     match text.strip_prefix('v').map(str::parse) {
         Some(Ok(version)) => Ok(VersionAt::Version(version)),
@@ -55,7 +57,7 @@ pub(crate) fn version_at(text: &str, now: Timestamp) -> Result<VersionAt> {
     }
 }
 
-/// A version as `3` or `v3`.
+/// Parses a version: `3` or `v3`.
 pub(crate) fn version(text: &str) -> Result<u64, String> {
     let digits = text.strip_prefix('v').unwrap_or(text);
     digits
@@ -63,14 +65,15 @@ pub(crate) fn version(text: &str) -> Result<u64, String> {
         .map_err(|_| "a version is a number like 3 or v3; see `nexus versions`".to_owned())
 }
 
-/// A revision as `42` or `r42`.
+/// Parses a revision: `42` or `r42`.
 pub(crate) fn revision(text: &str) -> Result<Revision, String> {
     let digits = text.strip_prefix('r').unwrap_or(text);
     let number = digits.parse().map(Revision);
     number.map_err(|_| "a revision is a number like 42 or r42; see `nexus log`".to_owned())
 }
 
-/// A moment to come: a time as for [`at`], `30d` from `now`, or the end of `friday`.
+/// Parses a future time: a time as for [`at`], a duration from `now` such as `30d`, or a day such
+/// as `friday`, which means the end of that day.
 pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return i64::try_from(time.as_nanosecond())
@@ -86,7 +89,8 @@ pub(crate) fn moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     Ok(now.plus_nanos(nanos(text)?))
 }
 
-/// A moment as people write it, where an hour without a day and a while are those that have passed.
+/// Parses a past time. A time of day means its most recent occurrence, and a duration counts back
+/// from `now`.
 pub(crate) fn past_moment(text: &str, now: Timestamp) -> Result<Timestamp> {
     let exact = nexus_api::time::parse_rfc3339(text);
     if let Some(time) = exact.or_else(|| written(text, now, Nearest::Past)?.begin()) {
@@ -103,7 +107,7 @@ fn nanos(text: &str) -> Result<i64> {
     i64::try_from(duration(text)?.as_nanos()).map_err(|_| bad_duration(text))
 }
 
-/// A length of time, like 90s or 12h.
+/// Parses a duration, such as `90s` or `12h`.
 pub(crate) fn length(text: &str) -> Result<Duration> {
     Duration::try_from(duration(text)?).map_err(|_| bad_duration(text))
 }
@@ -123,7 +127,8 @@ fn duration(text: &str) -> Result<SignedDuration> {
 
 fn bad_duration(text: &str) -> Error {
     Error::invalid(
-        "write a length of time like 90s, 10m, 12h or 30d, or a time like '2026-01-31 12:00'",
+        "expected a duration such as 90s, 10m, 12h or 30d, or a time such as '2026-01-31 \
+         12:00'",
     )
     .with("given", text.escape_debug())
 }

@@ -1,4 +1,4 @@
-//! The node and key that are used where none are given.
+//! The user's profile: the saved URL and API key that commands use by default.
 
 use std::path::PathBuf;
 
@@ -30,17 +30,19 @@ impl Profile {
         let wrong = |why| Error::invalid(why).with("file", file.display());
         if mode & OF_OTHERS != 0 {
             return Err(wrong(
-                "others have access to the profile, which holds a key; take that away with `chmod 600`",
+                "other users can access the profile, which holds an API key; restrict it \
+                 with `chmod 600`",
             ));
         }
-        // The parser's own words would quote the key.
+        // Do not pass on the parser's message, which could quote the key.
         let malformed = || {
             wrong(
-                r#"a profile has the lines url = "..." and key = "..."; mend it, or `nexus profile remove`"#,
+                r#"the profile may contain only url = "..." and key = "..."; fix it, or run `nexus profile remove`"#,
             )
         };
         let table: toml::Table = text.parse().map_err(|_| malformed())?;
-        // An ignored `zone = "corp"` would send every command to another zone.
+        // Reject unknown settings. If `zone = "corp"` were ignored, every command would go to the
+        // wrong zone.
         if let Some(name) = table
             .keys()
             .find(|name| !["url", "key"].contains(&name.as_str()))
@@ -50,17 +52,17 @@ impl Profile {
         table.try_into().map(Some).map_err(|_| malformed())
     }
 
-    /// Its key goes to its own node only.
+    /// Returns the key only if `url` names the profile's own node.
     pub(crate) fn key_for(self, url: &str) -> Option<String> {
         self.key.filter(|_| of_node(&self.url) == of_node(url))
     }
 
     pub(crate) fn save(&self) -> Result<PathBuf> {
-        let text = toml::to_string(self).expect("two texts make a table");
+        let text = toml::to_string(self).expect("two strings always serialise to TOML");
         user_files::change(FILE, |_| Ok(text))
     }
 
-    /// Answers whether there was one.
+    /// Deletes the profile, and returns whether it existed.
     pub(crate) fn remove() -> Result<bool> {
         let Some(file) = user_files::path(FILE).filter(|file| file.exists()) else {
             return Ok(false);

@@ -1,4 +1,5 @@
-//! Errors, warnings and successes as people and programs read them.
+//! Prints errors, warnings and notes to standard error, and confirmations of changes to standard
+//! output.
 
 use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
@@ -11,7 +12,7 @@ use crate::exit::Exit;
 use crate::terminal::{self, say};
 use crate::{format, known_nodes};
 
-/// How much is said beside results, warnings and errors.
+/// How much is printed in addition to results, warnings and errors.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Voice {
     Quiet,
@@ -19,7 +20,7 @@ pub(crate) enum Voice {
     Verbose,
 }
 
-/// One for the process, as standard error is.
+/// The verbosity is global, because the process has only one standard error.
 static VOICE: OnceLock<Voice> = OnceLock::new();
 
 pub(crate) fn speak(voice: Voice) {
@@ -30,7 +31,7 @@ pub(crate) fn voice() -> Voice {
     VOICE.get().copied().unwrap_or(Voice::Usual)
 }
 
-/// Writes the error to standard error, and gives the status to end with.
+/// Writes the error to standard error, and returns the exit status for it.
 pub(crate) fn report(error: &Error, as_json: bool) -> Exit {
     say(&match as_json {
         true => terminal::escaped_json(&error_json(error).to_string()),
@@ -44,26 +45,27 @@ pub(crate) fn warn(text: &str) {
     aside(&format!("warning: {text}"));
 }
 
-/// Writes the warnings of an answer to standard error.
+/// Writes the warnings of a response to standard error.
 pub(crate) fn warn_all(warnings: &[String]) {
     for warning in warnings {
         warn(warning);
     }
 }
 
-/// Writes to standard error what is good to know.
+/// Writes a note to standard error, unless `--quiet` is set.
 pub(crate) fn note(text: &str) {
     if voice() != Voice::Quiet {
         aside(&format!("note: {text}"));
     }
 }
 
-/// Writes a line of a text to standard error.
+/// Writes one escaped line to standard error.
 pub(crate) fn aside(line: &str) {
     say(&format::printable(line));
 }
 
-/// Whether people watch standard error.
+/// Returns whether progress should be shown: standard error is a terminal, and `--quiet` is not
+/// set.
 pub(crate) fn is_watched() -> bool {
     voice() != Voice::Quiet && stderr().is_terminal()
 }
@@ -81,14 +83,16 @@ fn text(error: &Error) -> String {
     }
 }
 
-/// What to do next, where the error's own sentence knows only the node's side.
+/// Returns advice that is specific to the command line, which the node's message cannot give.
 fn hint(kind: Kind) -> Option<&'static str> {
     match kind {
         Kind::Unauthenticated => Some(
             "pass --key or --key-file, or set NEXUS_API_KEY; nexus-node printed a key when it first \
              started",
         ),
-        Kind::PermissionDenied => Some("`nexus whoami` shows what your key may do, and where"),
+        Kind::PermissionDenied => {
+            Some("`nexus whoami` shows your key's rights and the paths that it can access")
+        }
         Kind::Corrupt => Some("`nexus verify` checks everything the node stores"),
         _ => None,
     }
@@ -107,7 +111,7 @@ fn error_json(error: &Error) -> Value {
     }})
 }
 
-/// Shows what a change to a file made of it.
+/// Prints the size, version and revision that resulted from a write.
 pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
     app.out.show_value(changed, |_| match &changed.stat {
@@ -123,7 +127,7 @@ pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> 
     })
 }
 
-/// Shows a change that leaves nothing to tell: silent for people, unless they ask.
+/// Confirms a change that has no result to show. The text is printed only with `--verbose`.
 pub(crate) fn done(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
     app.out.show_value(changed, |_| match voice() {

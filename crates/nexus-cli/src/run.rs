@@ -1,4 +1,4 @@
-//! Running a command to its end.
+//! Executes a parsed command, and converts its result to an exit status.
 
 use crate::app::App;
 use crate::args::Command;
@@ -6,12 +6,12 @@ use crate::exit::Exit;
 use crate::io::is_broken_pipe;
 use crate::report::report;
 
-/// Runs a command to its end, and says what went wrong on standard error.
+/// Runs a command, prints any error to standard error, and returns the exit status.
 pub async fn run(command: Command, mut app: App) -> Exit {
     let done = Box::pin(command.run(&mut app)).await;
     match done.and_then(|()| app.out.flush()) {
         Ok(()) => app.exit,
-        // Whoever read the output has seen enough, as `head` does.
+        // The reader closed the pipe early, as `head` does, which is not a failure.
         Err(error) if is_broken_pipe(&error) => Exit::Ok,
         Err(error) => report(&error, app.out.is_json()),
     }

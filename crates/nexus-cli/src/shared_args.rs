@@ -1,4 +1,4 @@
-//! Arguments that many commands take.
+//! The options and value parsers that several commands share, such as `--at` and `--relaxed`.
 
 use clap::Args;
 use nexus_client::{At, Error, Result};
@@ -7,20 +7,20 @@ use crate::app::App;
 use crate::location::PastPath;
 use crate::points;
 
-/// Which state a read sees.
+/// The point in history that a command reads.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AtArgument {
-    /// As of a revision (r42; r42^ just before it), a time ('2026-01-31 12:00', 12:00, 'yesterday
-    /// 12:00'; of this machine's zone unless it ends with Z or +01:00), a while ago (2h, '10m ago',
-    /// yesterday), an operation (op:42) or a snapshot; also written PATH@{POINT}, where no
-    /// path is called just that
+    /// Read the state at an earlier point: a revision (r42, or r42^ for just before it), a time
+    /// ('2026-01-31 12:00', 12:00, 'yesterday 12:00'; local time unless it ends with Z or an offset
+    /// such as +01:00), a duration ago (2h, '10m ago', yesterday), an operation (op:42) or a
+    /// snapshot. PATH@{POINT} does the same, unless a file has exactly that name
     #[arg(long, value_name = "POINT")]
     at: Option<String>,
 }
 
 impl AtArgument {
-    /// The state that a path is read in, which is settled on the way: its own, or the one given for
-    /// all.
+    /// Returns the point at which to read `path`: its own `@{POINT}` suffix, or else `--at`. It
+    /// first resolves whether the suffix is part of the file's name.
     pub(crate) async fn of(&self, path: &mut PastPath, app: &mut App) -> Result<At> {
         let given = self.at.as_deref();
         let given = given.map(|at| points::at(at, app.now)).transpose()?;
@@ -37,10 +37,10 @@ impl AtArgument {
     }
 }
 
-/// When a change is acknowledged.
+/// The option that selects when a change is acknowledged.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct DurabilityArgument {
-    /// Return once the change is visible; `nexus sync` makes it durable
+    /// Return as soon as the change is visible, before it is durable; `nexus sync` makes it durable
     #[arg(long)]
     relaxed: bool,
 }
@@ -55,7 +55,7 @@ impl From<DurabilityArgument> for nexus_client::Durability {
     }
 }
 
-/// Permission bits as octal digits.
+/// Parses permission bits in octal.
 pub(crate) fn mode(text: &str) -> Result<u32, String> {
     let bits = u32::from_str_radix(text, 8)
         .ok()
@@ -63,16 +63,16 @@ pub(crate) fn mode(text: &str) -> Result<u32, String> {
     bits.ok_or_else(|| "permission bits are octal digits like 644 or 0755".to_owned())
 }
 
-/// A value of an enumeration, as JSON names it.
+/// Parses a variant of an enum by its name in JSON.
 pub(crate) fn named<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(text.to_lowercase().into())
         .map_err(|why| why.to_string().replace("variant", "value"))
 }
 
-/// How long the index of search is waited for.
+/// The option to wait for the search index.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct WaitArgument {
-    /// Wait until all that was written before is in the index; up to an hour
+    /// Wait up to an hour until all earlier changes have been indexed
     #[arg(long)]
     wait: bool,
 }

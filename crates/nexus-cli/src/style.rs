@@ -1,4 +1,5 @@
-//! How text looks: on a terminal with colours and in local time, for programs without and in UTC.
+//! The style of text output: colours and local time on a terminal, and plain text and UTC
+//! elsewhere.
 
 use std::io::IsTerminal;
 
@@ -8,26 +9,26 @@ use nexus_client::Timestamp;
 use crate::format::{printable, rfc3339};
 use crate::{terminal, times};
 
-/// Whether text is to be coloured there: on a terminal, unless `NO_COLOR` is set to something (see
-/// <https://no-color.org>).
+/// Returns whether to colour the output on `stream`: it must be a terminal, and `NO_COLOR` must be
+/// unset or empty (see <https://no-color.org>).
 #[must_use]
 pub fn has_colors(stream: &impl IsTerminal) -> bool {
     let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     !refused && stream.is_terminal()
 }
 
-/// For whom text is.
+/// The options for formatting text.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Style {
-    /// Whether to colour.
+    /// Whether to use colours.
     pub(crate) color: bool,
-    /// Whether times are those of this machine's zone.
+    /// Whether times are shown in the local time zone instead of UTC.
     pub(crate) local: bool,
     /// Whether colours become escape sequences only in [`terminal::colored`], after the text has been escaped.
     pub(crate) deferred: bool,
 }
 
-/// What the eye should find.
+/// The role of a piece of text, which determines its colour.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Paint {
     Directory,
@@ -70,7 +71,7 @@ impl Style {
         format!("{escape}[{code}m{text}{escape}[0m")
     }
 
-    /// A time to the second, with its offset: what `--at` takes.
+    /// Formats a time to the second, with its offset, in a form that `--at` accepts.
     pub(crate) fn time(self, time: Timestamp) -> String {
         let zone = match self.local {
             true => TimeZone::system(),
@@ -79,7 +80,7 @@ impl Style {
         times::shown(time, zone)
     }
 
-    /// A time exactly, as RFC 3339.
+    /// Formats a time as RFC 3339, with full precision.
     pub(crate) fn exact_time(self, time: Timestamp) -> String {
         match self.local {
             true => times::exact(time, TimeZone::system()),
@@ -87,8 +88,8 @@ impl Style {
         }
     }
 
-    /// A unified diff as people read it on a terminal: its changed lines coloured, and nothing in
-    /// the files that could steer the terminal.
+    /// Formats a unified diff for a terminal: colours the changed lines and escapes control
+    /// characters.
     pub(crate) fn diff(self, diff: &str) -> String {
         let line = |line: &str| {
             let text = printable(line);

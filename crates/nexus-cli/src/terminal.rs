@@ -1,4 +1,5 @@
-//! The last step before text reaches a terminal: nothing in it may control the terminal or reorder what it shows.
+//! Escapes text before it reaches a terminal, so that file names and contents cannot control the
+//! terminal or reorder the text that it shows.
 //!
 //! Standard output and standard error both pass through here, so a command that forgets to escape a name is still safe.
 
@@ -7,8 +8,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{Write, stderr};
 use std::sync::LazyLock;
 
-/// Stands for the escape character in our own colours until the text around them has been escaped. It is random, so
-/// no file or name can contain it.
+/// A placeholder for the escape character in this program's own colour codes, which is replaced
+/// after the surrounding text has been escaped. It is random, so no file or name can contain it.
 pub(crate) static OWN_ESCAPE: LazyLock<String> =
     LazyLock::new(|| format!("\u{e000}{:016x}", RandomState::new().hash_one(())));
 
@@ -18,7 +19,7 @@ pub(crate) fn is_unsafe(c: char) -> bool {
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Makes unsafe characters visible. Tabs and line ends stay.
+/// Escapes unsafe characters, except for tabs and line endings.
 pub(crate) fn escaped(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
@@ -31,7 +32,7 @@ pub(crate) fn escaped(text: &str) -> String {
     shown
 }
 
-/// The same for a JSON document, which keeps its meaning.
+/// Escapes unsafe characters in a JSON document without changing its value.
 pub(crate) fn escaped_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for c in json.chars() {
@@ -43,18 +44,18 @@ pub(crate) fn escaped_json(json: &str) -> String {
     shown
 }
 
-/// Turns our own colours into escape sequences.
+/// Replaces the colour placeholders with real escape characters.
 pub(crate) fn colored(text: &str) -> String {
     text.replace(&*OWN_ESCAPE, "\x1b")
 }
 
 /// Writes lines to standard error. They are always escaped, because people read them there even from a log.
 pub(crate) fn say(text: &str) {
-    // Nobody is left to tell if this fails.
+    // If standard error fails, there is nowhere left to report the failure.
     let _ = writeln!(stderr(), "{}", colored(&escaped(text)));
 }
 
-/// Ends the process with a mistake in its arguments, which the error may quote.
+/// Prints a usage error and exits. The error may quote an argument, so it is escaped if necessary.
 pub(crate) fn exit_with_usage(error: &clap::Error, arguments: &[OsString]) -> ! {
     let has_unsafe = |it: &OsString| it.to_string_lossy().contains(is_unsafe);
     if !error.use_stderr() || !arguments.iter().any(has_unsafe) {
@@ -64,14 +65,14 @@ pub(crate) fn exit_with_usage(error: &clap::Error, arguments: &[OsString]) -> ! 
     std::process::exit(error.exit_code())
 }
 
-/// Escapes content that arrives in pieces, which may end inside a character or a line end.
+/// Escapes content that arrives in chunks. A chunk may end inside a UTF-8 sequence or a CRLF.
 #[derive(Default)]
 pub(crate) struct Pieces {
     unfinished: Vec<u8>,
 }
 
 impl Pieces {
-    /// What can be shown once this piece has arrived.
+    /// Adds a chunk, and returns the escaped text that is complete so far.
     pub(crate) fn push(&mut self, piece: &[u8]) -> String {
         let mut bytes = std::mem::take(&mut self.unfinished);
         bytes.extend_from_slice(piece);
@@ -83,13 +84,13 @@ impl Pieces {
         escaped_bytes(&bytes)
     }
 
-    /// What is left when no more pieces come.
+    /// Returns the escaped bytes that were held back.
     pub(crate) fn finish(&mut self) -> String {
         escaped_bytes(&std::mem::take(&mut self.unfinished))
     }
 }
 
-/// With `\xff` for what is not UTF-8.
+/// Like [`escaped`], and writes bytes that are not valid UTF-8 as `\xff`.
 fn escaped_bytes(bytes: &[u8]) -> String {
     let mut shown = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -1,23 +1,23 @@
-//! Times as people write and read them: with their offset or, without one, in the zone of this
-//! machine (`TZ`, `/etc/localtime`).
+//! Parses and formats dates and times. A time without an offset is in the local time zone (`TZ` or
+//! `/etc/localtime`).
 
 use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, ToSpan, ZonedDateTime};
 use nexus_client::Timestamp;
 
-/// A time that somebody has written.
+/// A time that was parsed from the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct Written {
     pub(crate) time: ZonedDateTime,
-    /// Whether it was written to the second at most: then all of that second is meant. So are times
-    /// shown, and what happened in that second is to be found by them.
+    /// Whether the time has no fractional seconds, and therefore means that whole second. Times are
+    /// printed to the second, and a printed time must find the changes that it was printed for.
     whole_second: bool,
-    /// Whether it says itself which zone is meant.
+    /// Whether the text included a UTC offset.
     pub(crate) has_offset: bool,
 }
 
-/// Which day an hour without a day is of.
+/// Whether a time of day without a date means its previous or its next occurrence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Nearest {
     Past,
@@ -25,8 +25,8 @@ pub(crate) enum Nearest {
 }
 
 impl Written {
-    /// Reads `2026-12-22 20:15:03+01:00` and all shorter forms of it: `2026-12-22 20:15`,
-    /// `2026-12-22`, `20:15`, also `yesterday 20:15`. None if it is no time.
+    /// Parses `2026-12-22 20:15:03+01:00` and its shorter forms, such as `2026-12-22 20:15`,
+    /// `2026-12-22`, `20:15` and `yesterday 20:15`. Returns `None` if the text is not a time.
     pub(crate) fn read(text: &str, now: Timestamp, zone: &TimeZone, of: Nearest) -> Option<Self> {
         let (text, offset) = split_offset(text.trim());
         let zone = offset.map_or_else(|| zone.clone(), Offset::to_time_zone);
@@ -36,7 +36,8 @@ impl Written {
             None if text.contains(':') => (None, Some(text)),
             None => (Some(text), None),
         };
-        // Basic forms like 20261222 are left out: they are revisions.
+        // ISO 8601 basic forms such as 20261222 are not accepted, because they are revision
+        // numbers.
         let time: Time = match hour {
             Some(hour) => hour.contains(':').then(|| hour.parse().ok())??,
             None => Time::midnight(),
@@ -56,14 +57,14 @@ impl Written {
         })
     }
 
-    /// Its first moment.
+    /// Returns the first instant that the time covers.
     pub(crate) fn begin(&self) -> Option<Timestamp> {
         i64::try_from(self.time.timestamp().as_nanosecond())
             .ok()
             .map(Timestamp)
     }
 
-    /// Its last moment.
+    /// Returns the last instant that the time covers.
     pub(crate) fn end(&self) -> Option<Timestamp> {
         let begin = self.begin()?;
         Some(match self.whole_second {
@@ -73,7 +74,7 @@ impl Written {
     }
 }
 
-/// A time to the second, with its offset: `Z` is UTC.
+/// Formats a time to the second, with its offset, or `Z` for UTC.
 pub(crate) fn shown(time: Timestamp, zone: TimeZone) -> String {
     let is_utc = zone == TimeZone::UTC;
     let format = if is_utc { "%F %TZ" } else { "%F %T%:z" };
@@ -83,7 +84,7 @@ pub(crate) fn shown(time: Timestamp, zone: TimeZone) -> String {
     )
 }
 
-/// A time as RFC 3339, with as many fractional digits as it needs.
+/// Formats a time as RFC 3339, with as many fractional digits as it needs.
 pub(crate) fn exact(time: Timestamp, zone: TimeZone) -> String {
     zoned(time, zone).map_or_else(
         || time.0.to_string(),
@@ -96,7 +97,8 @@ fn zoned(time: Timestamp, zone: TimeZone) -> Option<ZonedDateTime> {
     Some(time.to_zoned_datetime(zone))
 }
 
-/// When `today`, `tomorrow` or the next `friday` ends; that may be today.
+/// Returns the end of `today`, of `tomorrow`, or of the next day with a name such as `friday`,
+/// which may be today.
 pub(crate) fn end_of_day(name: &str, now: Timestamp, zone: TimeZone) -> Option<Timestamp> {
     let today = zoned(now, zone.clone())?.date();
     let mut week = today.series(1.day()).take(7);
@@ -114,8 +116,8 @@ pub(crate) fn end_of_day(name: &str, now: Timestamp, zone: TimeZone) -> Option<T
     end.as_nanosecond().try_into().ok().map(Timestamp)
 }
 
-/// A day as `2026-12-22`, or by its name where an hour comes after it; without, `yesterday` may be a
-/// snapshot, and the node knows.
+/// Parses a date such as `2026-12-22`. A word such as `yesterday` is accepted only before a time of
+/// day; on its own it may be a snapshot's name, which only the node can resolve.
 fn date(text: &str, today: Date, has_hour: bool) -> Option<Date> {
     let days: Span = match text {
         "yesterday" if has_hour => -1.days(),
@@ -126,7 +128,7 @@ fn date(text: &str, today: Date, has_hour: bool) -> Option<Date> {
     today.checked_add(days).ok()
 }
 
-/// The same hour on the day that is next to now on its side.
+/// Moves a time of day by one day, if necessary, so that it is on the requested side of `now`.
 fn nearest(time: ZonedDateTime, now: &ZonedDateTime, of: Nearest) -> Option<ZonedDateTime> {
     let days: Span = match of {
         Nearest::Past if time > *now => -1.days(),
@@ -136,7 +138,7 @@ fn nearest(time: ZonedDateTime, now: &ZonedDateTime, of: Nearest) -> Option<Zone
     time.checked_add(days).ok()
 }
 
-/// `20:15+01:00`, `20:15 +0100`, `20:15Z` and `20:15 UTC` without their offsets.
+/// Splits the offset from a time such as `20:15+01:00`, `20:15 +0100`, `20:15Z` or `20:15 UTC`.
 fn split_offset(text: &str) -> (&str, Option<Offset>) {
     for utc in ["UTC", "Z", "z"] {
         if let Some(rest) = text.strip_suffix(utc) {

@@ -1,9 +1,9 @@
-//! Moving trees between the node, the local disk and archives.
+//! Copies directory trees between the node, the local disk and archives.
 //!
-//! [`tree_writer`] writes a tree onto the node from whatever walks one in order: the disk
-//! ([`upload`]) or an archive ([`import`]). [`download`] and [`export`] go the other way.
-//! Whatever is there already with the same content is not sent again, so that a transfer that
-//! was interrupted goes on when it is run again.
+//! [`tree_writer`] writes a tree to the node from an ordered source: the local disk ([`upload`]) or
+//! an archive ([`import`]). [`download`] and [`export`] copy in the other direction. Files that
+//! already have the same content at the destination are not sent again, so repeating an interrupted
+//! transfer resumes it.
 
 mod basics;
 mod disk;

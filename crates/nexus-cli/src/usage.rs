@@ -1,4 +1,4 @@
-//! Usage errors.
+//! Recognises and adjusts the usage errors of the argument parser.
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};

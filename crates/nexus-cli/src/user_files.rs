@@ -1,4 +1,5 @@
-//! The command's own files, in `~/.config/nexus`. Commands in a run do not see that folder.
+//! Reads and writes the configuration files of `nexus` in `~/.config/nexus`. That folder is hidden
+//! from commands inside a run.
 
 use std::fs::{DirBuilder, File};
 use std::io::{Read, Write};
@@ -11,7 +12,7 @@ use crate::io::io_error;
 
 const BYTES_MAX: u64 = 1 << 20;
 
-/// Where one is; nowhere for a user without a home.
+/// Returns the path of a configuration file, or `None` if the user has no home folder.
 pub(crate) fn path(name: &str) -> Option<PathBuf> {
     let named = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let named = named.filter(|folder| folder.is_absolute());
@@ -19,7 +20,7 @@ pub(crate) fn path(name: &str) -> Option<PathBuf> {
     Some(folder.join("nexus").join(name))
 }
 
-/// Expands the path of a flag or variable, if no shell has done so.
+/// Expands `~` and variables in a path from an option or the environment, if no shell has done so.
 pub(crate) fn expand(path: &Path) -> Result<PathBuf> {
     let Some(text) = path.to_str().filter(|text| nexus_text::is_unexpanded(text)) else {
         return Ok(path.to_owned());
@@ -30,12 +31,12 @@ pub(crate) fn expand(path: &Path) -> Result<PathBuf> {
         .map_err(|why| Error::invalid(why.to_string()).with("file", text))
 }
 
-/// Its text and permission bits, if it is there.
+/// Returns a file's text and permission bits, or `None` if the file does not exist.
 pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
     let failed =
-        |why| io_error("could not read a file of settings", &why).with("file", path.display());
+        |why| io_error("could not read a configuration file", &why).with("file", path.display());
     let file = match File::open(path) {
-        // Also for a service that was left with the home of who started it.
+        // This also covers a service that inherited another user's `HOME` and cannot access it.
         Err(_) if !path.exists() => return Ok(None),
         file => file.map_err(failed)?,
     };
@@ -45,20 +46,21 @@ pub(crate) fn read(path: &Path) -> Result<Option<(String, u32)>> {
         .read_to_end(&mut bytes)
         .map_err(failed)?;
     let text = nexus_text::decode(&bytes).ok_or_else(|| {
-        Error::invalid("the file is in a code page, or no text; save it as UTF-8")
+        Error::invalid("the file is binary or uses a legacy code page; save it as UTF-8")
             .with("file", path.display())
     })?;
     Ok(Some((text, mode)))
 }
 
-/// Gives a file the text that `new` makes, whole or not at all, for its owner alone. No other
-/// command changes it meanwhile.
+/// Atomically replaces a file with the text that `new` returns. Only the owner can access the file.
+/// A lock on the folder keeps other commands from changing it at the same time.
 pub(crate) fn change(name: &str, new: impl FnOnce(&Path) -> Result<String>) -> Result<PathBuf> {
     let path =
         path(name).ok_or_else(|| Error::invalid("this user has no home folder; set HOME"))?;
     let failed = |why| {
         io_error(
-            "could not write a file of settings; XDG_CONFIG_HOME names another place",
+            "could not write a configuration file; set XDG_CONFIG_HOME to use another \
+             folder",
             &why,
         )
         .with("file", path.display())
@@ -66,7 +68,7 @@ pub(crate) fn change(name: &str, new: impl FnOnce(&Path) -> Result<String>) -> R
     let folder = path.parent().unwrap_or(&path);
     let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
     let held = made.and_then(|()| File::open(folder)).map_err(failed)?;
-    // Not every filesystem locks a folder; then the later of two at once counts.
+    // Some filesystems cannot lock a folder. On those, the later of two concurrent writes wins.
     let _ = held.lock();
     let text = new(&path)?;
     let written = tempfile::NamedTempFile::new_in(folder).and_then(|mut draft| {

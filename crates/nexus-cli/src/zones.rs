@@ -1,4 +1,5 @@
-//! Which zone a command is for. `--zone NAME` and paths like `/zone:NAME/a` both become a part of the node's URL.
+//! Determines the zone that a command works in. Both `--zone NAME` and a path such as
+//! `/zone:NAME/a` become part of the node's URL.
 
 use std::ffi::OsString;
 
@@ -13,7 +14,8 @@ use crate::terminal::exit_with_usage;
 use crate::usage::with_general_usage;
 
 pub(crate) fn flag() -> Arg {
-    let help = "The zone that an administrator of the root zone enters; a path like /zone:NAME/a names it too";
+    let help = "The zone to work in, for administrators of the root zone; a path such as \
+         /zone:NAME/a also selects it";
     Arg::new("zone")
         .long("zone")
         .value_name("NAME")
@@ -21,8 +23,8 @@ pub(crate) fn flag() -> Arg {
         .help(help)
 }
 
-/// What was typed, with its paths as they are in their zone, and that zone; or ends the process
-/// with why it cannot be read.
+/// Parses the command line. Returns the arguments, with any `/zone:NAME` prefix removed from their
+/// paths, and the zone. Exits the process on a usage error.
 pub(crate) fn read(
     command: &mut Command,
     mut words: Vec<OsString>,
@@ -49,8 +51,8 @@ pub(crate) fn read(
             }
         }
         if replaced != paths.len() {
-            let why =
-                "it is not clear which of these words are paths; name the zone by --zone instead\n";
+            let why = "it is ambiguous which of the arguments are paths; select the zone with \
+                 --zone instead\n";
             clap::Error::raw(ErrorKind::ArgumentConflict, why).exit();
         }
         (zone, matches) = (Some(named.to_owned()), read(&words));
@@ -58,7 +60,7 @@ pub(crate) fn read(
     (matches, zone)
 }
 
-/// A URL without its zone.
+/// Removes the zone from a URL.
 pub(crate) fn of_node(url: &str) -> &str {
     let url = url.trim_end_matches('/');
     match url.rsplit_once("/zone:") {
@@ -67,7 +69,7 @@ pub(crate) fn of_node(url: &str) -> &str {
     }
 }
 
-/// Those on the node, as they were typed.
+/// Returns the arguments that are paths on the node, as the user typed them.
 fn paths(command: &str, matches: &ArgMatches) -> Vec<String> {
     if let Some((command, matches)) = matches.subcommand() {
         return paths(command, matches);
@@ -95,7 +97,7 @@ fn paths(command: &str, matches: &ArgMatches) -> Vec<String> {
     typed.flat_map(of_argument).map(str::to_owned).collect()
 }
 
-/// Of the arguments that are kept as text.
+/// Returns whether an argument that is parsed as a plain string is a path on the node.
 fn names_a_path(command: &str, id: &str, word: &str) -> bool {
     match (command, id) {
         ("grep", "pattern") => false,
@@ -114,7 +116,7 @@ fn in_zone(path: &str) -> Option<(&str, String)> {
     Some((zone, format!("{mark}{rest}")))
 }
 
-/// Also after `--flag=`. Says whether it was there.
+/// Replaces `path` with `by` if the word is that path or `--flag=path`. Returns whether it did.
 fn replace(word: &mut OsString, path: &str, by: &str) -> bool {
     let flag = word.to_str().and_then(|word| word.strip_suffix(path));
     if let Some(flag) =

@@ -1,4 +1,4 @@
-//! An entry as tar blocks.
+//! Converts between an archive entry and its tar header and PAX records.
 
 use nexus_client::{Error, Result, Timestamp};
 use tar::{EntryType, Header};
@@ -8,7 +8,7 @@ use super::{
     BLOCK, Entry, EntryKind, RECORD_CONTENT, RECORD_METADATA, RECORD_TAGS, damaged, order,
 };
 
-/// The records that say what the plain header of `entry` cannot.
+/// Returns the PAX records for the attributes of `entry` that a plain tar header cannot hold.
 pub(super) fn records(entry: &Entry) -> Records {
     let mut records = Records::default();
     records.push("path", &entry.path);
@@ -29,7 +29,7 @@ pub(super) fn records(entry: &Entry) -> Records {
     records
 }
 
-/// The plain header of `entry`, for tars that know no records.
+/// Returns the plain tar header of `entry`, which is all that a tar without PAX support reads.
 pub(super) fn plain(entry: &Entry) -> Header {
     let (kind, size) = match &entry.kind {
         EntryKind::Directory => (EntryType::Directory, 0),
@@ -46,7 +46,7 @@ pub(super) fn plain(entry: &Entry) -> Header {
     header
 }
 
-/// The header before a block of records.
+/// Returns the tar header that precedes `size` bytes of PAX records.
 pub(super) fn before_records(kind: EntryType, size: usize) -> Header {
     let mut header = with(kind, size as u64, b"pax-records");
     header.set_mode(0o644);
@@ -67,7 +67,7 @@ fn with(kind: EntryType, size: u64, name: &[u8]) -> Header {
     header
 }
 
-/// Reads a header block.
+/// Parses a header block and verifies its checksum.
 pub(super) fn parse(block: &[u8; BLOCK]) -> Result<(EntryType, Header)> {
     let header = Header::from_byte_slice(block).clone();
     let add = |sum: u64, &byte: &u8| sum + u64::from(byte);
@@ -81,12 +81,12 @@ pub(super) fn parse(block: &[u8; BLOCK]) -> Result<(EntryType, Header)> {
     Ok((header.entry_type(), header))
 }
 
-/// Bytes that follow a header.
+/// Returns the number of data bytes that follow a header.
 pub(super) fn size(header: &Header) -> Result<u64> {
     header.entry_size().map_err(|_| field("size"))
 }
 
-/// An entry from its plain header and the records before it.
+/// Builds an entry from its plain header and the PAX records that precede it.
 pub(super) fn entry(header: &Header, records: &[u8]) -> Result<Entry> {
     let mut facts = Facts::default();
     for (key, value) in pax::parse(records)? {
@@ -158,7 +158,7 @@ fn kind(header: &Header, facts: &mut Facts, path: &str) -> Result<EntryKind> {
             Ok(EntryKind::HardLink { target })
         }
         _ => Err(Error::invalid(
-            "the archive holds something that is not a file, a directory or a link",
+            "the archive contains an entry that is not a file, a directory or a link",
         )
         .with("path", path.escape_debug())),
     }
@@ -184,14 +184,15 @@ fn missing(record: &'static str) -> Error {
 }
 
 fn unknown_record(key: &str) -> Error {
-    Error::unsupported("the archive was written by a newer nexus; upgrade this one to import it")
-        .with(
-            "record",
-            key.chars().take(100).collect::<String>().escape_debug(),
-        )
+    Error::unsupported(
+        "the archive was written by a newer version of nexus; upgrade nexus to import it",
+    )
+    .with(
+        "record",
+        key.chars().take(100).collect::<String>().escape_debug(),
+    )
 }
 
 fn refused_target(path: &str) -> Error {
-    Error::invalid("a link in the archive has no target it could have")
-        .with("path", path.escape_debug())
+    Error::invalid("a link in the archive has an invalid target").with("path", path.escape_debug())
 }

@@ -1,4 +1,4 @@
-//! Which path may follow which.
+//! Validates the paths of archive entries and the order in which they appear.
 
 use nexus_client::{Error, Result};
 
@@ -6,8 +6,8 @@ const PATH_BYTES_MAX: usize = 4096;
 const NAME_BYTES_MAX: usize = 255;
 const DEPTH_MAX: usize = 1000;
 
-/// Holds the path of the last entry and the directory it was in, which is all it takes to
-/// see that names come once, in order, and inside a directory of the archive.
+/// Checks that entries are unique, sorted, and inside a directory of the archive. The previous path
+/// and the current directory are the only state that this needs.
 #[derive(Default)]
 pub(super) struct Order {
     last: Option<String>,
@@ -15,7 +15,7 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// Takes the next entry's path.
+    /// Checks the path of the next entry and remembers it.
     pub(super) fn admit(&mut self, path: &str, is_directory: bool) -> Result<()> {
         if path == "." {
             self.admit_top(is_directory)?;
@@ -31,7 +31,7 @@ impl Order {
         match (&self.last, is_directory) {
             (None, true) => Ok(()),
             (None, false) => Err(refused(
-                "only a directory may be the top of an archive",
+                "the top entry of an archive must be a directory",
                 ".",
             )),
             (Some(_), _) => Err(refused(
@@ -62,7 +62,7 @@ impl Order {
             .eq(names.iter().copied())
         {
             return Err(refused(
-                "an entry's directory is not in the archive before it",
+                "an entry of the archive appears before its parent directory",
                 path,
             ));
         }
@@ -74,12 +74,12 @@ impl Order {
     }
 }
 
-/// Whether `a` comes before `b`: depth first, names in byte order.
+/// Returns whether `a` sorts before `b`: depth first, with names in byte order.
 pub(super) fn precedes(a: &str, b: &str) -> bool {
     a == "." || a.split('/').lt(b.split('/'))
 }
 
-/// Refuses any path that could mean something outside of the tree.
+/// Rejects a path that is too long or that could refer to a location outside the tree.
 pub(crate) fn check_path(path: &str) -> Result<()> {
     if path.len() > PATH_BYTES_MAX || path.split('/').count() > DEPTH_MAX {
         return Err(refused(

@@ -1,10 +1,11 @@
-//! PAX records: `<length> <key>=<value>\n`, the length counting the whole record.
+//! Encodes and parses PAX records. A record is `<length> <key>=<value>\n`, where the length counts
+//! the whole record.
 
 use nexus_client::{Error, Result, Timestamp};
 
 use super::damaged;
 
-/// Records on their way into an extended header.
+/// The encoded records of an extended header that is being built.
 #[derive(Default)]
 pub(super) struct Records(Vec<u8>);
 
@@ -31,7 +32,7 @@ fn digits(number: usize) -> usize {
     number.to_string().len()
 }
 
-/// The records of an extended header, in order.
+/// Parses the records of an extended header, in order.
 pub(super) fn parse(mut bytes: &[u8]) -> Result<Vec<(&str, &[u8])>> {
     let mut records = Vec::new();
     while !bytes.is_empty() {
@@ -42,7 +43,7 @@ pub(super) fn parse(mut bytes: &[u8]) -> Result<Vec<(&str, &[u8])>> {
     Ok(records)
 }
 
-/// A key, its value, and what follows.
+/// A record's key and value, and the bytes after the record.
 type Split<'a> = ((&'a str, &'a [u8]), &'a [u8]);
 
 fn split_record(bytes: &[u8]) -> Option<Split<'_>> {
@@ -58,13 +59,13 @@ fn malformed() -> Error {
     damaged("a header of the archive is malformed; copy or export it again")
 }
 
-/// A value that must be text.
+/// Parses a value as UTF-8 text.
 pub(super) fn text(value: &[u8]) -> Result<String> {
     String::from_utf8(value.to_vec())
         .map_err(|_| Error::invalid("a name in the archive is not UTF-8; nexus stores UTF-8 names"))
 }
 
-/// A value that must be a number.
+/// Parses a value as a decimal number.
 pub(super) fn number(value: &[u8]) -> Result<u64> {
     std::str::from_utf8(value)
         .ok()
@@ -72,7 +73,7 @@ pub(super) fn number(value: &[u8]) -> Result<u64> {
         .ok_or_else(malformed)
 }
 
-/// A time as decimal seconds.
+/// Formats a time as decimal seconds since 1970.
 pub(super) fn format_time(time: Timestamp) -> String {
     let sign = if time.0 < 0 { "-" } else { "" };
     let nanos = time.0.unsigned_abs();
@@ -83,7 +84,7 @@ pub(super) fn format_time(time: Timestamp) -> String {
     )
 }
 
-/// Reads decimal seconds.
+/// Parses a time in decimal seconds since 1970.
 pub(super) fn parse_time(value: &[u8]) -> Result<Timestamp> {
     let parsed = std::str::from_utf8(value).ok().and_then(|text| {
         let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
@@ -96,12 +97,12 @@ pub(super) fn parse_time(value: &[u8]) -> Result<Timestamp> {
     parsed.ok_or_else(malformed)
 }
 
-/// A metadata key as it may stand before the `=` of a record, the way GNU tar writes it.
+/// Escapes `%` and `=` in a metadata key, as GNU tar does, so that it can be the key of a record.
 pub(super) fn escape_key(key: &str) -> String {
     key.replace('%', "%25").replace('=', "%3D")
 }
 
-/// The key that [`escape_key`] wrote.
+/// Reverses [`escape_key`].
 pub(super) fn unescape_key(key: &str) -> String {
     key.replace("%3D", "=").replace("%25", "%")
 }

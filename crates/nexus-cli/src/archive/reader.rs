@@ -1,4 +1,4 @@
-//! Reading an archive.
+//! Reads an archive that `nexus export` wrote, and verifies its hashes while reading.
 
 use std::io::{ErrorKind, Read};
 
@@ -23,11 +23,11 @@ pub struct Reader<R> {
     total: Option<Total>,
 }
 
-/// Reads a whole archive and checks all of it.
+/// Reads a whole archive, verifies it, and returns its totals.
 ///
 /// # Errors
 ///
-/// As the methods of [`Reader`].
+/// Returns the same errors as the methods of [`Reader`].
 pub fn verify(input: impl Read) -> Result<Total> {
     let mut reader = Reader::new(input)?;
     while reader.next_entry()?.is_some() {}
@@ -37,11 +37,12 @@ pub fn verify(input: impl Read) -> Result<Total> {
 }
 
 impl<R: Read> Reader<R> {
-    /// Begins to read.
+    /// Reads the global header and returns a reader that is positioned at the first entry.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if this is not an archive, `Unsupported` if it is a newer one.
+    /// Returns `InvalidArgument` if the input is not an archive, and `Unsupported` if the archive
+    /// has a newer format.
     pub fn new(input: R) -> Result<Self> {
         let hash = blake3::Hasher::new();
         let order = Order::default();
@@ -58,13 +59,13 @@ impl<R: Read> Reader<R> {
         Ok(reader)
     }
 
-    /// The next entry; none after the last, once the total is right. What was not read of the
-    /// content before is checked all the same.
+    /// Returns the next entry, or `None` at the end of the archive once the total hash has been
+    /// verified. Any unread content of the previous entry is skipped, but still verified.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for an archive that is damaged or cut short, `InvalidArgument` for an entry
-    /// that breaks the rules.
+    /// Returns `Corrupt` if the archive is damaged or truncated, and `InvalidArgument` if an entry
+    /// has an invalid path, type or position.
     pub fn next_entry(&mut self) -> Result<Option<Entry>> {
         self.skip_content()?;
         if self.total.is_some() {
@@ -79,11 +80,12 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Fills `buffer` with the next content of the entry; 0 at its end, when its hash is right.
+    /// Reads content of the current entry into `buffer` and returns the number of bytes read.
+    /// Returns 0 at the end of the content, after verifying its hash.
     ///
     /// # Errors
     ///
-    /// `Corrupt` for content that is damaged or cut short.
+    /// Returns `Corrupt` if the content is damaged or truncated.
     pub fn read_content(&mut self, buffer: &mut [u8]) -> Result<usize> {
         let Some(open) = &mut self.open else {
             return Ok(0);
@@ -105,7 +107,7 @@ impl<R: Read> Reader<R> {
         Ok(count)
     }
 
-    /// What the archive holds, once its last entry was read.
+    /// Returns the totals of the archive, or `None` if its end has not been reached.
     #[must_use]
     pub fn total(&self) -> Option<&Total> {
         self.total.as_ref()
@@ -122,7 +124,8 @@ impl<R: Read> Reader<R> {
         match pax::parse(&records)?.as_slice() {
             [(RECORD_VERSION, version)] if *version == VERSION.as_bytes() => Ok(()),
             [(RECORD_VERSION, version)] => Err(Error::unsupported(
-                "the archive was written by a newer nexus; upgrade this one to import it",
+                "the archive was written by a newer version of nexus; upgrade nexus to \
+                 import it",
             )
             .with("version", version.escape_ascii())),
             _ => Err(not_an_archive()),
@@ -143,7 +146,8 @@ impl<R: Read> Reader<R> {
         Ok(entry)
     }
 
-    /// Compares what was read with what was written. The trailer's own blocks are not hashed.
+    /// Checks the trailer's totals against the data that was read. The trailer itself is not
+    /// hashed.
     fn trailer(&mut self, head: &Header) -> Result<()> {
         let hash = self.hash.finalize().to_hex().to_string();
         let records = self.records(head)?;
@@ -172,7 +176,7 @@ impl<R: Read> Reader<R> {
         Ok(())
     }
 
-    /// Nothing but zeros may follow, and at least two blocks of them.
+    /// Checks that the rest of the input is all zeros and at least two blocks long.
     fn expect_end(&mut self) -> Result<()> {
         let mut zeros = 0;
         let mut buffer = [0; BLOCK];
@@ -183,7 +187,8 @@ impl<R: Read> Reader<R> {
                 count if buffer[..count].iter().all(|&b| b == 0) => zeros += count,
                 _ => {
                     return Err(damaged(
-                        "something follows the end of the archive; cut it off",
+                        "there is extra data after the end of the archive; remove the \
+                         extra data",
                     ));
                 }
             }
@@ -243,7 +248,7 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// Reads what there is, again if a signal came between.
+/// Reads the available bytes, and retries if a signal interrupts the read.
 fn read_some(input: &mut impl Read, buffer: &mut [u8]) -> Result<usize> {
     loop {
         match input.read(buffer) {
@@ -261,7 +266,7 @@ fn read_error(error: &std::io::Error) -> Error {
 }
 
 fn cut_short() -> Error {
-    damaged("the archive is cut short; copy or export it again")
+    damaged("the archive is truncated; copy or export it again")
 }
 
 fn not_an_archive() -> Error {

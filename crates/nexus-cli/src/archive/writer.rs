@@ -1,4 +1,4 @@
-//! Writing an archive.
+//! Writes the archive of `nexus export`, and verifies each file against its etag while writing.
 
 use std::io::Write;
 
@@ -24,11 +24,11 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins an archive.
+    /// Starts an archive by writing its global header to `out`.
     ///
     /// # Errors
     ///
-    /// What `out` says when written to.
+    /// Returns an error if writing to `out` fails.
     pub fn new(out: W) -> Result<Self> {
         let hash = blake3::Hasher::new();
         let order = Order::default();
@@ -46,12 +46,12 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Begins the next entry. After a file its whole content must follow.
+    /// Starts the next entry. For a file, the caller must then write the whole content.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` for an entry that breaks the archive's rules, `Corrupt` if the file
-    /// before it is not complete.
+    /// Returns `InvalidArgument` if the entry's path is invalid or out of order, and `Corrupt` if
+    /// the previous file is incomplete.
     pub fn entry(&mut self, entry: &Entry) -> Result<()> {
         self.close()?;
         self.order
@@ -63,11 +63,11 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
-    /// Adds content to the entry.
+    /// Appends content to the current entry.
     ///
     /// # Errors
     ///
-    /// `Corrupt` if there is more of it than the entry said.
+    /// Returns `Corrupt` if the content is longer than the entry's size.
     pub fn content(&mut self, bytes: &[u8]) -> Result<()> {
         let Some(open) = &mut self.open else {
             return Err(mismatch(""));
@@ -79,11 +79,11 @@ impl<W: Write> Writer<W> {
         self.put(bytes)
     }
 
-    /// Ends the archive; gives back what it was written to.
+    /// Writes the trailer, and returns the output and the totals of the archive.
     ///
     /// # Errors
     ///
-    /// `Corrupt` if the last file is not complete.
+    /// Returns `Corrupt` if the last file is incomplete.
     pub fn finish(mut self) -> Result<(W, Total)> {
         self.close()?;
         let hash = self.hash.finalize().to_hex().to_string();
@@ -132,6 +132,8 @@ impl<W: Write> Writer<W> {
 }
 
 fn mismatch(path: &str) -> Error {
-    Error::corrupt("the content is not what its etag says; run `nexus verify` on the node")
-        .with("path", path.escape_debug())
+    Error::corrupt(
+        "a file's content does not match its etag; run `nexus verify` to check the node's data",
+    )
+    .with("path", path.escape_debug())
 }

@@ -1,4 +1,4 @@
-//! `agents`.
+//! `nexus agents`: registers, lists, suspends and removes agents.
 
 use clap::{Args, Subcommand};
 use nexus_api::{Heartbeat, ListAgents, RegisterAgent, RemoveAgent, SuspendAgent, ask};
@@ -21,34 +21,34 @@ pub struct Agents {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Register an agent as your own, or describe one anew
+    /// Register an agent with you as its owner, or update its registration
     #[command(aliases = ["add", "create"])]
     Register {
-        /// The agent
+        /// The agent's name
         name: String,
-        /// What it is for
+        /// A description of the agent's purpose
         #[arg(long)]
         description: Option<String>,
-        /// What it can do; this grants nothing
+        /// The agent's capabilities, separated by commas; they are labels and grant no rights
         #[arg(long = "can", value_delimiter = ',')]
         capabilities: Vec<String>,
-        /// Whose it is, for administrators
+        /// The agent's owner; only administrators can set it
         #[arg(long)]
         owner: Option<String>,
     },
-    /// List yours and what they are doing; for administrators, all
+    /// List your agents and their states; administrators see all agents
     #[command(alias = "ls")]
     List,
-    /// Refuse its keys from the next request on
+    /// Suspend an agent; its keys are rejected from the next request on
     Suspend(Named),
-    /// Let it work again
+    /// Resume a suspended agent
     Resume(Named),
-    /// Forget it, and revoke its keys
+    /// Remove an agent and revoke its keys
     #[command(aliases = ["rm", "delete"])]
     Remove(Named),
-    /// Say, with an agent's key, that it lives; every 30 seconds
+    /// Report that an agent is alive; call this every 30 seconds with the agent's key
     Heartbeat {
-        /// It works
+        /// Report that the agent is busy
         #[arg(long)]
         busy: bool,
     },
@@ -56,7 +56,7 @@ enum Action {
 
 #[derive(Args, Debug)]
 struct Named {
-    /// The agent
+    /// The agent's name
     name: String,
 }
 

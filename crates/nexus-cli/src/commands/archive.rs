@@ -1,4 +1,4 @@
-//! `export`, `import`.
+//! `nexus export` and `nexus import`: copy a tree to and from a tar archive.
 
 use std::fs::File;
 use std::io::{BufWriter, Write, stdin, stdout};
@@ -21,16 +21,16 @@ use crate::transfer::{self, upload};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+The archive is a tar file with checksums. Any tar program can unpack it, and `nexus import` detects
+whether it was truncated or modified. It holds one state of the tree, with permission bits, owners,
+times, links, custom metadata and tags.
+
 Examples:
   nexus export /project project.tar
   nexus export /project - --at 42 | zstd > project.tar.zst
-  nexus import project.tar /copy
-
-The archive is a tar with checksums: any tar unpacks it, and `nexus import` notices whether it
-was cut short or changed. It holds one state of the tree, with permission bits, owners, times,
-links, custom metadata and tags.")]
+  nexus import project.tar /copy")]
 pub struct Export {
-    /// A directory or file
+    /// The directory or file to export
     path: PastPath,
     /// The archive to write; - for standard output
     file: PathBuf,
@@ -60,7 +60,8 @@ impl Export {
         show(app, &self.file, &total)
     }
 
-    /// A file beside the archive, so that what has the archive's name is never half of one.
+    /// Creates a temporary file beside the archive, so that a partial archive never has the final
+    /// name.
     fn create(&self) -> Result<NamedTempFile> {
         if !self.force && self.file.exists() {
             return Err(
@@ -119,17 +120,17 @@ fn show(app: &mut App, file: &Path, total: &Total) -> Result<()> {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus import project.tar /project      An archive that `nexus export` wrote
-  zstd -d < project.tar.zst | nexus import - /project
-  nexus import ./folder /folder          The same as: nexus cp -r ./folder nx:/folder
+The whole archive is verified before anything is written. If the import is interrupted, run the
+command again; files that were already imported are skipped.
 
-An archive is checked to its end before anything is written. If writing is interrupted, run the
-command again: what is there already is not written twice.")]
+Examples:
+  nexus import project.tar /project      Import an archive that `nexus export` wrote
+  zstd -d < project.tar.zst | nexus import - /project
+  nexus import ./folder /folder          The same as: nexus cp -r ./folder nx:/folder")]
 pub struct Import {
     /// An archive, a folder, or - for an archive on standard input
     from: PathBuf,
-    /// Where what is in it comes to be
+    /// The destination path on the node
     path: RemotePath,
 }
 
@@ -159,7 +160,8 @@ impl Import {
     }
 }
 
-/// Standard input as a file, which can be read twice: to check it and to use it.
+/// Copies standard input to a temporary file, because the archive is read twice: once to verify it
+/// and once to import it.
 fn spool() -> std::io::Result<File> {
     use std::io::Seek;
     let mut file = tempfile::tempfile()?;

@@ -1,4 +1,5 @@
-//! `backup`. This program reads and writes folders itself. It asks the node for buckets.
+//! `nexus backup`: creates, lists, checks and prunes backups. This program reads and writes local
+//! folders itself, while the node reads and writes buckets.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -18,60 +19,61 @@ pub(crate) mod folder;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus backup /mnt/backups --keep 7       All zones into a folder of this machine
-  nexus backup s3://my-bucket/backups      The node writes to a bucket, with its own credentials
-  nexus backup                             Now, the metadata of a node whose contents are in a bucket
-  nexus backup list /mnt/backups
-  nexus backup check /mnt/backups          Restore into a scratch folder on the node, and verify
-  nexus zone restore acme --from /mnt/backups --replace
-  nexus-node restore /mnt/backups --data ./new
+This command needs an admin key of the root zone. Backups are incremental: only data that the
+destination lacks is stored. An interrupted backup is never listed, and the next backup reuses its
+data. The exit status is 8 if anything could not be backed up.
 
-Needs an admin key of the root zone. Only what the destination lacks is stored. An interrupted backup
-is never listed, and the next one reuses its data. Ends with 8 if anything could not be backed up.")]
+Examples:
+  nexus backup /mnt/backups --keep 7     Back up all zones to a local folder
+  nexus backup s3://my-bucket/backups    Back up to a bucket, with the node's own credentials
+  nexus backup                           Back up the metadata of a node that uses a bucket
+  nexus backup list /mnt/backups
+  nexus backup check /mnt/backups        Restore into a scratch folder on the node, and verify
+  nexus zones restore acme --from /mnt/backups --replace
+  nexus-node restore /mnt/backups --data ./new")]
 pub struct Backup {
     #[command(subcommand)]
     action: Option<Action>,
     #[command(flatten)]
     place: Place,
-    /// Then remove all but the newest COUNT backups
+    /// After the backup, remove all but the newest COUNT backups
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
-    /// Then check the new backup by restoring it, before any is removed
+    /// Check the new backup by restoring it, before any old backup is removed
     #[arg(long)]
     check: bool,
 }
 
 #[derive(Args, Debug)]
 struct Place {
-    /// A folder, or the URL of a bucket; by default, the bucket with the node's contents
+    /// A local folder or the URL of a bucket [default: the bucket that stores the node's contents]
     destination: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the backups of a destination, oldest first
+    /// List the backups in a destination, oldest first
     #[command(alias = "ls")]
     List(Place),
     /// Restore a backup into a scratch folder on the node, and verify it
     Check {
         #[command(flatten)]
         place: Place,
-        /// Which backup; by default, the newest
+        /// The number of the backup [default: the newest]
         #[arg(long, value_name = "NUMBER")]
         backup: Option<u64>,
     },
-    /// Remove old backups, with the data that only they need
+    /// Remove old backups, and the data that no other backup needs
     Prune {
         #[command(flatten)]
         place: Place,
-        /// How many of the newest remain; 0 removes all
+        /// The number of recent backups to keep; 0 removes all backups
         #[arg(long, value_name = "COUNT")]
         keep: u32,
     },
     /// Show when the node was last backed up
     Status,
-    /// Only says which commands restore
+    /// Print the commands that restore a backup
     #[command(hide = true)]
     Restore {
         /// Not used
@@ -87,7 +89,9 @@ impl Backup {
             None => self.place.check_is_no_typo()?,
             Some(Action::Restore { .. }) => {
                 return Err(Error::invalid(
-                    "restore all zones with `nexus-node restore SOURCE --data NEW_FOLDER`, or one zone into the running node with `nexus zone restore ZONE --from SOURCE`",
+                    "restore all zones with `nexus-node restore SOURCE --data \
+                     NEW_FOLDER`, or one zone into the running node with `nexus zones \
+                     restore ZONE --from SOURCE`",
                 ));
             }
             Some(_) if is_for_new => {
@@ -125,7 +129,8 @@ impl Place {
         Ok(path.map(Repository::in_folder))
     }
 
-    /// `nexus backup lst` must not write all secrets into a new folder of that name.
+    /// Rejects a destination that may be a mistyped subcommand. Otherwise `nexus backup lst` would
+    /// write all secrets into a new folder named `lst`.
     fn check_is_no_typo(&self) -> Result<()> {
         let word = self.destination.as_deref().unwrap_or_default();
         match folder::local_path(self.destination.as_deref())? {
@@ -243,7 +248,7 @@ fn lines(backup: &BackupInfo, style: Style) -> Vec<String> {
     with_problems(first, &backup.problems)
 }
 
-/// Any problem makes the command end with 8.
+/// Prints restore reports, and sets the exit status to 8 if any report lists a problem.
 pub(crate) fn show_reports(app: &mut App, reports: &[RestoreReport], verb: &str) -> Result<()> {
     for one in reports {
         let outcome = match one.problems.len() {

@@ -1,4 +1,4 @@
-//! `whoami`, `health`, `sync`, `gc`, `verify`.
+//! The commands that check and maintain a node: `whoami`, `health`, `sync`, `gc` and `verify`.
 
 use clap::Args;
 use futures::TryStreamExt;
@@ -35,8 +35,10 @@ impl Whoami {
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-Ends with 0 if the node answers, 7 if it cannot be reached. Needs no key.")]
+#[command(
+    after_help = "The exit status is 0 if the node responds and 7 if it is unreachable. No API key is \
+     needed."
+)]
 pub struct Health;
 
 impl Health {
@@ -44,7 +46,7 @@ impl Health {
         let client = app.client().await?;
         let revision = match client.revision().await {
             Ok(revision) => Some(revision.0),
-            // A node that refuses us is alive.
+            // A node that rejects the request is still running.
             Err(error) if is_refusal(&error) => None,
             Err(error) => return Err(error),
         };
@@ -81,14 +83,14 @@ impl Sync {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Collects what the policies of retention let go of history, and then removes the content that
-nothing refers to any more.
+This command first deletes the history that has expired under the retention policies, and then
+deletes the content that is no longer referenced.
 
 Examples:
   nexus gc --dry-run
   nexus gc")]
 pub struct Gc {
-    /// Change nothing, just count
+    /// Report what would be removed, without removing anything
     #[arg(short = 'n', long)]
     dry_run: bool,
 }
@@ -115,8 +117,9 @@ impl Gc {
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = "\
-Reads everything that is stored. Ends with 8 if something is damaged.")]
+#[command(
+    after_help = "This command reads all stored data. The exit status is 8 if any of it is damaged."
+)]
 pub struct Verify;
 
 impl Verify {

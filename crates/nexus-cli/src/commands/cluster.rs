@@ -1,4 +1,5 @@
-//! `cluster`. It goes by a data folder and not by a key, so `nexus-node` does it.
+//! `nexus cluster`: delegates to `nexus-node cluster`, because cluster commands are authorised by
+//! access to a member's data folder rather than by an API key.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -11,28 +12,31 @@ use crate::node_program;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+This command runs `nexus-node cluster`. Use it on a member's machine, as a user who can read the
+member's data folder. `nexus cluster help` describes each subcommand.
+
 Examples:
   nexus cluster init --address one:2027
   nexus cluster invite
   nexus cluster join --address two:2027 TOKEN
-  nexus cluster status --data /var/lib/nexus
-
-These are the commands of `nexus-node cluster`: they run on the machine of a member, as the user who
-can read its data folder. `nexus cluster help` tells of each.")]
+  nexus cluster status --data /var/lib/nexus")]
 pub struct Cluster {
-    /// The data folder, if it is not that of the node's configuration
+    /// The node's data folder [default: the folder in the node's configuration]
     #[arg(long, value_name = "FOLDER")]
     data: Option<PathBuf>,
-    /// What to do, with its options
+    /// The cluster command and its options
     #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
     words: Vec<OsString>,
 }
 
 impl Cluster {
-    #[expect(clippy::unused_async, reason = "as every command")]
+    #[expect(clippy::unused_async, reason = "every command has the same signature")]
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let mut command = node_program::find().ok_or_else(|| {
-            Error::unavailable("nexus-node, which looks after a cluster, is neither beside this program nor on the PATH; install it")
+            Error::unavailable(
+                "cluster commands need nexus-node, which is neither beside this program nor \
+                 on the PATH; install it",
+            )
         })?;
         if let Some(data) = self.data {
             command.arg("--data").arg(data);

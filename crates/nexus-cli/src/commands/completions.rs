@@ -1,4 +1,4 @@
-//! `completions`.
+//! `nexus completions`: generates a completion script for a shell.
 
 use clap::Args;
 use clap_complete::Shell;
@@ -14,12 +14,12 @@ Examples:
   nexus completions zsh > ~/.zfunc/_nexus
   nexus completions fish > ~/.config/fish/completions/nexus.fish")]
 pub struct Completions {
-    /// Which shell
+    /// The shell to generate the script for
     shell: Shell,
 }
 
 impl Completions {
-    #[expect(clippy::unused_async, reason = "as every command")]
+    #[expect(clippy::unused_async, reason = "every command has the same signature")]
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut invocation::command(), "nexus", &mut script);

@@ -1,4 +1,4 @@
-//! `context`.
+//! `nexus context`: assembles the context for a model from the sources that a manifest lists.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,7 @@ mod tool;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A manifest is YAML or JSON. Earlier sources get room first:
+A manifest is a YAML or JSON file. The token budget goes to the sources in the order listed:
 
   tokens: 8000
   sources:
@@ -39,14 +39,15 @@ pub struct Context {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Print the context, and say what was left out
+    /// Print the context, and warn about anything that was left out
     Build {
-        /// A file of this computer; - is standard input
+        /// The manifest, a local file; - reads standard input
         manifest: PathBuf,
-        /// The budget, in place of the manifest's
+        /// The token budget, which overrides the manifest's
         #[arg(long, value_name = "COUNT")]
         tokens: Option<usize>,
-        /// Start the servers of MCP that it names, on this computer and with your rights
+        /// Allow starting the MCP servers that the manifest names; they run locally with your
+        /// rights
         #[arg(long)]
         allow_commands: bool,
     },
@@ -61,7 +62,7 @@ struct Manifest {
 }
 
 fn wrong(manifest: &Path, problem: impl std::fmt::Display) -> Error {
-    Error::invalid("this is no manifest of a context; see `nexus context --help`")
+    Error::invalid("the context manifest is invalid; see `nexus context --help`")
         .with("file", manifest.display())
         .with("problem", problem)
 }
@@ -77,7 +78,7 @@ impl Context {
         let manifest: Manifest =
             serde_saphyr::from_str_with_options(&read_text(&file).await?, options)
                 .map_err(|why| wrong(&file, why))?;
-        // A revision is a number.
+        // YAML parses a revision as a number, so convert it back to text.
         let point = |at: Option<Value>| {
             at.map(|at| {
                 points::at(
@@ -102,7 +103,8 @@ impl Context {
             sources.push(match tool {
                 Some(_) if !allow_commands => {
                     return Err(Error::denied(
-                        "this manifest starts a program; read it, and say --allow-commands",
+                        "this manifest starts a program; review the manifest, then add \
+                         --allow-commands",
                     )
                     .with("source", number));
                 }

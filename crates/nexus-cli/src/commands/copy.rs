@@ -1,4 +1,4 @@
-//! `cp`.
+//! `nexus cp`: copies files within the node, to the node and from the node.
 
 use std::path::{Path, PathBuf};
 
@@ -22,35 +22,35 @@ mod several;
 #[command(
     override_usage = "nexus cp [OPTIONS] <FROM> <TO>\n       nexus cp [OPTIONS] <FROM>... <DIRECTORY>",
     after_help = "\
-A path on the node begins with nx: (nx:/docs/a.txt); - is standard input or output, and any other
-path is on this computer.
+A path on the node begins with nx:, as in nx:/docs/a.txt. The path - is standard input or output,
+and any other path is local.
+
+With -r, the contents of the source are copied into the destination, which is created if it does not
+exist. Other files in the destination are not removed, and files that already have the same content
+are not sent again. Permission bits, times, symbolic links and hard links are preserved, but a
+download drops the set-user-ID, set-group-ID and sticky bits. A symbolic link that is in the way
+below the destination is replaced, never followed.
 
 Examples:
-  nexus cp ./a.txt nx:/docs/             To the node, into a directory
-  nexus cp -r a.txt src nx:/docs/        Several, each under its own name
-  pg_dump db | nexus cp - nx:/db.sql     What a program writes
-  nexus cp -r ./project nx:/project      A whole folder; run it again to resume or refresh
-  nexus cp -r nx:/project ./back --at 42 From the node, as of revision 42
-  nexus cp -r nx:/project nx:/fork       On the node: content is shared, so it is instant
-
-With -r what is in the source comes to be in the destination, whether that exists or not;
-nothing is removed there. Permission bits, times, symbolic links and hard links are kept, but
-set-user-ID, set-group-ID and sticky bits do not come to this computer. Below the destination a
-symbolic link that is in the way is replaced, never followed. Files with the same content are not
-sent again."
+  nexus cp ./a.txt nx:/docs/              Upload a file into a directory
+  nexus cp -r a.txt src nx:/docs/         Upload several sources, each under its own name
+  pg_dump db | nexus cp - nx:/db.sql      Upload the output of a program
+  nexus cp -r ./project nx:/project       Upload a folder; repeat it to resume or refresh
+  nexus cp -r nx:/project ./back --at 42  Download a directory as of revision 42
+  nexus cp -r nx:/project nx:/fork        Copy within the node; no content is duplicated"
 )]
 pub struct Cp {
-    /// What to copy
+    /// The source
     from: Location,
-    /// Where to; an existing directory, or a path that ends in /, takes a file under its own name
+    /// The destination; a file is copied into it if it is an existing directory or ends in /
     to: Location,
-    /// With these, the last of all is where to
+    /// More paths; the last path is the destination
     #[arg(hide = true)]
     more: Vec<Location>,
-    /// Directories with all below them
+    /// Copy directories recursively
     #[arg(short, long)]
     recursive: bool,
-    /// Fail if the destination exists; between two paths on the node
+    /// Fail if the destination exists; not supported for copies to or from local files
     #[arg(short, long)]
     no_clobber: bool,
     #[command(flatten)]
@@ -131,13 +131,14 @@ impl Cp {
             }
             (Location::Local(_) | Location::Standard, Location::Local(_) | Location::Standard) => {
                 Err(Error::invalid(
-                    "neither path is on the node; write nx: before the one that is, as in nx:/docs",
+                    "neither path is on the node; write nx: before a path on the node, as \
+                     in nx:/docs",
                 ))
             }
         }
     }
 
-    /// From standard input to the node.
+    /// Copies standard input to a file on the node.
     async fn write_input(
         &self,
         client: &Client,
@@ -149,7 +150,8 @@ impl Cp {
         let to = to.path.as_str();
         if directory || is_directory(client, to).await? {
             return Err(Error::wrong_type(
-                "standard input has no name; give the one that it should have in there",
+                "the destination is a directory, and standard input has no file name; add \
+                 a file name to the destination",
             )
             .with("path", to));
         }
@@ -165,7 +167,7 @@ impl Cp {
         wrote(app, to, &written)
     }
 
-    /// From the node to standard output.
+    /// Copies a file on the node to standard output.
     async fn print(&self, client: &Client, mut from: PastPath, app: &mut App) -> Result<()> {
         let options = ReadOptions {
             at: self.at.of(&mut from, app).await?,
@@ -178,7 +180,7 @@ impl Cp {
         Ok(())
     }
 
-    /// Where on the node a local file or folder lands.
+    /// Returns the path on the node that a local file or folder is copied to.
     async fn upload_place(
         &self,
         client: &Client,
@@ -187,7 +189,7 @@ impl Cp {
         into: bool,
     ) -> Result<String> {
         let metadata = std::fs::metadata(from).map_err(|e| {
-            io_error("could not read from the disk", &e).with("path", from.display())
+            io_error("could not read from the local disk", &e).with("path", from.display())
         })?;
         if metadata.is_dir() {
             return match self.recursive {
@@ -200,15 +202,13 @@ impl Cp {
         }
         let name = from.file_name().and_then(|name| name.to_str());
         let name = name.ok_or_else(|| {
-            Error::invalid(
-                "this file has no name in UTF-8; give the name it should have on the node",
-            )
-            .with("path", from.display())
+            Error::invalid("the file's name is not valid UTF-8; add a file name to the destination")
+                .with("path", from.display())
         })?;
         Ok(join(to.as_str(), name))
     }
 
-    /// Where on the disk something from the node lands.
+    /// Returns the local path that a file or directory on the node is copied to.
     fn download_place(&self, from: &RemotePath, to: PathBuf) -> PathBuf {
         let into = to.is_dir() || to.as_os_str().as_encoded_bytes().ends_with(b"/");
         match from.name() {
@@ -254,8 +254,8 @@ impl Cp {
     fn refuse_no_clobber(&self) -> Result<()> {
         match self.no_clobber {
             true => Err(Error::invalid(
-                "--no-clobber is for copies on the node; between it and the disk files with the same \
-                 content are left alone and others replaced",
+                "--no-clobber is not supported for copies to or from local files; such a \
+                 copy skips identical files and replaces all others",
             )),
             false => Ok(()),
         }
@@ -270,12 +270,12 @@ fn refuse_at(at: &At) -> Result<()> {
     match *at == At::latest() {
         true => Ok(()),
         false => Err(Error::invalid(
-            "a point is for what is copied from the node to this computer; leave it out",
+            "a point in history applies only to the source of a download; leave it out",
         )),
     }
 }
 
-/// Says what a transfer did, and fails if it left something out.
+/// Prints the summary of a transfer, and sets a failing exit status if any entry was skipped.
 pub(crate) fn finish(app: &mut App, summary: &Summary) -> Result<()> {
     if summary.left_out > 0 {
         app.exit = crate::exit::Exit::Failure;

@@ -1,4 +1,4 @@
-//! `credentials`.
+//! `nexus credentials`: stores, lists and removes the secrets that buckets and workflows use.
 
 use std::path::PathBuf;
 
@@ -11,11 +11,11 @@ use crate::io::read_text;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The node encrypts them with its `master_key`, and shows them to nobody.
+The node encrypts credentials with its `master_key`, and never shows them to anyone.
 
 Examples:
   nexus credentials set reports reports.env
-  nexus mount-store 's3://bucket/reports?credentials=reports' /reports")]
+  nexus stores attach 's3://bucket/reports?credentials=reports' /reports")]
 pub struct Credentials {
     #[command(subcommand)]
     action: Action,
@@ -23,23 +23,24 @@ pub struct Credentials {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Keep one, or replace it
+    /// Store a credential, or replace an existing one
     #[command(alias = "add")]
     Set {
-        /// What addresses and workflows call it
+        /// The name by which store URLs and workflows refer to the credential
         name: String,
-        /// Lines with AWS_ACCESS_KEY_ID= and AWS_SECRET_ACCESS_KEY=, or AZURE_STORAGE_KEY= or
-        /// AZURE_STORAGE_SAS_TOKEN=, or the key of a service account of Google, or any secret for a workflow; - is standard input
+        /// A file with the secret: the lines AWS_ACCESS_KEY_ID= and AWS_SECRET_ACCESS_KEY=, a line
+        /// AZURE_STORAGE_KEY= or AZURE_STORAGE_SAS_TOKEN=, a Google service account key, or any
+        /// secret for a workflow; - reads standard input
         #[arg(default_value = "-")]
         file: PathBuf,
     },
-    /// List them, each with the fingerprint of its master key
+    /// List credentials, each with the fingerprint of the master key that encrypted it
     #[command(alias = "ls")]
     List,
-    /// Forget one
+    /// Remove a credential
     #[command(aliases = ["rm", "delete"])]
     Remove {
-        /// Which
+        /// The credential's name
         name: String,
     },
 }

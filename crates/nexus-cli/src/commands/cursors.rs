@@ -1,4 +1,4 @@
-//! `cursors`.
+//! `nexus cursors`: manages the named positions in the change feed that the node stores.
 
 use clap::{Args, Subcommand};
 use nexus_client::{Cursor, CursorOwner, Durability, Result, Revision};
@@ -10,14 +10,15 @@ use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+A cursor is a named position in the change feed. The node stores it, so that a consumer can resume
+where it stopped.
+
 Examples:
   nexus cursors create indexer --after r42
   nexus watch --cursor indexer
   nexus cursors list
   nexus cursors rewind indexer r42
-  nexus cursors delete agent:crawler/indexer     Another principal's, with an admin key
-
-A cursor is how far a consumer of the change feed has come, kept by the node.")]
+  nexus cursors delete agent:crawler/indexer    Delete another principal's cursor, as an admin")]
 pub struct Cursors {
     #[command(subcommand)]
     action: Action,
@@ -25,49 +26,49 @@ pub struct Cursors {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a cursor
+    /// Create a cursor
     Create {
-        /// Letters, digits, dots, dashes and underscores
+        /// The cursor's name: letters, digits, dots, dashes and underscores
         name: String,
-        /// Where it is to be; where the feed is now, if not given
+        /// Start after this revision [default: the current end of the change feed]
         #[arg(long, value_name = "REVISION", value_parser = points::revision)]
         after: Option<Revision>,
     },
     /// List cursors
     #[command(alias = "ls")]
     List {
-        /// Of this principal: user:NAME or agent:NAME
+        /// List the cursors of this principal: user:NAME or agent:NAME
         #[arg(long, value_name = "PRINCIPAL", conflicts_with = "all")]
         owner: Option<String>,
-        /// Of everybody
+        /// List the cursors of all principals
         #[arg(long)]
         all: bool,
     },
-    /// Show where a cursor is
+    /// Show the position of a cursor
     Show {
-        /// Its name
+        /// The cursor's name
         name: String,
     },
-    /// Note that everything up to a revision has been handled
+    /// Acknowledge that all changes up to a revision have been handled
     Ack {
-        /// Its name
+        /// The cursor's name
         name: String,
         /// The last revision that was handled
         #[arg(value_parser = points::revision)]
         revision: Revision,
     },
-    /// Take a cursor back, or forward
+    /// Move a cursor to an earlier or later revision
     Rewind {
-        /// Its name
+        /// The cursor's name
         name: String,
-        /// What comes after this revision comes again
+        /// The new position; the changes after this revision are delivered next
         #[arg(value_parser = points::revision)]
         revision: Revision,
     },
-    /// Forget cursors
+    /// Delete cursors
     #[command(alias = "rm")]
     Delete {
-        /// Their names
+        /// The names of the cursors
         #[arg(required = true)]
         names: Vec<String>,
     },

@@ -1,4 +1,4 @@
-//! `delegate`.
+//! `nexus delegate`: creates a temporary key that gives an agent some of the caller's rights.
 
 use clap::Args;
 use nexus_api::{Delegate as AskDelegate, ListDelegations, ask};
@@ -10,8 +10,10 @@ use crate::location::RemotePath;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Prints a key for the agent. With it the agent may do what you may at that moment, below the path and for
-the time. It may pass on less. When your key ends or you lose a role, so do all who got it from you.
+This command prints an API key for the agent. The key is limited to the path and the duration, and
+never allows more than you are allowed at the time of each request. The agent can delegate a subset
+of its rights in turn. If your key expires or is revoked, or you lose a role, every key that was
+delegated from yours loses that access too.
 
 Examples:
   key=$(nexus delegate agent:fixer write /project --for 2h)
@@ -19,16 +21,16 @@ Examples:
   nexus keys revoke \"$key\"
   nexus undo --delegation \"$key\"")]
 pub struct Delegate {
-    /// What to call the agent
+    /// A name for the agent
     #[arg(required_unless_present = "list", conflicts_with = "list")]
     agent: Option<String>,
-    /// What it may do
+    /// The access to grant
     #[arg(required_unless_present = "list", value_parser = ["read", "write"])]
     action: Option<String>,
-    /// Where
+    /// The file or directory that the agent may access
     #[arg(required_unless_present = "list")]
     path: Option<RemotePath>,
-    /// For how long, or until when
+    /// When the key expires: a duration or a time
     #[arg(
         long = "for",
         visible_alias = "until",
@@ -36,7 +38,7 @@ pub struct Delegate {
         default_value = "1h"
     )]
     until: String,
-    /// List what you have delegated, and what was passed on of it
+    /// List your delegations, including those that your agents made in turn
     #[arg(long)]
     list: bool,
 }
@@ -68,7 +70,7 @@ impl Delegate {
     }
 }
 
-/// Who the bearer of a delegated key is in the log; nobody else is called so.
+/// Returns the actor name that the log records for a delegated key. The name is unique to the key.
 pub(super) async fn actor_of(client: &Client, key_id: &str) -> Result<String> {
     let mut keys = client
         .call(ListDelegations::default())
@@ -77,7 +79,8 @@ pub(super) async fn actor_of(client: &Client, key_id: &str) -> Result<String> {
         .into_iter();
     let key = keys.find(|key| key.key_id == key_id).ok_or_else(|| {
         Error::not_found(
-            "you have made no such delegation; `nexus delegate --list` tells their ids",
+            "you have made no such delegation; `nexus delegate --list` shows the ids of \
+             your delegations",
         )
     })?;
     Ok(format!("{}:{}", key.kind.as_str(), key.id))

@@ -1,4 +1,4 @@
-//! `diff`: how files and trees differ.
+//! `nexus diff`: compares two files or two directory trees.
 
 use clap::Args;
 use nexus_client::{At, Client, DiffMode, Error, FileDiff, FileKind, Result, VersionAt};
@@ -16,42 +16,43 @@ mod words;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus diff /a.txt                    The last change of a file
-  nexus diff /a.txt v2 v4              Between two versions
-  nexus diff /a.txt '1h ago' --word    Word by word
-  nexus diff /project 42               What changed in a directory since revision 42
-  nexus diff /project@{monday} --stat  ... since a snapshot, with counts of lines
-  nexus diff /project 42 50 -p         ... between two points, as a patch
-  nexus diff /main@{42} /fork          How one directory differs from another
+For a directory, each change is marked A (added), D (removed), M (modified) or R (renamed). A
+directory that was added or removed is shown as one line, unless you give --expand, --stat or
+--patch.
 
-A tree is listed by what happened: A added, D removed, M modified, R renamed. A directory that
-came or went is one line, unless --expand, --stat or --patch asks for all below it.")]
+Examples:
+  nexus diff /a.txt                    Show the last change to a file
+  nexus diff /a.txt v2 v4              Compare two versions
+  nexus diff /a.txt '1h ago' --word    Compare word by word
+  nexus diff /project 42               List the changes in a directory since revision 42
+  nexus diff /project@{monday} --stat  Count the changed lines since a snapshot
+  nexus diff /project 42 50 -p         Show the changes between two revisions as a patch
+  nexus diff /main@{42} /fork          Compare two directories")]
 pub struct Diff {
-    /// The file or directory, as it is or, written PATH@{POINT}, as it was
+    /// The file or directory; write PATH@{POINT} for its state at an earlier point
     path: PastPath,
-    /// From: a version (v2), a revision (42), a time or a snapshot; or the PATH to compare with.
-    /// Of a file the version before the newest, if not given
+    /// The old side: a version (v2), a revision (42), a time or a snapshot; or another PATH to
+    /// compare with [default for a file: its previous version]
     #[arg(value_name = "FROM")]
     from: Option<String>,
-    /// To: likewise; what it is now if not given
+    /// The new side: a version, a revision, a time or a snapshot [default: the current state]
     to: Option<String>,
     /// Count the lines that were added and removed
     #[arg(long, conflicts_with_all = ["name_status", "word", "patch"])]
     stat: bool,
-    /// Only what happened to which path, with tabs between
+    /// Show only the status letter and the path of each change, separated by tabs
     #[arg(long, conflicts_with_all = ["word", "patch"])]
     name_status: bool,
     /// Compare word by word
     #[arg(long)]
     word: bool,
-    /// Of a directory, also how each file differs
+    /// For a directory, also show the differences within each file
     #[arg(short, long)]
     patch: bool,
-    /// List everything below a directory that came or went
+    /// List the contents of directories that were added or removed
     #[arg(long)]
     expand: bool,
-    /// Exit with 1 if there is a difference
+    /// Exit with status 1 if there is a difference
     #[arg(long)]
     exit_code: bool,
 }
@@ -62,7 +63,7 @@ struct Sides {
     new: Side,
 }
 
-/// A path, and when.
+/// One side of a comparison: a path at a version or a point in time.
 #[derive(Clone)]
 struct Side {
     path: String,
@@ -70,7 +71,8 @@ struct Side {
 }
 
 impl Diff {
-    /// How a path differs between two points; from the first on to now if there is no other.
+    /// Builds a comparison of `path` between two points. If `to` is `None`, the current state is
+    /// used.
     pub(crate) fn between(path: &str, from: String, to: Option<String>) -> Self {
         let Ok(path) = path.parse();
         Self {
@@ -86,7 +88,7 @@ impl Diff {
         }
     }
 
-    /// The same with how each file of a directory differs.
+    /// Makes the comparison of a directory include the differences within each file.
     pub(crate) fn with_patch(self) -> Self {
         Self {
             patch: true,
@@ -144,13 +146,14 @@ impl Diff {
         Some(path)
     }
 
-    /// The two paths, and the points that are given for them in order.
+    /// Returns the old path, the new path, and the points that were given for them, in that order.
     fn operands(&self, other: Option<PastPath>) -> Result<(String, String, [Option<String>; 2])> {
         let path = self.path.as_str().to_owned();
         if let Some(other) = other {
             if self.to.is_some() {
                 return Err(Error::invalid(
-                    "two paths name their points themselves, as PATH@{POINT}",
+                    "to compare two paths at earlier points, write each path as \
+                     PATH@{POINT}",
                 ));
             }
             let points = [
@@ -170,7 +173,7 @@ impl Diff {
         match given.next() {
             None => Ok((path.clone(), path, points)),
             Some(third) => Err(Error::invalid(
-                "a comparison is between two points; leave one of them out",
+                "a comparison takes at most two points, but three were given",
             )
             .with("point", third.escape_debug())),
         }
@@ -211,7 +214,8 @@ async fn compare(client: &Client, sides: &Sides, mode: DiffMode) -> Result<FileD
     client.diff_files(old, new, mode).await
 }
 
-/// Prints a difference: on a terminal for people, else byte for byte, for programs like `patch`.
+/// Prints a diff. A terminal gets it escaped and coloured; a pipe or a file gets the exact bytes,
+/// for programs such as `patch`.
 fn show_text(app: &mut App, diff: &FileDiff, mode: DiffMode) -> Result<()> {
     let style = app.out.style();
     match mode {
@@ -232,7 +236,7 @@ fn letter(diff: &FileDiff) -> char {
     }
 }
 
-/// How much of a file changed.
+/// Formats the `--stat` line of one file.
 fn stat_line(path: &str, diff: &FileDiff, style: Style) -> String {
     let path = style.paint(Paint::Path, &printable(path));
     if diff.binary.is_none() {
@@ -268,7 +272,7 @@ fn file_json(sides: &Sides, diff: &FileDiff) -> Value {
     value
 }
 
-/// Whether a directory is there at that point; a version is a file's.
+/// Returns whether `side` is a directory. A side with a version number is always a file.
 async fn is_tree(client: &Client, side: &Side) -> Result<bool> {
     let VersionAt::At(at) = &side.at else {
         return Ok(false);
@@ -287,7 +291,8 @@ async fn previous(client: &Client, path: &str) -> Result<VersionAt> {
 
 fn no_point(path: &str) -> Error {
     Error::invalid(
-        "say since when, with a revision, a time or a snapshot: nexus diff PATH '1h ago'",
+        "comparing a directory needs a revision, a time or a snapshot to start from, as \
+         in: nexus diff PATH '1h ago'",
     )
     .with("path", path.escape_debug())
 }

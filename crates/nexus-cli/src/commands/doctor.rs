@@ -1,4 +1,4 @@
-//! `doctor`: reports risky states of a zone and its node, each with the command that mends it.
+//! `nexus doctor`: reports risks in a zone and its node, each with the command that fixes it.
 
 use std::time::Duration;
 
@@ -15,23 +15,23 @@ use crate::zones;
 mod personal;
 mod settings;
 
-/// A backup that is older counts as missing.
+/// A backup that is older than this is reported as a risk.
 const BACKUP_AGE_MAX: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-For administrators. It changes nothing, and ends with status 1 if it finds a risk.
+This command is for administrators. It changes nothing, and exits with status 1 if it finds a risk.
 
 It looks for personal memories and trajectories that others can read, and for history that is never
-deleted. With a key of the root zone it does so in every zone, and also looks at the node: backups,
-TLS, the master key, and `cluster.required` on each node that NEXUS_URL names.
+deleted. With a key of the root zone it checks every zone, and also checks the node: backups, TLS,
+the master key, and `cluster.required` on each node that NEXUS_URL lists.
 
 Examples:
   nexus doctor
   nexus doctor --json
-  nexus doctor --skip retention        You keep all history on purpose")]
+  nexus doctor --skip retention        Skip a check, if you keep all history on purpose")]
 pub struct Doctor {
-    /// Leave out these checks
+    /// Skip these checks
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     skip: Vec<Check>,
 }
@@ -56,7 +56,7 @@ struct Risk {
 /// A zone that is being checked.
 struct Zone {
     name: String,
-    /// How a command for this zone begins.
+    /// The start of a command line for this zone, such as `nexus --zone acme`.
     nexus: String,
     client: Client,
 }
@@ -77,7 +77,8 @@ impl Doctor {
         let me = client.whoami().await?;
         if me.rights != Rights::Admin || me.prefix.is_some() {
             return Err(Error::denied(
-                "`nexus doctor` looks at the whole zone; use an administrator's key without a prefix",
+                "`nexus doctor` checks the whole zone; use an admin key that is not \
+                 limited to a prefix",
             ));
         }
         let wants = |check| !self.skip.contains(&check);

@@ -1,4 +1,4 @@
-//! `edit`.
+//! `nexus edit`: replaces passages of text in a file.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -13,31 +13,32 @@ use crate::location::RemotePath;
 use crate::report::{aside, note};
 use crate::shared_args::DurabilityArgument;
 
-/// Most bytes in a file of edits.
+/// The maximum size of a file of edits.
 const EDITS_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("source").required(true).args(["old", "edits"]))]
 #[command(after_help = "\
+The command looks for an exact match first, and then for a match that ignores whitespace. It also
+tolerates, and reports, different styles of quotes and dashes, typing errors in prose, and line
+numbers that were copied with the text. It never tolerates a different number, name or symbol. If
+the text is not found, or is found in several places, nothing is changed.
+
 Examples:
   nexus edit /a.rs --old 'let x = 1;' --new 'let x = 2;'
   nexus edit /a.rs --old 'TODO' --new 'DONE' --all --dry-run
   nexus edit /a.rs --edits edits.json
-  echo '[{\"old\": \"a\", \"new\": \"b\", \"line\": 3, \"all\": false}]' | nexus edit /a.rs --edits -
-
-A passage is found exactly, else whatever its spaces. Other forms of quotes and dashes, typing
-errors in sentences and line numbers copied along are forgiven, and told; another number, name or
-sign never is. If a passage is not found, or in several places, nothing changes.")]
+  echo '[{\"old\": \"a\", \"new\": \"b\", \"line\": 3, \"all\": false}]' | nexus edit /a.rs --edits -")]
 pub struct Edit {
-    /// The file
+    /// The file to edit
     path: RemotePath,
-    /// The passage to replace
+    /// The text to replace
     #[arg(long, requires = "new")]
     old: Option<String>,
-    /// What to put there
+    /// The replacement text
     #[arg(long, requires = "old")]
     new: Option<String>,
-    /// Take the match nearest to this line
+    /// If there are several matches, use the one nearest to this line
     #[arg(long, requires = "old")]
     line: Option<u64>,
     /// Replace every match
@@ -46,13 +47,13 @@ pub struct Edit {
     /// A JSON file with a list of edits, or - for standard input
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
     edits: Option<PathBuf>,
-    /// How alike a passage must be at least, 0 to 1; 1 allows differences in spaces only
+    /// The minimum similarity of a match, from 0 to 1; 1 allows only differences in whitespace
     #[arg(long, value_name = "LIKENESS")]
     fuzzy: Option<f64>,
     /// Fail unless the file has this etag
     #[arg(long, value_name = "ETAG")]
     if_match: Option<String>,
-    /// Change nothing, show what would change
+    /// Show what would change, without changing anything
     #[arg(short = 'n', long)]
     dry_run: bool,
     #[command(flatten)]
@@ -95,13 +96,13 @@ impl Edit {
     }
 }
 
-/// What was forgiven, or the closest passage where it takes more than the line that the error
-/// shows, as it has to be quoted.
+/// Prints the differences that an inexact match tolerated. If there was no match, prints the
+/// closest passage when it spans several lines, so that the user can quote it exactly.
 fn tell(found: &EditMatch) {
     if found.applied && !found.differences.is_empty() {
         let (edit, line) = (found.edit_index, found.line_start);
         note(&format!(
-            "edit {edit} was found at line {line} in another form:"
+            "edit {edit} matched at line {line} with these differences:"
         ));
         for EditDifference {
             line,
@@ -110,7 +111,7 @@ fn tell(found: &EditMatch) {
         } in &found.differences
         {
             note(&format!(
-                "line {line} has {found:?} where {quoted:?} is quoted"
+                "line {line} has {found:?} where the edit has {quoted:?}"
             ));
         }
     } else if found.match_count == 0 && found.line_end > found.line_start {
@@ -139,27 +140,29 @@ fn parse(text: &str) -> Result<Vec<nexus_client::Edit>> {
     let value: Value = serde_json::from_str(text).map_err(|error| bad_edits(&error.to_string()))?;
     let list = value
         .as_array()
-        .ok_or_else(|| bad_edits("it is not a list"))?;
+        .ok_or_else(|| bad_edits("the input is not a list"))?;
     list.iter().map(parse_edit).collect()
 }
 
 fn parse_edit(value: &Value) -> Result<nexus_client::Edit> {
     let text = |name: &str| match value.get(name).and_then(Value::as_str) {
         Some(text) => Ok(text.to_owned()),
-        None => Err(bad_edits(&format!("an edit has no text \"{name}\""))),
+        None => Err(bad_edits(&format!(
+            "an edit has no string field \"{name}\""
+        ))),
     };
     let hint_line = match value.get("line") {
         None | Some(Value::Null) => None,
         Some(line) => Some(
             line.as_u64()
-                .ok_or_else(|| bad_edits("\"line\" is a number from 1"))?,
+                .ok_or_else(|| bad_edits("\"line\" must be a line number, starting at 1"))?,
         ),
     };
     let all = match value.get("all") {
         None => false,
         Some(all) => all
             .as_bool()
-            .ok_or_else(|| bad_edits("\"all\" is true or false"))?,
+            .ok_or_else(|| bad_edits("\"all\" must be true or false"))?,
     };
     Ok(nexus_client::Edit {
         old: text("old")?,
@@ -170,7 +173,7 @@ fn parse_edit(value: &Value) -> Result<nexus_client::Edit> {
 }
 
 fn bad_edits(reason: &str) -> Error {
-    Error::invalid("edits are a JSON list like [{\"old\": \"a\", \"new\": \"b\"}]")
+    Error::invalid("the edits must be a JSON list such as [{\"old\": \"a\", \"new\": \"b\"}]")
         .with("reason", reason)
 }
 

@@ -1,4 +1,4 @@
-//! `erase`.
+//! `nexus erase`: permanently erases a path and its history, after asking for confirmation.
 
 use clap::Args;
 use nexus_api::{ErasePath, EraseReport, ask};
@@ -12,15 +12,16 @@ use crate::location::RemotePath;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Erases every version of all that is or was at the path: in history, snapshots, forks, the search
-index, the SQL tables, workflow runs and the freed space of the stores. It takes an administrator,
-and cannot be undone. It shows what would go and asks first, and ends by saying what it cannot reach.
+This command erases every version of everything that is or was at the path. It covers the history,
+snapshots, forks, the search index, the SQL tables, the records of workflow executions and the freed
+space in the stores. It needs an admin key and cannot be undone. It first shows what would be erased
+and asks for confirmation, and afterwards lists the places that it cannot erase.
 
 Examples:
   nexus erase /hr/sick-note.pdf --dry-run
   nexus erase /customers/acme --yes")]
 pub struct Erase {
-    /// The file or directory; it may be deleted already
+    /// The file or directory to erase; it may already have been deleted
     path: RemotePath,
     /// Show what would be erased, and change nothing
     #[arg(short = 'n', long, conflicts_with = "yes")]
@@ -51,12 +52,15 @@ impl Erase {
     }
 }
 
-#[expect(clippy::print_stderr, reason = "a question is asked even with --quiet")]
+#[expect(
+    clippy::print_stderr,
+    reason = "the prompt must appear even with --quiet"
+)]
 fn confirm(plan: &EraseReport) -> Result<()> {
     eprint!("{}\nThis cannot be undone. Type yes to erase: ", text(plan));
     let mut answer = String::new();
     let read = std::io::stdin().read_line(&mut answer);
-    read.map_err(|error| io_error("the answer cannot be read", &error))?;
+    read.map_err(|error| io_error("could not read the confirmation", &error))?;
     if !answer.ends_with('\n') {
         eprintln!();
     }
@@ -79,15 +83,18 @@ fn text(report: &EraseReport) -> String {
         count(report.files, "file"),
         count(report.versions, "version"),
         size(report.bytes),
-        count(report.workflow_runs.len() as u64, "workflow run"),
+        count(report.workflow_runs.len() as u64, "workflow execution"),
     )];
     lines.extend(report.paths.iter().map(|path| format!("  {path}")));
     for (heading, items) in [
         (
-            "other files that may hold the content; erase them too if they should go:",
+            "other files that may hold the same content; erase them too if necessary:",
             &report.copies,
         ),
-        ("out of reach:", &report.out_of_reach),
+        (
+            "places that this command cannot erase:",
+            &report.out_of_reach,
+        ),
         (
             "NOT FINISHED; fix this, and erase the path again:",
             &report.unfinished,

@@ -1,4 +1,4 @@
-//! `grep`.
+//! `nexus grep`: searches files on the node for a regular expression.
 
 use clap::Args;
 use futures::TryStreamExt;
@@ -20,28 +20,29 @@ use lines::Lines;
 #[command(
     args_override_self = true,
     after_help = "\
+Files are read as UTF-8 unless a byte order mark gives another encoding. Lines end with LF or CRLF.
+If a file contains a zero byte, the matches before that byte are shown, followed by a notice if
+there are more; -a shows them all. The exit status is 1 if nothing matched. If a file cannot be
+searched, the other files are still searched, and the exit status is that of the error.
+
 Examples:
   nexus grep 'fn main' /project --include '*.rs'
-  nexus grep -iF 'to do' -C 2                     Plain text, two lines around each match
-  nexus grep -l secret / --at '1 day ago'         Which files had it yesterday
-
-A text is UTF-8, or what its byte order mark says, and its lines end with \\n or \\r\\n. Of a file with a
-zero byte the lines before it are shown, and then whether there are more; -a shows them. Ends with 1 if
-nothing matched, and with another status if a file could not be searched; the others are."
+  nexus grep -iF 'to do' -C 2                     Find plain text, with two lines of context
+  nexus grep -l secret / --at '1 day ago'         List the files that matched a day ago"
 )]
 pub struct Grep {
     /// A regular expression
     pattern: String,
-    /// A directory or file
+    /// The directory or file to search
     #[arg(default_value = "/")]
     path: PastPath,
-    /// Upper and lower case are the same
+    /// Ignore the difference between upper and lower case
     #[arg(short, long)]
     ignore_case: bool,
-    /// The pattern is plain text
+    /// Treat the pattern as plain text
     #[arg(short = 'F', long)]
     fixed_strings: bool,
-    /// The pattern may span lines
+    /// Allow a match to span several lines
     #[arg(short = 'U', long)]
     multiline: bool,
     /// Lines to show before each match
@@ -53,29 +54,29 @@ pub struct Grep {
     /// Lines to show around each match
     #[arg(short = 'C', long, value_name = "LINES", default_value_t = 0)]
     context: u32,
-    /// Only files that match this glob, or are in the directory that it names
+    /// Search only files that match this glob, or that are in the directory that it names
     #[arg(short = 'g', long, value_name = "GLOB")]
     include: Option<String>,
-    /// Take zero bytes for characters, and no file for binary
+    /// Treat binary files as text
     #[arg(short = 'a', long)]
     text: bool,
-    /// Just the names of files that match
+    /// Print only the paths of the files that match
     #[arg(short = 'l', long)]
     files_with_matches: bool,
-    /// At most so many matches of one file
+    /// Show at most this many matches per file
     #[arg(short, long, value_name = "COUNT")]
     max_count: Option<u64>,
-    /// Stop after so many matches
+    /// Stop after this many matches in total
     #[arg(long, value_name = "COUNT")]
     max_results: Option<u64>,
-    /// Leave out hidden names and what .gitignore files say
+    /// Skip hidden files and files that .gitignore excludes
     #[arg(long)]
     ignore: bool,
-    /// Print nothing; the status says whether there is a match
+    /// Print nothing; the exit status shows whether there is a match
     #[arg(short, long)]
     quiet: bool,
-    /// Changes nothing, nor do -R, -n, -H and -E: all below is searched, with names and numbers of
-    /// lines, by extended expressions
+    /// Has no effect, and neither have -R, -n, -H and -E: the search is always recursive, prints
+    /// paths and line numbers, and uses extended regular expressions
     #[arg(short = 'r', short_aliases = ['R', 'n', 'H', 'E'])]
     _habit: bool,
     #[command(flatten)]
@@ -147,7 +148,7 @@ impl Grep {
     }
 }
 
-/// Whether there is anything that the search was to look at.
+/// Returns whether any file matches the query's `--include` pattern.
 async fn any_file(client: &Client, query: GrepQuery) -> Result<bool> {
     let include = query.file_pattern.unwrap_or_default();
     let names = convert!(GlobQuery {

@@ -1,4 +1,4 @@
-//! `history`, `versions`, `rollback`.
+//! The commands for the versions of a file: `history`, `versions` and `rollback`.
 
 use clap::Args;
 use futures::TryStreamExt;
@@ -13,7 +13,7 @@ use crate::report::{note, wrote};
 use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
-/// Versions asked for at once.
+/// The number of versions that one request fetches.
 const PAGE: u32 = 1000;
 /// The number of log records that `history` shows unless `--limit` is given.
 const RECORDS_SHOWN: u32 = 50;
@@ -82,7 +82,7 @@ Examples:
 pub struct Versions {
     /// The file
     path: RemotePath,
-    /// At most so many, newest first
+    /// Show at most this many versions, newest first
     #[arg(short = 'n', long)]
     limit: Option<u32>,
 }
@@ -125,14 +125,14 @@ fn line(version: &Version, style: Style) -> String {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Example:
-  nexus rollback /a.txt v2
+The earlier content is written as a new version, so no version is lost.
 
-The earlier content becomes a new version; nothing is lost.")]
+Example:
+  nexus rollback /a.txt v2")]
 pub struct Rollback {
     /// The file
     path: RemotePath,
-    /// Which version to bring back
+    /// The version to restore, such as 2 or v2
     #[arg(value_parser = points::version)]
     version: u64,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `hooks` and `plugins`.
+//! `nexus hooks` and `nexus plugins`: manage the handlers that extend a node.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -16,12 +16,13 @@ use crate::style::Style;
 
 #[derive(Args, Debug)]
 #[command(
-    after_help = r#"A hook is told JSON with action, path, actor and, before a write, content. It answers nothing to allow,
-{"refuse": "why"} to refuse, or {"content": "..."} to have that written instead.
+    after_help = r#"A hook receives a JSON object with the fields action, path and actor, and before a write also
+content. It returns nothing to allow the operation, {"refuse": "REASON"} to reject it, or
+{"content": "..."} to replace the content that is written.
 
 Examples:
   nexus hooks add scan https://scan.example.com/ --before write --path '/shared/**'
-  nexus hooks add audit log-it --after read,delete      A program in the node's `hooks.programs`"#
+  nexus hooks add audit log-it --after read,delete    Call a program in the node's `hooks.programs`"#
 )]
 pub struct Hooks {
     #[command(subcommand)]
@@ -30,26 +31,27 @@ pub struct Hooks {
 
 #[derive(Debug, Subcommand)]
 enum HookAction {
-    /// Have an address or a program called; prints the secret that signs requests to an address
+    /// Add a hook that calls a URL or a program; for a URL, print the secret that signs the
+    /// requests
     Add(Add),
-    /// List them in the order in which they are called, with their failures
+    /// List hooks in the order in which they are called, with their failure counts
     #[command(alias = "ls")]
     List,
-    /// End one
+    /// Remove a hook
     #[command(aliases = ["rm", "delete"])]
     Remove {
-        /// Which
+        /// The hook's name
         name: String,
     },
 }
 
 #[derive(Args, Debug)]
 struct Add {
-    /// What to call it
+    /// A name for the hook
     name: String,
-    /// An address, or the name of a program
+    /// The URL to call, or the name of a program
     target: String,
-    /// Call it before these, of write, read, delete, mkdir, copy and rename
+    /// Call the hook before these actions: write, read, delete, mkdir, copy or rename
     #[arg(
         long,
         value_name = "ACTIONS",
@@ -58,19 +60,20 @@ struct Add {
         conflicts_with = "after"
     )]
     before: Vec<String>,
-    /// Or after these
+    /// Call the hook after these actions
     #[arg(long, value_name = "ACTIONS", value_delimiter = ',')]
     after: Vec<String>,
-    /// Only for paths that match this glob, or are below this directory; may be given several times
+    /// Call the hook only for paths that match this glob or are below this directory; may be given
+    /// more than once
     #[arg(long = "path", value_name = "GLOB")]
     paths: Vec<String>,
-    /// Lower ones are called first
+    /// The hook's position; hooks with lower numbers are called first
     #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
     order: i32,
-    /// How long it may take, up to 30s
+    /// The time limit for one call, up to 30s
     #[arg(long, value_name = "TIME", default_value = "2s")]
     timeout: String,
-    /// What becomes of the operation if it fails or takes too long: refuse or allow
+    /// What to do with the operation if the hook fails or times out: refuse or allow
     #[arg(long, value_name = "WHAT", default_value = "refuse", value_parser = named::<HookFailure>)]
     on_failure: HookFailure,
 }
@@ -139,7 +142,7 @@ fn line(hook: &Hook, _: Style) -> String {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A plugin is a directory of the zone with a plugin.yaml and a WebAssembly component.
+A plugin is a directory in the zone that contains a plugin.yaml and a WebAssembly component.
 
 Examples:
   nexus plugins enable /plugins/guard --key-id 3f9c01d2a7b4
@@ -151,29 +154,29 @@ pub struct Plugins {
 
 #[derive(Debug, Subcommand)]
 enum PluginAction {
-    /// Enable the plugin in a directory, as it is now
+    /// Enable the plugin in a directory, using the directory's current contents
     Enable {
-        /// The directory
+        /// The plugin's directory
         directory: String,
-        /// The public id of the key whose rights it gets [default: yours]
+        /// The public id of the API key whose rights the plugin gets [default: your key]
         #[arg(long, value_name = "ID")]
         key_id: Option<String>,
     },
-    /// List them, with their commands
+    /// List plugins and their commands
     #[command(alias = "ls")]
     List,
-    /// Disable one
+    /// Disable a plugin
     Disable {
-        /// Which
+        /// The plugin's name
         name: String,
     },
-    /// Run a command of one
+    /// Run a command of a plugin
     Run {
-        /// Which plugin
+        /// The plugin's name
         name: String,
-        /// Which of its commands
+        /// The command to run
         command: String,
-        /// For that
+        /// The arguments of the command
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

@@ -1,4 +1,4 @@
-//! `jobs`.
+//! `nexus jobs`: starts, lists and controls the node's background jobs.
 
 use clap::{Args, Subcommand, ValueEnum};
 use nexus_api::{
@@ -16,8 +16,9 @@ const WAIT_MS: u64 = 20_000;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-For administrators. A job that is started here goes on without this command, and begins anew after a
-restart of the node. `nexus gc`, `nexus verify` and the like are listed too, while they run.
+This command is for administrators. A job that is started here keeps running after the command
+exits, and starts again from the beginning if the node restarts. Commands such as `nexus gc` and
+`nexus verify` are also listed as jobs while they run.
 
 Examples:
   nexus jobs start verify
@@ -32,43 +33,43 @@ pub struct Jobs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Start one in the background
+    /// Start a job in the background
     Start {
-        /// What it is to do
+        /// The kind of job
         kind: Kind,
-        /// For sync-store: a directory of a mounted store
+        /// For sync-store: a directory in an attached store
         path: Option<String>,
-        /// For gc: change nothing, just count
+        /// For gc: report what would be removed, without removing anything
         #[arg(short = 'n', long)]
         dry_run: bool,
-        /// Until it has ended or is paused; ends with status 1 unless it has succeeded
+        /// Wait until the job ends or is paused; the exit status is 1 unless the job succeeded
         #[arg(long)]
         wait: bool,
     },
-    /// List those that have not ended, and the last 100 that have
+    /// List unfinished jobs and the last 100 finished jobs
     #[command(alias = "ls")]
     List,
-    /// Show the progress or result of one
+    /// Show the progress or the result of a job
     Show {
-        /// The job
+        /// The job's id
         id: String,
-        /// Until it has ended or is paused; ends with status 1 unless it has succeeded
+        /// Wait until the job ends or is paused; the exit status is 1 unless the job succeeded
         #[arg(long)]
         wait: bool,
     },
-    /// Pause one, as soon as it holds nothing that others need
+    /// Pause a job as soon as it holds no resource that other work needs
     Pause {
-        /// The job
+        /// The job's id
         id: String,
     },
-    /// Let a paused one go on
+    /// Resume a paused job
     Resume {
-        /// The job
+        /// The job's id
         id: String,
     },
-    /// Stop one for good; what it has done stays done
+    /// Cancel a job; the work that it has already done is not reverted
     Cancel {
-        /// The job
+        /// The job's id
         id: String,
     },
 }

@@ -1,4 +1,4 @@
-//! `keys`.
+//! `nexus keys`: creates, lists, changes and revokes API keys.
 
 use std::convert::Infallible;
 
@@ -32,19 +32,20 @@ pub struct Keys {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a key; it is shown once
+    /// Create a key and print it; the key cannot be shown again
     Create(Create),
-    /// List all keys, never their secrets
+    /// List all keys, without their secrets
     #[command(alias = "ls")]
     List,
-    /// Change a key; what is not named stays
+    /// Change the name, rights or expiry of a key
     Update(Update),
-    /// Set how often a key may ask
+    /// Set the rate limit of a key
     Limit(Limit),
-    /// End keys at once
+    /// Revoke keys immediately
     #[command(alias = "remove")]
     Revoke {
-        /// Their ids as `nexus keys list` shows them, their names, or the keys themselves
+        /// The keys to revoke: their ids from `nexus keys list`, their names, or the keys
+        /// themselves
         #[arg(required = true, value_parser = key_id)]
         key_ids: Vec<String>,
     },
@@ -52,21 +53,21 @@ enum Action {
 
 #[derive(Args, Debug)]
 struct Create {
-    /// What to call it
+    /// A name for the key
     name: String,
-    /// What it may do
+    /// The rights of the key
     #[arg(long, value_parser = rights())]
     rights: Rights,
-    /// Who bears it; its name if not given
+    /// The user or agent that the key identifies [default: the key's name]
     #[arg(long, value_name = "ID")]
     id: Option<String>,
-    /// An agent bears it, not a person
+    /// The key identifies an agent rather than a user
     #[arg(long)]
     agent: bool,
-    /// It reaches nothing outside of this path; may be given several times
+    /// Limit the key to this path and everything below it; may be given more than once
     #[arg(long, value_name = "PATH")]
     prefix: Vec<RemotePath>,
-    /// When it ends: a time, or a while from now like 12h or 30d
+    /// When the key expires: a time, or a duration such as 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
 }
@@ -74,35 +75,35 @@ struct Create {
 #[derive(Args, Debug)]
 #[group(id = "change", required = true, multiple = true, args = ["name", "rights", "expires", "never_expires"])]
 struct Update {
-    /// As `nexus keys list` shows it, or the key itself
+    /// The key's id from `nexus keys list`, or the key itself
     #[arg(value_parser = key_id)]
     key_id: String,
-    /// What to call it
+    /// The new name
     #[arg(long)]
     name: Option<String>,
-    /// What it may do
+    /// The new rights
     #[arg(long, value_parser = rights())]
     rights: Option<Rights>,
-    /// When it ends: a time, or a while from now like 12h or 30d
+    /// When the key expires: a time, or a duration such as 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
-    /// It ends no more by itself
+    /// Remove the key's expiry time
     #[arg(long, conflicts_with = "expires")]
     never_expires: bool,
 }
 
 #[derive(Args, Debug)]
 struct Limit {
-    /// As `nexus keys list` shows it, or the key itself
+    /// The key's id from `nexus keys list`, or the key itself
     #[arg(value_parser = key_id)]
     key_id: String,
-    /// Requests a second, on average
+    /// The average number of requests allowed per second
     #[arg(long, value_name = "N", required_unless_present = "usual")]
     per_second: Option<u32>,
-    /// Most requests at once, after a pause; twice as many as a second if not given
+    /// The number of requests allowed in a burst [default: twice --per-second]
     #[arg(long, value_name = "N", requires = "per_second")]
     burst: Option<u32>,
-    /// As often as the node lets every key
+    /// Use the node's default rate limit
     #[arg(long, conflicts_with = "per_second")]
     usual: bool,
 }
@@ -147,14 +148,17 @@ impl Create {
         let made = client.call(create).await?;
         show_secret(app, &made)?;
         if made.key.prefix.is_some() && made.key.other_prefixes.len() + 1 < prefixes.len() {
-            note("this node is too old for several prefixes: the key reaches only the first");
+            note(
+                "this node is too old to support several prefixes, so the key is limited to \
+                 the first prefix",
+            );
         }
         for prefix in prefixes {
             if !app.out.is_json() && if_found(client.lstat(&prefix, At::latest()).await)?.is_none()
             {
                 note(&format!(
-                    "there is no {prefix} yet, and the key cannot make what leads there; \
-                     `nexus mkdir -p {prefix}` does"
+                    "{prefix} does not exist yet, and the key cannot create its parent \
+                     directories; create it with `nexus mkdir -p {prefix}`"
                 ));
             }
         }
@@ -189,7 +193,7 @@ impl Limit {
     }
 }
 
-/// The key of this id or, if there is none, the one of this name that is not revoked yet.
+/// Revokes the key with this id or, if there is none, the only unrevoked key with this name.
 async fn revoke(client: &Client, id_or_name: &str) -> Result<Key> {
     let unknown = match client.revoke_key(id_or_name).await {
         Err(error) if matches!(error.kind(), Kind::NotFound | Kind::InvalidArgument) => error,
@@ -204,7 +208,7 @@ async fn revoke(client: &Client, id_or_name: &str) -> Result<Key> {
         [] => Err(unknown),
         [id] => client.revoke_key(id).await,
         _ => Err(
-            Error::invalid("several keys have this name; say which by its id")
+            Error::invalid("several keys have this name; give the key's id instead")
                 .with("name", id_or_name)
                 .with("ids", ids.join(", ")),
         ),
@@ -224,7 +228,7 @@ pub(super) fn show_secret(app: &mut App, made: &nexus_api::NewKey) -> Result<()>
     if app.out.is_json() {
         return Ok(());
     }
-    // Beside the output, which is the key and nothing else.
+    // The advice goes to standard error, so that standard output contains only the key.
     let id = match &*made.key.zone {
         nexus_api::ROOT_ZONE => made.key.key_id.clone(),
         zone => format!("{} --zone {zone}", made.key.key_id),
@@ -235,12 +239,14 @@ pub(super) fn show_secret(app: &mut App, made: &nexus_api::NewKey) -> Result<()>
         .map(|end| format!(" before {}", app.out.style().time(end)))
         .unwrap_or_default();
     note(&format!(
-        "it is kept nowhere, so store it now; `nexus keys revoke {id}` ends it{end}"
+        "store this key now, because it cannot be shown again; use `nexus keys revoke \
+         {id}` to revoke it{end}"
     ));
     Ok(())
 }
 
-/// The id of a key, which is also in the key itself: `sk-ID-SECRET`.
+/// Returns the id of a key, given either the id or the whole key, which has the form
+/// `sk-ID-SECRET`.
 pub(super) fn key_id(text: &str) -> Result<String, Infallible> {
     let id = text
         .strip_prefix("sk-")
@@ -256,7 +262,7 @@ fn rights() -> impl TypedValueParser<Value = Rights> {
     })
 }
 
-/// The paths that a key reaches.
+/// Formats the path prefixes that a key is limited to.
 pub(super) fn reach(prefix: Option<&str>, others: &[String]) -> String {
     let mut all = vec![prefix.unwrap_or("/")];
     all.extend(others.iter().map(String::as_str));

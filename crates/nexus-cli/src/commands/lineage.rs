@@ -1,4 +1,4 @@
-//! `lineage`: where a file comes from, and what was made of it.
+//! `nexus lineage`: shows the sources of a file and the files that were derived from it.
 
 use clap::Args;
 use nexus_client::{
@@ -13,27 +13,27 @@ use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus lineage /report.md                  Both ways
-  nexus lineage /report.md --ancestors      Where it comes from
-  nexus lineage /template.md --descendants  What was made of it
-  nexus lineage '/report.md@{2h}' --depth 1
+Lineage follows copies, edits, rollbacks, restores, merges and imports, even if the files were
+renamed.
 
-Copies, edits, rollbacks, restores, merges and imports are followed across all names that the
-files had.")]
+Examples:
+  nexus lineage /report.md                  Show sources and derived files
+  nexus lineage /report.md --ancestors      Show only the sources
+  nexus lineage /template.md --descendants  Show only the derived files
+  nexus lineage '/report.md@{2h}' --depth 1")]
 pub struct Lineage {
-    /// The file, as it is or, written PATH@{POINT}, as it was
+    /// The file; write PATH@{POINT} for its state at an earlier point
     path: PastPath,
-    /// Only where it comes from
+    /// Show only the sources of the file
     #[arg(long, conflicts_with = "descendants")]
     ancestors: bool,
-    /// Only what was made of it
+    /// Show only the files that were derived from the file
     #[arg(long)]
     descendants: bool,
-    /// At most so many steps away from the file
+    /// Follow at most this many steps from the file
     #[arg(long, value_name = "STEPS")]
     depth: Option<u32>,
-    /// At most so many entries
+    /// Show at most this many entries
     #[arg(short = 'n', long, value_name = "COUNT")]
     limit: Option<u32>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ impl Lineage {
     }
 }
 
-/// A lineage as trees: what it comes from, and what was made of it.
+/// Draws a lineage as two trees: the ancestors and the descendants.
 fn drawing(page: &LineagePage, style: Style) -> String {
     let mut lines = vec![style.paint(Paint::Strong, &file(&page.file))];
     let both = [
@@ -82,7 +82,7 @@ fn drawing(page: &LineagePage, style: Style) -> String {
         lines.extend(drawn.map(|(branch, entry)| branch + &line(entry, style)));
     }
     if page.entries.is_empty() && page.hidden == 0 {
-        lines.push("nothing is on record of where it comes from or what was made of it".to_owned());
+        lines.push("no sources or derived files are recorded".to_owned());
     }
     if page.hidden > 0 {
         let more = format!(
@@ -92,15 +92,18 @@ fn drawing(page: &LineagePage, style: Style) -> String {
         lines.push(style.paint(Paint::Faint, &more));
     }
     if page.next.is_some() {
-        lines.push(style.paint(Paint::Faint, "and more; ask for it with --limit"));
+        lines.push(style.paint(
+            Paint::Faint,
+            "there are more entries; raise --limit to see them",
+        ));
     }
     lines.join("\n")
 }
 
-/// The lines that lead to each entry of a tree, of which the depths are given in order.
+/// Returns the tree-drawing prefix of each entry, given the depths of the entries in display order.
 fn branches(depths: &[u32]) -> Vec<String> {
     let mut drawn = Vec::with_capacity(depths.len());
-    // Whether another entry of that depth follows below the same one.
+    // For each depth, whether a later entry at that depth has the same parent.
     let mut follows: Vec<bool> = Vec::new();
     for depth in depths.iter().rev() {
         let depth = *depth as usize;
@@ -133,7 +136,7 @@ fn line(entry: &LineageEntry, style: Style) -> String {
     format!("{kind}  {there}  {}", style.paint(Paint::Faint, &made))
 }
 
-/// A version by the path it had, and where the file is now, if that is elsewhere.
+/// Formats a version with the path that it had, and with the file's current path if that differs.
 fn file(file: &LineageFile) -> String {
     let version = match file.version {
         0 => String::new(),

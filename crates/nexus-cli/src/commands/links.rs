@@ -1,4 +1,4 @@
-//! `links`.
+//! `nexus links`: manages share links, which give read access without an API key.
 
 use clap::{Args, Subcommand};
 use nexus_api::{CreatePublicLink, ListPublicLinks, PublicLink, RevokePublicLink, ask};
@@ -11,7 +11,8 @@ use crate::{password, report, zones};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Whoever has the address reads, without a key, what you may read at that path at that moment.
+Anyone who has the link can read the path without an API key. The link never shows more than you are
+allowed to read at the time of each request.
 
 Examples:
   nexus links create /reports/2026 --until friday --password
@@ -25,25 +26,25 @@ pub struct Links {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a link to something that you own, and print it; it is kept nowhere
+    /// Create a link to a path that you own, and print it; the link cannot be shown again
     #[command(alias = "add")]
     Create {
-        /// A file, or a directory with all below it
+        /// The file or directory to share; a directory includes everything below it
         path: RemotePath,
-        /// When it ends: a time, a day of the week, a while from now, or never
+        /// When the link expires: a time, a day of the week, a duration, or never
         #[arg(long, visible_alias = "for", value_name = "WHEN", default_value = "7d")]
         until: String,
-        /// Ask for a password, which comes from the terminal or standard input
+        /// Protect the link with a password, which is read from the terminal or standard input
         #[arg(long)]
         password: bool,
     },
-    /// List yours; for administrators, all
+    /// List your links; administrators see all links
     #[command(alias = "ls")]
     List,
-    /// End one
+    /// Revoke a link
     #[command(aliases = ["rm", "remove", "delete"])]
     Revoke {
-        /// Its id, or the link
+        /// The link's id, or the link itself
         id: String,
     },
 }

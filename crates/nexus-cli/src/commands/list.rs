@@ -1,4 +1,4 @@
-//! `ls`, `tree`, `du`.
+//! The commands that list directories: `ls`, `tree` and `du`.
 
 use clap::Args;
 use futures::TryStreamExt;
@@ -11,7 +11,8 @@ use crate::location::{PastPath, below};
 use crate::shared_args::AtArgument;
 use crate::style::{Paint, Style};
 
-/// Entries of a page: enough that pages cost nothing, few enough that the first comes at once.
+/// The number of entries that one request fetches. It is large enough to make the cost of paging
+/// negligible, and small enough for the first page to arrive quickly.
 const PAGE: u32 = 1000;
 
 #[derive(Args, Debug)]
@@ -19,22 +20,23 @@ const PAGE: u32 = 1000;
     args_override_self = true,
     after_help = "\
 Examples:
-  nexus ls                      The top directory
-  nexus ls -l /docs             With attributes
-  nexus ls -R / --at 42         All there was at revision 42
+  nexus ls                      List the root directory
+  nexus ls -l /docs             List with attributes
+  nexus ls -R / --at 42         List everything as of revision 42
   nexus --json ls -lR / | jq -r 'select(.kind == \"file\") | .stat.etag'"
 )]
 pub struct Ls {
-    /// A directory or file
+    /// The directory or file to list
     #[arg(default_value = "/")]
     path: PastPath,
-    /// Kind, permissions, links, owner, size and time
+    /// Show the type, permissions, link count, owner, size and modification time
     #[arg(short, long)]
     long: bool,
-    /// All below too
+    /// List subdirectories recursively
     #[arg(short = 'R', long)]
     recursive: bool,
-    /// Changes nothing, nor does -h beside -l: all names are shown, one a line, with sizes for people
+    /// Has no effect, and neither has -h with -l: all names are always shown, one per line, and
+    /// sizes always have units
     #[arg(short = 'a', short_aliases = ['A', '1'], long = "all")]
     _habit: bool,
     #[command(flatten)]
@@ -99,7 +101,7 @@ fn line(entry: &DirEntry, name: &str, style: Style) -> String {
     }
 }
 
-/// The name with what it is: `docs/`, `link -> target`.
+/// Formats a name so that it shows the type of the entry: `docs/`, `link -> target`.
 fn decorated(entry: &DirEntry, name: &str, style: Style) -> String {
     let name = format::printable(name);
     let target = entry.stat.as_ref().and_then(|stat| stat.target.as_deref());
@@ -120,13 +122,13 @@ fn decorated(entry: &DirEntry, name: &str, style: Style) -> String {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus tree /project -L 2      Two levels
-  nexus tree / --at '1h ago'    As it was an hour ago")]
+  nexus tree /project -L 2      Show two levels
+  nexus tree / --at '1h ago'    Show the tree as of an hour ago")]
 pub struct Tree {
-    /// The directory at the top
+    /// The directory to show
     #[arg(default_value = "/")]
     path: PastPath,
-    /// How many levels to show
+    /// Show at most this many levels
     #[arg(short = 'L', long, value_name = "LEVELS")]
     depth: Option<usize>,
     #[command(flatten)]
@@ -192,10 +194,10 @@ impl Tree {
     }
 }
 
-/// What is left to show of a directory.
+/// The entries of a directory that have not been printed yet.
 type Level = std::iter::Peekable<std::vec::IntoIter<DirEntry>>;
 
-/// An entry behind the lines that lead to it.
+/// Formats an entry with its tree-drawing prefix.
 fn branch(entry: &DirEntry, levels: &mut [Level], style: Style) -> String {
     let (own, above) = levels
         .split_last_mut()

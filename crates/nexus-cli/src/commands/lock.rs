@@ -1,4 +1,4 @@
-//! `lock`.
+//! `nexus locks`: acquires, extends, releases and inspects advisory locks.
 
 use std::time::Duration;
 
@@ -16,21 +16,21 @@ mod run;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-RESOURCE is a file or directory, /a/path or ino:42, or any name, name:deploy. A lock on a file
-follows it through renames.
+RESOURCE is a file or directory (/a/path or ino:42), or an arbitrary name (name:deploy). A lock on a
+file follows the file when it is renamed.
+
+A lease expires after its --ttl unless it is extended. Locks are advisory: they do not block callers
+that do not acquire them. To protect a change, pass the lease's fence with --fence or NEXUS_FENCE.
+The change is then committed only while that lease is held.
 
 Examples:
-  nexus lock run /docs/plan.md -- ./rewrite.sh      Hold it while a command runs
-  nexus lock run name:gpu --permits 2 --wait 1h -- ./train.sh
-  export NEXUS_FENCE=\"$(nexus lock acquire name:deploy --ttl 5m)\"
-  nexus write /site/version 42                      Refused once the lease has ended
-  nexus lock release name:deploy 4711
-  nexus lock list --path /docs
-  nexus lock force-unlock name:deploy
-
-A lease ends by itself after its --ttl unless it is extended. Locks keep nobody out who does not
-ask for them; a change that carries the fence of a lease, with --fence or NEXUS_FENCE, is
-committed only while that lease is held.")]
+  nexus locks run /docs/plan.md -- ./rewrite.sh     Hold a lock while a command runs
+  nexus locks run name:gpu --permits 2 --wait 1h -- ./train.sh
+  export NEXUS_FENCE=\"$(nexus locks acquire name:deploy --ttl 5m)\"
+  nexus write /site/version 42                      This fails once the lease has ended
+  nexus locks release name:deploy 4711
+  nexus locks list --path /docs
+  nexus locks force-unlock name:deploy")]
 pub struct Lock {
     #[command(subcommand)]
     action: Action,
@@ -38,36 +38,36 @@ pub struct Lock {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Get a lease; prints its fence, which is its token and what it is on
+    /// Acquire a lease on a lock, and print its fence: the lease's token and the resource
     Acquire(Acquire),
-    /// Let a lease hold for longer, from now on
+    /// Extend a lease
     Extend(Extend),
-    /// Give a lease up
+    /// Release a lease
     Release(Release),
     /// Show who holds a lock and who waits for it
     Inspect {
-        /// What it is on
+        /// The locked resource
         resource: String,
     },
-    /// List the locks that somebody holds or waits for
+    /// List the locks that are held or waited for
     #[command(alias = "ls")]
     List(List),
-    /// End leases whoever holds them; of others' it takes admin rights, and is on record
+    /// End the leases on a lock; ending another holder's lease needs admin rights and is logged
     ForceUnlock(ForceUnlock),
-    /// Run a command while holding a lock, and end as it ends
+    /// Run a command while holding a lock, and exit with the command's status
     Run(run::Run),
 }
 
-/// What to ask for.
+/// The options of the lease to acquire.
 #[derive(Args, Debug)]
 struct Wanted {
-    /// Hold it together with others who share it
+    /// Acquire a shared lock, which other shared holders can hold at the same time
     #[arg(long, conflicts_with = "permits")]
     shared: bool,
-    /// Let so many hold it; all who use it at a time have to say the same number
+    /// Allow this many holders at a time; all concurrent users must give the same number
     #[arg(long, value_name = "COUNT")]
     permits: Option<u32>,
-    /// How long the lease holds unless it is extended, up to 24h
+    /// How long the lease lasts unless it is extended, up to 24h
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = points::length)]
     ttl: Duration,
     #[command(flatten)]
@@ -91,22 +91,22 @@ impl Wanted {
 
 #[derive(Args, Debug)]
 struct Acquire {
-    /// What to lock
+    /// The resource to lock: a path, ino:NUMBER or name:NAME
     resource: String,
     #[command(flatten)]
     wanted: Wanted,
-    /// How long to wait while others hold it, up to 1h; first come, first served
+    /// How long to wait for the lock, up to 1h; waiters are served in order of arrival
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = points::length)]
     wait: Duration,
 }
 
 #[derive(Args, Debug)]
 struct Extend {
-    /// What it is on
+    /// The locked resource
     resource: String,
-    /// The lease
+    /// The lease's token
     token: u64,
-    /// How long it holds from now on, up to 24h; never less long than it did
+    /// How long the lease lasts from now, up to 24h; a lease is never shortened
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = points::length)]
     ttl: Duration,
     #[command(flatten)]
@@ -115,9 +115,9 @@ struct Extend {
 
 #[derive(Args, Debug)]
 struct Release {
-    /// What it is on
+    /// The locked resource
     resource: String,
-    /// The lease
+    /// The lease's token
     token: u64,
     #[command(flatten)]
     durability: DurabilityArgument,
@@ -125,19 +125,19 @@ struct Release {
 
 #[derive(Args, Debug)]
 struct List {
-    /// Only those on this path and below it
+    /// List only locks at or below this path
     #[arg(long)]
     path: Option<RemotePath>,
-    /// Only those that somebody, user:ID or agent:ID, holds or waits for
+    /// List only locks that this principal holds or waits for: user:ID or agent:ID
     #[arg(long, value_name = "PRINCIPAL")]
     holder: Option<String>,
 }
 
 #[derive(Args, Debug)]
 struct ForceUnlock {
-    /// What it is on
+    /// The locked resource
     resource: String,
-    /// Only this lease; all if not given
+    /// End only the lease with this token [default: all leases]
     #[arg(long)]
     token: Option<u64>,
 }
@@ -215,7 +215,7 @@ impl ForceUnlock {
     }
 }
 
-/// `4711  exclusive  agent:ada  until 2026-01-31 12:00:00Z`.
+/// Formats a lease: `4711  exclusive  agent:ada  until 2026-01-31 12:00:00Z`.
 fn held(lease: &Lease, style: Style) -> String {
     format!(
         "{}  {}  {}  until {}",
@@ -233,7 +233,7 @@ fn mode(mode: LockMode) -> String {
     }
 }
 
-/// A lock, those who hold it, and those who wait.
+/// Formats a lock with its holders and waiters.
 fn whole(state: &LockState, style: Style) -> String {
     let name = format::printable(state.path.as_deref().unwrap_or(&state.resource));
     let mut lines = vec![match state.path {

@@ -1,4 +1,4 @@
-//! `log`.
+//! `nexus log`: queries and prints the operation log.
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use futures::StreamExt;
@@ -11,16 +11,16 @@ use crate::location::RemotePath;
 use crate::points;
 use crate::style::{Paint, Style};
 
-/// Records asked for at once.
+/// The number of log records that one request fetches.
 pub(super) const PAGE: u32 = 500;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus log                              The newest 50 commits
+  nexus log                              Show the newest 50 operations
   nexus log /docs --kind file_delete
   nexus log --actor agent:crawler --since r100 --all
-  nexus log --session run-7 --since '2h ago'
+  nexus log --session task-17 --since '2h ago'
   nexus --json log --all > log.jsonl")]
 pub struct Log {
     /// Only changes at or below this path
@@ -29,43 +29,43 @@ pub struct Log {
     /// The same as the PATH argument
     #[arg(long)]
     path: Option<RemotePath>,
-    /// Only by this principal: user:NAME or agent:NAME
+    /// Only operations of this principal: user:NAME or agent:NAME
     #[arg(long)]
     actor: Option<String>,
-    /// Only on behalf of this principal
+    /// Only operations made on behalf of this principal
     #[arg(long, value_name = "PRINCIPAL")]
     behalf_of: Option<String>,
-    /// Only with the key of this id
+    /// Only operations made with the API key that has this id
     #[arg(long, value_name = "KEY")]
     key_id: Option<String>,
-    /// Only by this program
+    /// Only operations made by this program
     #[arg(long, value_name = "NAME")]
     program: Option<String>,
     /// Only changes of this kind; may be given more than once
     #[arg(long, value_parser = change_kind())]
     kind: Vec<ChangeKind>,
-    /// Only of this session
+    /// Only operations of this session
     #[arg(long, value_name = "NAME")]
     session: Option<String>,
-    /// Only of this request
+    /// Only operations with this request id
     #[arg(long, value_name = "ID")]
     request: Option<String>,
-    /// Only what was this as a whole: undo, restore, merge
+    /// Only compound operations of this type, such as undo, restore or merge
     #[arg(long, value_name = "NAME")]
     operation: Option<String>,
-    /// After this point: a revision, a time as for --at, '2h ago', a snapshot
+    /// Only operations after this point: a revision, a time, '2h ago' or a snapshot
     #[arg(long, value_name = "POINT")]
     since: Option<String>,
-    /// Up to this point
+    /// Only operations up to this point
     #[arg(long, value_name = "POINT")]
     until: Option<String>,
-    /// Oldest first
+    /// Show the oldest operations first
     #[arg(long)]
     reverse: bool,
-    /// At most so many
+    /// Show at most this many operations
     #[arg(short = 'n', long, default_value_t = 50)]
     limit: usize,
-    /// Without a limit
+    /// Show all operations, without a limit
     #[arg(long, conflicts_with = "limit")]
     all: bool,
 }

@@ -1,5 +1,5 @@
-//! `mcp`: the tools of a node for programs that start their servers and talk to them over standard input
-//! and output.
+//! `nexus mcp`: an MCP server on standard input and output that relays each message to a node's MCP
+//! endpoint over HTTP.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,34 +22,36 @@ mod relay;
 use message::Message;
 use relay::Relay;
 
-/// Calls that are under way at once; more wait.
+/// The maximum number of concurrent calls. Further calls wait.
 const CALLS_MAX: usize = 32;
-/// The node remembers under this header's value which files the client has read.
+/// The header whose value the node uses to track which files this client has read.
 const CONVERSATION: &str = "x-nexus-conversation";
 const NOT_JSON: i64 = -32_700;
 const FAILED: i64 = -32_603;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-For programs of agents, which start it themselves. It takes the node and the key from the options or the
-environment, and gives all that the program does one run name, for `nexus undo --session NAME`.
+An agent's program starts this command itself, and communicates with it over standard input and
+output. The node and the API key come from the options, the environment or the profile. All of the
+agent's changes are recorded under one session name, so `nexus undo --session NAME` reverts them.
 
-  claude mcp add nexus --env NEXUS_API_KEY=sk-... -- nexus mcp")]
+Example:
+  claude mcp add nexus --env NEXUS_URL=http://127.0.0.1:2026 --env NEXUS_API_KEY=sk-... -- nexus mcp")]
 pub struct Mcp {
-    /// Give the program other tools: those of the reference filesystem server, or the memory tool
+    /// The set of tools to serve
     #[arg(long, value_enum, default_value_t)]
     profile: Profile,
 }
 
-/// Sets of tools, called as in the address where the node has them.
+/// The sets of tools. Each name is also the last segment of its URL on the node.
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum Profile {
-    /// Files, their history and undo
+    /// Tools for files, their history and undo
     #[default]
     Files,
-    /// As `@modelcontextprotocol/server-filesystem` has them
+    /// The tools of the reference server, `@modelcontextprotocol/server-filesystem`
     Filesystem,
-    /// Notes below /memories
+    /// The memory tool, which keeps notes below /memories
     Memory,
 }
 
@@ -60,20 +62,22 @@ impl Mcp {
         let run = format!("mcp-{second}-{}", std::process::id());
         let out = Arc::new(Out::default());
         let profile = self.profile.to_possible_value();
-        let profile = profile.expect("none is hidden");
-        // A session is with one member of a cluster. The last has the zone after it.
+        let profile = profile.expect("no profile is hidden");
+        // An MCP connection is with one member of a cluster. Use the last URL, which carries the
+        // zone.
         let node = app.url().rsplit(',').next().unwrap_or_default().trim();
         let url = format!("{}/mcp/{}", node.trim_end_matches('/'), profile.get_name());
         let trust = app.trust().await?;
-        // A wrong certificate is said at once, with what to do; a node that is away may come back.
+        // Report a wrong certificate immediately, with advice. An unreachable node may still
+        // recover.
         if (url.starts_with("https://") || trust != Trust::System)
             && let Err(error) = app.client().await
             && error.kind() != Kind::Unavailable
         {
             return Err(error);
         }
-        // This process is the session, whichever protocol version its client speaks. The run's name cannot
-        // identify it, because several processes may be given the same one.
+        // This process is one conversation, whichever protocol version its client uses. The session
+        // name cannot identify it, because several processes may be given the same name.
         let conversation = format!("{}-{}", app.now.0, std::process::id());
         let mut headers = app.headers(&run)?;
         headers.insert(CONVERSATION, conversation.parse().expect("it is ASCII"));
@@ -90,11 +94,16 @@ impl Mcp {
                 continue;
             }
             let Some(message) = Message::read(Bytes::from(line)) else {
-                let problem = refusal(None, NOT_JSON, "a message is one line of JSON, an object");
+                let problem = refusal(
+                    None,
+                    NOT_JSON,
+                    "each message must be one JSON object on a single line",
+                );
                 out.print(&problem).await?;
                 continue;
             };
-            // What a session begins with comes before what stands on it.
+            // `initialize` and notifications are relayed in order, because later calls depend on
+            // them.
             if message.is_call() {
                 calls.start(&relay, &out, message).await?;
             } else {
@@ -107,12 +116,12 @@ impl Mcp {
     }
 }
 
-/// The calls under way, each by its id.
+/// The calls in progress, indexed by request id.
 #[derive(Default)]
 struct Calls {
     tasks: JoinSet<Result<()>>,
     by_id: HashMap<String, AbortHandle>,
-    /// Those that last until they are cancelled.
+    /// The calls that last until they are cancelled.
     endless: JoinSet<Result<()>>,
 }
 
@@ -120,7 +129,8 @@ impl Calls {
     async fn start(&mut self, relay: &Arc<Relay>, out: &Arc<Out>, message: Message) -> Result<()> {
         while self.endless.try_join_next().is_some() {}
         if message.is_endless() && self.endless.len() >= CALLS_MAX {
-            let problem = "too many calls listen already; cancel one, or name more resources in it";
+            let problem = "too many `subscriptions/listen` calls are open; cancel one, or list several \
+                 resources in one call";
             return out.print(&refusal(message.id(), FAILED, problem)).await;
         }
         while self.tasks.len() >= CALLS_MAX {
@@ -138,7 +148,7 @@ impl Calls {
         Ok(())
     }
 
-    /// Ends a call that nobody waits for, and with it the node's work for it.
+    /// Aborts a call that the client has cancelled, which also stops the node's work on it.
     fn cancel(&mut self, id: Option<&Value>) {
         if let Some(call) = id.and_then(|id| self.by_id.remove(&id.to_string())) {
             call.abort();
@@ -151,7 +161,7 @@ impl Calls {
     }
 }
 
-/// Passes a message on and prints what the node answers, or that it does not.
+/// Relays a message and prints the node's response, or a JSON-RPC error if relaying fails.
 async fn pass(relay: &Arc<Relay>, out: &Out, message: &Message) -> Result<()> {
     match (relay.send(message).await, message.id()) {
         (Err(error), Some(id)) => {
@@ -162,7 +172,8 @@ async fn pass(relay: &Arc<Relay>, out: &Out, message: &Message) -> Result<()> {
     }
 }
 
-/// An id is a string or a number in this protocol, never null: what answers no request has none.
+/// Builds a JSON-RPC error. MCP does not allow a null id, so an error that belongs to no request
+/// has no `id` field.
 fn refusal(id: Option<&Value>, code: i64, message: &str) -> Value {
     let mut refusal = json!({ "jsonrpc": "2.0", "error": { "code": code, "message": message } });
     if let Some(id) = id {
@@ -171,7 +182,7 @@ fn refusal(id: Option<&Value>, code: i64, message: &str) -> Value {
     refusal
 }
 
-/// Standard output, where the program reads one message a line.
+/// Standard output, from which the client reads one message per line.
 struct Out(Mutex<tokio::io::Stdout>);
 
 impl Default for Out {

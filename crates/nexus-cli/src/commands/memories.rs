@@ -1,4 +1,4 @@
-//! `remember`, `recall`, `forget`, `memories`.
+//! The commands for agents' memories: `remember`, `recall`, `forget` and `memories`.
 
 use std::path::Path;
 
@@ -20,8 +20,9 @@ use crate::{points, report};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A memory is a file below /memories: edit it, grep it, undo it. What is known already is not stored twice.
-It is private to you and your agents unless the scope is zone or global.
+A memory is a file below /memories, so commands such as `edit`, `grep` and `undo` work on it. A
+duplicate of an existing memory is not stored again. A memory is private to you and your agents
+unless its scope is zone or global.
 
 Examples:
   nexus remember 'Billing listens on port 8443' --scope zone
@@ -29,49 +30,49 @@ Examples:
   nexus remember 'The staging password is in the vault' --ttl 7d
   nexus remember 'Ada leads billing' --relation Ada,leads,billing")]
 pub struct RememberCommand {
-    /// What; - is standard input
+    /// The text to remember; - reads standard input
     #[arg(required = true, value_name = "TEXT")]
     words: Vec<String>,
-    /// For whom: agent, user, zone or global; who asks unless given
+    /// Who the memory is for: agent, user, zone or global [default: the caller]
     #[arg(long, value_parser = named::<MemoryScope>)]
     scope: Option<MemoryScope>,
-    /// Among the memories of this registered directory
+    /// Store the memory in this registered directory
     #[arg(long = "in", value_name = "DIRECTORY")]
     directory: Option<RemotePath>,
-    /// Under this name, in place of what had it
+    /// Store the memory under this name, replacing any memory that has the name
     #[arg(long)]
     name: Option<String>,
-    /// Like fact, preference or lesson
+    /// The kind of memory, such as fact, preference or lesson
     #[arg(long)]
     kind: Option<String>,
-    /// From 0 to 1; it halves in 90 days
+    /// The importance, from 0 to 1; it halves every 90 days
     #[arg(long, value_name = "NUMBER")]
     importance: Option<f64>,
-    /// Its importance does not fade
+    /// Pin the memory, so that its importance does not decay
     #[arg(long)]
     pin: bool,
-    /// It is not recalled until it is approved
+    /// Do not recall the memory until it is approved
     #[arg(long)]
     pending: bool,
-    /// When it is forgotten: after a while like 7d, or at a time
+    /// When the memory is forgotten: after a duration such as 7d, or at a time
     #[arg(long, visible_alias = "until", value_name = "WHEN")]
     ttl: Option<String>,
-    /// Since when it holds: a time, or a while ago
+    /// When the memory became true: a time, or a duration ago
     #[arg(long, value_name = "WHEN")]
     since: Option<String>,
-    /// The memory that ceases to hold by this one
+    /// The path of an older memory that this memory replaces
     #[arg(long, value_name = "PATH")]
     supersedes: Option<RemotePath>,
-    /// Where you have it from
+    /// The source of the information
     #[arg(long)]
     source: Option<String>,
-    /// May be given more than once, as may the next two
+    /// Add a tag; may be given more than once
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// What it is about
+    /// An entity that the memory is about; may be given more than once
     #[arg(long = "entity", value_name = "NAME")]
     entities: Vec<String>,
-    /// That one thing has to do with another
+    /// A relation between two entities; may be given more than once
     #[arg(long = "relation", value_name = "SUBJECT,RELATION,OBJECT", value_parser = relation)]
     relations: Vec<MemoryRelation>,
 }
@@ -122,15 +123,18 @@ impl RememberCommand {
         match done.outcome {
             RememberOutcome::Merged => {
                 report::note(&printable(&format!(
-                    "this was known already: {}",
+                    "this is already remembered: {}",
                     done.memory.text
                 )));
                 if forget_after.is_some_and(|end| done.memory.forget_after != Some(end)) {
-                    report::warn("others have told it too, so it is kept longer than you asked");
+                    report::warn(
+                        "others have stored the same memory, so it is kept longer than you \
+                         requested",
+                    );
                 }
             }
             RememberOutcome::Recalled => {
-                report::note("this is what was recalled; nothing is stored");
+                report::note("this text repeats a recalled memory, so nothing was stored");
             }
             RememberOutcome::Stored | RememberOutcome::Replaced => {}
         }
@@ -141,41 +145,41 @@ impl RememberCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Each line is a memory, with its path at the end. The status is 1 if there is none.
+Each line shows a memory, followed by its path. The exit status is 1 if no memory is found.
 
 Examples:
   nexus recall which port does billing use
-  nexus recall billing port --at 2026-03-01    What held then
-  nexus recall                                 Those that are pinned, then the newest
-  nexus recall --pending                       What waits for approval")]
+  nexus recall billing port --at 2026-03-01    Recall what was valid on that date
+  nexus recall                                 List pinned memories, then the newest
+  nexus recall --pending                       List the memories that wait for approval")]
 pub struct RecallCommand {
-    /// A question, or some words
+    /// A question or some keywords
     words: Vec<String>,
-    /// Only agent, user, zone or global; or all, which has those of other agents and users too
+    /// Only this scope: agent, user, zone or global; `all` includes other agents and users
     #[arg(long, value_parser = named::<MemoryScope>)]
     scope: Option<MemoryScope>,
-    /// Only below this directory
+    /// Only memories below this directory
     #[arg(long = "in", value_name = "DIRECTORY")]
     directory: Option<RemotePath>,
-    /// Only of this kind
+    /// Only memories of this kind
     #[arg(long)]
     kind: Option<String>,
-    /// Only with this tag; may be given more than once
+    /// Only memories with this tag; may be given more than once
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// Only about this
+    /// Only memories about this entity
     #[arg(long, value_name = "NAME")]
     entity: Option<String>,
-    /// Those that wait for approval
+    /// Recall the memories that wait for approval instead of the active ones
     #[arg(long)]
     pending: bool,
-    /// Those that held at a time, or a while ago
+    /// Recall the memories that were valid at this time, or this long ago
     #[arg(long, value_name = "WHEN")]
     at: Option<String>,
-    /// Most memories: 10 unless given
+    /// Show at most this many memories [default: 10]
     #[arg(long, short = 'n', value_name = "COUNT")]
     limit: Option<usize>,
-    /// Most tokens: 2000 unless given
+    /// Show at most this many tokens [default: 2000]
     #[arg(long, value_name = "COUNT")]
     tokens: Option<usize>,
     #[command(flatten)]
@@ -206,7 +210,7 @@ impl RecallCommand {
         report::warn_all(&found.missing);
         if found.left_out > 0 {
             report::warn(&format!(
-                "there was no room for {} more; raise --tokens",
+                "{} more did not fit in the token budget; raise --tokens",
                 found.left_out
             ));
         }
@@ -221,13 +225,13 @@ impl RecallCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-What it said is gone from history, snapshots, forks and the index, and no undo brings it back. `nexus rm`
-removes a memory and keeps its history.
+The memory's text is erased from the history, snapshots, forks and the search index. This cannot be
+undone. To remove a memory but keep its history, use `nexus rm`.
 
 Examples:
   nexus forget /memories/users/ada/4f2a91c07be3.md")]
 pub struct ForgetCommand {
-    /// As `recall` shows them
+    /// The paths of the memories, as `nexus recall` shows them
     #[arg(required = true)]
     paths: Vec<RemotePath>,
 }
@@ -267,7 +271,7 @@ pub struct Memories {
 
 #[derive(Args, Debug)]
 struct Paths {
-    /// As `recall` shows them
+    /// The paths of the memories, as `nexus recall` shows them
     #[arg(required = true)]
     paths: Vec<RemotePath>,
 }
@@ -326,38 +330,38 @@ impl List {
 enum Action {
     /// List memories: the pinned ones first, then the newest
     List(List),
-    /// Let memories be recalled that waited for that
+    /// Approve pending memories, so that they can be recalled
     Approve(Paths),
-    /// Let memories wait for approval
+    /// Mark memories as pending, so that they are not recalled until approved
     Hold(Paths),
-    /// Keep the importance of memories from fading
+    /// Pin memories, so that their importance does not decay
     Pin(Paths),
-    /// Let it fade again
+    /// Unpin memories, so that their importance decays again
     Unpin(Paths),
     /// Set the importance of memories
     Weigh {
-        /// From 0 to 1
+        /// The importance, from 0 to 1
         importance: f64,
         #[command(flatten)]
         paths: Paths,
     },
-    /// Show the relations that memories tell of
+    /// Show the graph of entities and relations that memories record
     Graph {
-        /// Only what is near this
+        /// Show only the part of the graph around this entity
         entity: Option<String>,
-        /// How many relations away: 2 unless given
+        /// Follow at most this many relations from the entity [default: 2]
         #[arg(long)]
         depth: Option<usize>,
     },
-    /// Let the files below a directory be memories; for administrators
+    /// Treat the files below a directory as memories; for administrators
     Register {
-        /// It is made if it is missing
+        /// The directory; it is created if it does not exist
         path: RemotePath,
-        /// What is kept there
+        /// A description of the memories in the directory
         #[arg(long)]
         description: Option<String>,
     },
-    /// Let them be plain files again
+    /// Stop treating the files below a directory as memories
     Unregister {
         /// The directory
         path: RemotePath,
@@ -420,7 +424,7 @@ fn list(app: &mut App, all: &MemoryDirectories) -> Result<()> {
 async fn graph(app: &mut App, ask: GetMemoryGraph) -> Result<()> {
     let graph = app.client().await?.call(ask).await?;
     if graph.truncated {
-        report::warn("there is more; name an entity");
+        report::warn("the graph is truncated; name an entity to see the part around it");
     }
     let entities = graph
         .entities

@@ -1,4 +1,4 @@
-//! `meta`, `tag`.
+//! `nexus meta` and `nexus tags`: read and change the custom metadata and the tags of a path.
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -35,7 +35,7 @@ enum MetaAction {
         #[command(flatten)]
         at: AtArgument,
     },
-    /// Set keys
+    /// Set metadata keys
     Set {
         path: RemotePath,
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = pair)]
@@ -43,7 +43,7 @@ enum MetaAction {
         #[command(flatten)]
         durability: DurabilityArgument,
     },
-    /// Remove keys
+    /// Remove metadata keys
     Rm {
         path: RemotePath,
         #[arg(required = true)]
@@ -93,7 +93,7 @@ fn show_metadata(values: &[(String, Bytes)], key: Option<&str>, app: &mut App) -
     let value = values.iter().find(|(name, _)| name == key);
     let pair = value.ok_or_else(|| {
         Error::not_found(
-            "there is no such metadata key; `nexus meta get PATH` lists those there are",
+            "there is no such metadata key; `nexus meta get PATH` lists the existing keys",
         )
         .with("key", key.escape_debug())
     })?;
@@ -111,15 +111,15 @@ fn show_metadata(values: &[(String, Bytes)], key: Option<&str>, app: &mut App) -
     }
 }
 
-/// `KEY=VALUE`.
+/// Parses `KEY=VALUE`.
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     match key_and_value(text) {
         (key, Some(value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("write KEY=VALUE".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
-/// `KEY` or `KEY=VALUE`.
+/// Parses `KEY` or `KEY=VALUE`.
 pub(crate) fn key_and_value(text: &str) -> (&str, Option<&str>) {
     match text.split_once('=') {
         Some((key, value)) => (key, Some(value)),
@@ -130,9 +130,9 @@ pub(crate) fn key_and_value(text: &str) -> (&str, Option<&str>) {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus tag add /a.txt draft reviewed
-  nexus tag rm /a.txt draft
-  nexus tag ls /a.txt
+  nexus tags add /a.txt draft reviewed
+  nexus tags rm /a.txt draft
+  nexus tags ls /a.txt
   nexus find --tag reviewed")]
 pub struct Tag {
     #[command(subcommand)]

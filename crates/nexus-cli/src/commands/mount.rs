@@ -1,4 +1,4 @@
-//! `mount`, `umount`.
+//! `nexus mount`: mounts a zone of a node as a local directory, through FUSE.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,51 +25,54 @@ mod unmount;
 
 pub(crate) use unmount::Umount;
 
-/// What the mount adds to the time that it lets the node have, so that the reason for a failure
-/// is the node's.
+/// The time that a FUSE request may take beyond `--timeout`. The node's timeout then expires first,
+/// so a failure is reported with its real cause.
 const SLACK: Duration = Duration::from_secs(5);
-/// Most bytes in the name of a session.
+/// The maximum length of a session name in bytes.
 const NAME_BYTES_MAX: usize = 128;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+Mounting needs root, or fusermount3 from the package fuse3.
+
+Operations that the key does not allow fail with `Permission denied`. If the key is limited to a
+prefix, only that prefix is visible. If the node does not respond, programs wait for --timeout and
+then get an I/O error. When the node returns, the mount resends the changes that the node had not
+stored. With --relaxed, changes are faster, but a node that is killed may lose its last second of
+changes.
+
+A background mount writes its log to ~/.local/state/nexus/mount-DIRECTORY.log, where DIRECTORY has
+dashes in place of slashes. XDG_STATE_HOME overrides ~/.local/state.
+
+If the URL is local, no node responds, and the node's data folder exists, this command runs
+`nexus-node mount`, which opens the data folder directly.
+
 Examples:
-  mkdir work && nexus mount work            Until Ctrl-C, or `nexus umount work`
-  nexus mount --daemon work                 ... in the background
-  nexus mount --at '2h ago' --daemon past   As it was two hours ago, read-only
-  nexus mount --as agent:alice work         With an administrator's key, for alice in the log
-  nexus mount --read-only --url http://10.0.0.7:2026 --key-file key work
-
-What the key may not do is refused with `Permission denied`; of a key that is bound to a prefix,
-only that is seen. With a node that does not answer, programs wait for --timeout and then get an
-I/O error; one that comes back is sent what it had not yet stored. With --relaxed, changes are faster, and a
-node that is killed may forget those of its last second.
-
-A mount in the background writes its log to ~/.local/state/nexus/mount-DIRECTORY.log, with dashes in
-place of slashes; XDG_STATE_HOME names another folder than ~/.local/state.
-
-If no node answers on this machine, and its data is here, the zone is mounted by `nexus-node
-mount`, which opens the data itself. It takes root, or fusermount3 (package fuse3).")]
+  mkdir work && nexus mount work            Mount until Ctrl-C or `nexus umount work`
+  nexus mount --daemon work                 Mount in the background
+  nexus mount --at '2h ago' --daemon past   Mount the state of two hours ago, read-only
+  nexus mount --as agent:alice work         Log changes on behalf of alice; needs an admin key
+  nexus mount --read-only --url http://10.0.0.7:2026 --key-file key work")]
 pub struct Mount {
-    /// An empty directory
+    /// The mount point, which must be an empty folder
     directory: PathBuf,
-    /// The zone: the key's own, or for an administrator of the root zone any
+    /// The zone to mount [default: the key's zone]; an administrator of the root zone can name any
+    /// zone
     #[arg(long, value_name = "ZONE")]
     zone: Option<String>,
     /// Mount a past state, read-only: a revision (42), a time (2026-01-31T12:00:00Z) or a while
     /// ago ('10m ago')
     #[arg(long, value_name = "POINT")]
     at: Option<String>,
-    /// Refuse every change
+    /// Mount the zone read-only
     #[arg(long)]
     read_only: bool,
     #[command(flatten)]
     durability: DurabilityArgument,
-    /// Among whom locks hold that programs take with flock and fcntl: all who use the zone through
-    /// mounts, or those who use this one, which is faster
+    /// The scope of the locks that programs take with flock and fcntl
     #[arg(long, value_name = "AMONG", default_value = "zone")]
     locks: Among,
-    /// Seconds that programs wait for a node that does not answer
+    /// How many seconds programs wait for a node that does not respond
     #[arg(
         long,
         value_name = "SECONDS",
@@ -77,13 +80,13 @@ pub struct Mount {
         value_parser = clap::value_parser!(u64).range(1..=3_600)
     )]
     timeout: u64,
-    /// Stay until it is unmounted, which is the default
+    /// Stay in the foreground until the zone is unmounted; this is the default
     #[arg(long, conflicts_with = "daemon")]
     foreground: bool,
-    /// Return when it is mounted, and go on in the background
+    /// Return once the zone is mounted, and keep running in the background
     #[arg(long)]
     daemon: bool,
-    /// Where the node's data is, should no node answer
+    /// The node's data folder, which is mounted directly if no local node responds
     #[arg(
         long,
         value_name = "FOLDER",
@@ -93,12 +96,12 @@ pub struct Mount {
     data: PathBuf,
 }
 
-/// Among whom locks hold.
+/// The scope of `flock` and `fcntl` locks.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Among {
-    /// All who use the zone through mounts
+    /// Locks apply across all mounts of the zone
     Zone,
-    /// Those who use this mount
+    /// Locks apply only within this mount, which is faster
     Mount,
 }
 
@@ -131,14 +134,14 @@ impl Mount {
         };
         self.check_zone(&client).await?;
         let volume = self.volume(app, client.clone(), request_id).await?;
-        // The node knows the caller by the client's key, not by this context.
+        // The node identifies the caller by the client's key, not by this context.
         let clock = Arc::new(SystemClock);
         let node = Arc::new(Remote::new(clock, move |_| Ok(client.clone())));
         let zone = ZoneClient::new(node, Context::system());
         self.serve(app, volume, zone).await
     }
 
-    /// What the mount's changes are found by in the log.
+    /// Returns the session name that the log records for the mount's changes.
     fn run_name(&self) -> Option<String> {
         let name = format!("mount:{}", self.directory.display());
         (name.is_ascii() && name.len() <= NAME_BYTES_MAX).then_some(name)
@@ -153,7 +156,8 @@ impl Mount {
             return Ok(());
         }
         Err(Error::denied(
-            "the key belongs to another zone; leave --zone out, or use a key of the zone you ask for",
+            "the key belongs to another zone; leave out --zone, or use a key of the \
+             requested zone",
         )
         .with("zone", zone.escape_debug())
         .with("key's zone", own))
@@ -204,13 +208,14 @@ impl Mount {
         tokio::select! {
             unmounted = mount.unmount() => unmounted,
             _ = signals.received() => Err(Error::unavailable(
-                "stopped at once; what was not yet sent to the node is lost",
+                "the unmount was interrupted; changes that were not yet sent to the node \
+                 are lost",
             )),
         }
     }
 }
 
-/// Says so at once: somebody may wait for it.
+/// Prints that the zone is mounted and flushes the output, because a parent process may be waiting.
 fn say_mounted(app: &mut App, directory: &Path) -> Result<()> {
     let url = app.url().to_owned();
     app.out.show(
@@ -220,11 +225,11 @@ fn say_mounted(app: &mut App, directory: &Path) -> Result<()> {
     app.out.flush()
 }
 
-/// What happens while it is mounted is said on standard error.
+/// Sends the mount's log messages to standard error.
 fn log() {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr);
     let log = log.with_ansi(has_colors(&std::io::stderr()));
-    // Somebody who has set up a log already keeps theirs.
+    // If a global subscriber is already installed, keep it.
     let log = log.with_target(false).log_internal_errors(false);
     let _ = log.try_init();
 }

@@ -1,4 +1,4 @@
-//! `stores`.
+//! `nexus stores`: attaches external buckets and folders to the tree.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -18,19 +18,19 @@ use crate::report::aside;
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "\
-The objects of the bucket are files under their own names, and other programs go on using them. What is
-written below PATH is written there, on the condition that nobody else has changed it meanwhile. What
-others change shows after --fresh at the latest. The node opens the bucket with its own credentials,
-which are no part of the address.
+The objects in the bucket appear as files with the same names, and other programs can keep using the
+bucket. A write below PATH goes to the bucket, and fails if another program has changed the object
+in the meantime. Changes by other programs appear within the --fresh interval. The node accesses the
+bucket with its own credentials, which are not part of the URL.
 
 Examples:
   nexus stores attach s3://bucket/reports /data/reports
   nexus stores attach 's3://bucket?region=eu-central-1' /data --read-only
   nexus stores attach 'gs://bucket/folder' /shared --fresh 1m
-  nexus stores attach file:/srv/shared /shared    If the node's setting `mountable` allows it
+  nexus stores attach file:/srv/shared /shared    The node's setting `mountable` must allow this
   nexus stores list
-  nexus stores sync /data/reports                 Looks at everything now, and tells what others changed
-  nexus stores remove /data/reports               Removes nothing from the bucket"
+  nexus stores sync /data/reports                 Scan now, and report outside changes
+  nexus stores remove /data/reports               Detach it; the bucket is not changed"
 )]
 pub struct MountStore {
     #[command(subcommand)]
@@ -42,16 +42,16 @@ pub struct MountStore {
 
 #[derive(Args, Debug)]
 struct Attach {
-    /// The address of a bucket or folder, like s3://bucket/folder
+    /// The URL of a bucket or folder, such as s3://bucket/folder
     #[arg(required = true)]
     store: Option<String>,
-    /// A directory that is empty, or not there yet
+    /// The directory to attach the store at; it must be empty or not exist yet
     #[arg(required = true)]
     path: Option<String>,
-    /// Refuse to write to it
+    /// Attach the store read-only
     #[arg(long)]
     read_only: bool,
-    /// How long a list of names counts as fresh
+    /// How long a directory listing is cached before the store is listed again
     #[arg(long, value_name = "TIME", value_parser = points::length, default_value = "10s")]
     fresh: Duration,
 }
@@ -61,21 +61,21 @@ enum Action {
     /// Show a bucket or folder as a directory of the tree
     #[command(aliases = ["mount", "add"])]
     Attach(Attach),
-    /// List what is mounted
+    /// List the attached stores
     #[command(alias = "ls")]
     List,
-    /// Look at everything now, and tell what others changed
+    /// Scan a store now, and report the changes that other programs made
     Sync {
-        /// The directory, or one in it
+        /// The directory of the store, or a directory inside it
         path: String,
-        /// Go on at this directory, where an earlier run has stopped
+        /// Resume an interrupted scan at this directory
         #[arg(long, value_name = "PATH")]
         from: Option<String>,
     },
-    /// Take it out of the tree; nothing is removed from it
+    /// Detach a store; nothing is deleted from the store itself
     #[command(aliases = ["rm", "detach"])]
     Remove {
-        /// The directory
+        /// The directory of the store
         path: String,
     },
 }
@@ -86,7 +86,9 @@ impl MountStore {
         match self.action.unwrap_or(Action::Attach(self.attach)) {
             Action::Attach(attach) => {
                 let (Some(store), Some(path)) = (attach.store, attach.path) else {
-                    return Err(Error::invalid("name a store and a directory"));
+                    return Err(Error::invalid(
+                        "give the URL of a store and the directory to attach it at",
+                    ));
                 };
                 let fresh_ms = u64::try_from(attach.fresh.as_millis()).ok();
                 let read_only = attach.read_only;
@@ -112,14 +114,14 @@ impl MountStore {
             Action::Remove { path } => {
                 let gone = client.call(ask!(UnmountStore { path })).await?;
                 app.out.show_value(&gone, |_| {
-                    format!("{} shows there no more", format::printable(&gone.store))
+                    format!("detached {}", format::printable(&gone.store))
                 })
             }
         }
     }
 }
 
-/// Directory by directory, in the order of their names; now and then it says how far it is.
+/// Scans a store one directory at a time, in name order, and prints its progress periodically.
 async fn sync(client: &Client, top: String, from: &str) -> Result<StoreSync> {
     const TELL_EVERY: Duration = Duration::from_secs(5);
     let from = Path::new(from);
@@ -128,7 +130,7 @@ async fn sync(client: &Client, top: String, from: &str) -> Result<StoreSync> {
         let resume = format!("--from {}", format::shell_word(&path));
         if told.elapsed() >= TELL_EVERY {
             aside(&format!(
-                "{}; `{resume}` goes on from here",
+                "{}; `{resume}` resumes from here",
                 differences(&all)
             ));
             told = Instant::now();
@@ -175,7 +177,7 @@ fn differences(found: &StoreSync) -> String {
     let mut text =
         format!("looked at {looked}: {added} added, {changed} changed, {removed} removed");
     if *hidden > 0 {
-        text += &format!("; {hidden} have keys too long for a file, and don't show");
+        text += &format!("; {hidden} are hidden because their object keys are too long for a file");
     }
     text
 }

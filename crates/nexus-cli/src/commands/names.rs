@@ -1,4 +1,5 @@
-//! `mv`, `rm`, `mkdir`, `ln`, `chmod`.
+//! The commands that change directory entries and permissions: `mv`, `rm`, `mkdir`, `ln` and
+//! `chmod`.
 
 use clap::Args;
 use nexus_client::{
@@ -14,23 +15,23 @@ use crate::shared_args::{self, DurabilityArgument};
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus mv /a.txt /b.txt           Rename
-  nexus mv /a.txt /docs/           Into a directory
+  nexus mv /a.txt /b.txt           Rename a file
+  nexus mv /a.txt /docs/           Move a file into a directory
   nexus mv /live /staged --exchange
 
-A whole tree moves in one commit, however large.")]
+A directory of any size is moved in one commit.")]
 pub struct Mv {
-    /// What to move
+    /// The file or directory to move
     from: RemotePath,
-    /// Where to; an existing directory, or a path that ends in /, takes it under its own name
+    /// The destination; the source is moved into it if it is an existing directory or ends in /
     to: String,
     /// Fail if the destination exists
     #[arg(short, long, conflicts_with = "exchange")]
     no_clobber: bool,
-    /// Let the two change places
+    /// Swap the two paths atomically
     #[arg(long)]
     exchange: bool,
-    /// Make missing directories on the way
+    /// Create missing parent directories
     #[arg(short, long)]
     parents: bool,
     #[command(flatten)]
@@ -66,7 +67,8 @@ fn remote(text: &str) -> RemotePath {
     path
 }
 
-/// Where something lands that is moved or copied to `to`: in it, if it is a directory.
+/// Returns the destination of a move or copy: a path inside `to` if `to` is a directory, and
+/// otherwise `to` itself.
 pub(crate) async fn destination(
     client: &Client,
     from: &RemotePath,
@@ -80,7 +82,7 @@ pub(crate) async fn destination(
     }
 }
 
-/// Whether a directory is there now.
+/// Returns whether `path` is currently a directory.
 pub(crate) async fn is_directory(client: &Client, path: &str) -> Result<bool> {
     let stat = if_found(client.stat(path, At::latest()).await)?;
     Ok(stat.is_some_and(|stat| stat.is_dir()))
@@ -90,17 +92,17 @@ pub(crate) async fn is_directory(client: &Client, path: &str) -> Result<bool> {
 #[command(after_help = "\
 Examples:
   nexus rm /a.txt /b.txt
-  nexus rm -r /old               In one commit, however large
+  nexus rm -r /old               Remove a directory of any size in one commit
 
-What is removed can still be read: nexus cat /a.txt --at REVISION.")]
+A removed file stays in the history. To read it, use `nexus cat PATH --at REVISION`.")]
 pub struct Rm {
-    /// Files, links or empty directories
+    /// The files, links or empty directories to remove
     #[arg(required = true)]
     paths: Vec<RemotePath>,
-    /// Directories with all below them
+    /// Remove directories and their contents recursively
     #[arg(short, long)]
     recursive: bool,
-    /// What is not there is no error
+    /// Ignore paths that do not exist
     #[arg(short, long)]
     force: bool,
     /// Fail unless the file has this etag
@@ -134,13 +136,13 @@ impl Rm {
 Example:
   nexus mkdir -p /projects/new/src")]
 pub struct Mkdir {
-    /// Directories
+    /// The directories to create
     #[arg(required = true)]
     paths: Vec<RemotePath>,
-    /// Make missing parents too; an existing directory is no error
+    /// Create missing parent directories, and do not fail if the directory exists
     #[arg(short, long)]
     parents: bool,
-    /// Permission bits, octal
+    /// The permission bits, in octal
     #[arg(long, value_parser = shared_args::mode)]
     mode: Option<u32>,
     #[command(flatten)]
@@ -167,14 +169,14 @@ impl Mkdir {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus ln -s ../shared/logo.png /site/logo.png    A link that says where to look
-  nexus ln /a.txt /b.txt                           One file with two names")]
+  nexus ln -s ../shared/logo.png /site/logo.png    Create a symbolic link
+  nexus ln /a.txt /b.txt                           Create a hard link")]
 pub struct Ln {
-    /// What to link to; with -s taken as it is
+    /// The target of the link; with -s it is stored exactly as written
     target: String,
-    /// The link's own path
+    /// The path of the new link
     path: RemotePath,
-    /// A symbolic link
+    /// Create a symbolic link instead of a hard link
     #[arg(short, long)]
     symbolic: bool,
     #[command(flatten)]

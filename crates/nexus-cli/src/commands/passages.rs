@@ -1,4 +1,4 @@
-//! `search`.
+//! `nexus search`: finds passages by keywords or by meaning, and shows the state of the index.
 
 use clap::{Args, Subcommand};
 use nexus_api::{GetSearchStatus, Hit, SearchMode, SearchPassages, SearchStatus, ask};
@@ -12,7 +12,8 @@ use crate::report;
 use crate::shared_args::{AtArgument, WaitArgument, named};
 use crate::style::{Paint, Style};
 
-/// Of a longer hit, those are shown that have a word of the query.
+/// The maximum number of lines shown for a hit. A longer hit is reduced to the lines that contain a
+/// word of the query.
 const LINES_MAX: usize = 12;
 
 #[derive(Args, Debug)]
@@ -21,22 +22,22 @@ const LINES_MAX: usize = 12;
     subcommand_negates_reqs = true,
     disable_help_subcommand = true,
     after_help = "\
-Words are found in any form and order. Meaning counts too where the node has a model. The status is 1 if
-nothing is found.
+Keywords match in any order and any inflection. If the node has an embedding model, passages also
+match by meaning. The exit status is 1 if nothing is found.
 
 Examples:
   nexus search 'how do we rotate keys' /docs
   nexus search invoice 2026 --include '*.pdf' --files
   nexus search 'old port' --at yesterday
-  nexus search status --wait                 Index everything, and list what cannot be read
-  nexus search status /docs                  The same for one directory
+  nexus search status --wait                 Wait for indexing, and list unreadable files
+  nexus search status /docs                  Show the state of the index for one directory
   nexus search status code                   Search for these two words
-  nexus search -- status                     Look for that word"
+  nexus search -- status                     Search for the word 'status'"
 )]
 pub struct Search {
     #[command(subcommand)]
     action: Option<Action>,
-    /// A question or some words; after them, a path that begins with / is where to look
+    /// A question or some keywords, optionally followed by a path to search in, which begins with /
     #[arg(required = true, value_name = "WORDS")]
     words: Vec<String>,
     /// Makes the parser read a following `status` as a search word; `habits` inserts it
@@ -45,13 +46,13 @@ pub struct Search {
     /// Only files that match this glob; may be given more than once
     #[arg(long, short = 'g', value_name = "GLOB")]
     include: Vec<String>,
-    /// Most passages; neighbours among them are shown as one
+    /// Show at most this many passages; adjacent passages are shown as one
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..))]
     limit: u16,
-    /// Only the best passage of each file
+    /// Show only the best passage of each file
     #[arg(long, short = 'l')]
     files: bool,
-    /// What to go by: words, meaning or both
+    /// How to match: words, meaning or both
     #[arg(long, default_value = "both", value_parser = named::<SearchMode>)]
     by: SearchMode,
     #[command(flatten)]
@@ -62,9 +63,9 @@ pub struct Search {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show how far the index is, and the files that cannot be read
+    /// Show the progress of indexing, and the files that could not be read
     Status {
-        /// Only of this directory; the path must begin with /
+        /// Show only this directory; the path must begin with /
         path: Option<RemotePath>,
         #[command(flatten)]
         wait: WaitArgument,
@@ -84,7 +85,7 @@ impl Search {
             return app.out.show_value(&status, |_| told(&status));
         }
         let has_more = self.words.len() > 1;
-        // After a question in quotes, whatever follows is a path.
+        // A single argument after a quoted question is always a path.
         let is_quoted = self.words.len() == 2 && self.words[0].contains(' ');
         let place = self.words.pop_if(|last| {
             has_more && (is_quoted || ["/", "./", "nx:"].iter().any(|mark| last.starts_with(mark)))
@@ -95,7 +96,7 @@ impl Search {
             .find(|word| place.is_some() && word.starts_with('/'))
         {
             report::note(&format!(
-                "{other} is taken as a word; only the last path says where to look"
+                "{other} is treated as a search word; only the last path limits the search"
             ));
         }
         let Ok(mut path) = place.as_deref().unwrap_or("/").parse::<PastPath>();
@@ -159,7 +160,7 @@ fn shown(hit: &Hit, style: Style) -> String {
         .filter(|line| !line.trim().is_empty())
         .collect();
     if lines.len() > LINES_MAX {
-        // By the beginning of a word, since the line may have it with another ending.
+        // Compare only the beginning of each word, because the line may contain another inflection.
         let starts: Vec<String> = hit
             .words
             .iter()
@@ -216,7 +217,9 @@ fn told(status: &SearchStatus) -> String {
         format!("no text   {}", count(status.without_text, "file")),
         format!(
             "model     {}",
-            model.as_deref().unwrap_or("none, so search goes by words")
+            model
+                .as_deref()
+                .unwrap_or("none, so search uses keywords only")
         ),
     ];
     lines.extend(

@@ -1,4 +1,4 @@
-//! `playbooks`.
+//! `nexus playbooks`: reads and changes playbooks, which are lists of advice for agents.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -11,7 +11,8 @@ use crate::format::count;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A playbook is the file /playbooks/NAME.md. What several agents change at once is all kept.
+A playbook is the file /playbooks/NAME.md. If several agents change a playbook at the same time, all
+of their changes are kept.
 
 Examples:
   nexus playbooks add testing 'Run a flaky test 50 times before you change it'
@@ -24,56 +25,56 @@ pub struct Playbooks {
 
 #[derive(Args, Debug)]
 struct Entries {
-    /// Of the playbook
+    /// The playbook's name
     name: String,
-    /// Of its entries
+    /// The ids of the entries
     #[arg(required = true)]
     ids: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List them
+    /// List playbooks
     #[command(alias = "ls")]
     List,
-    /// Show the entries of one
+    /// Show the entries of a playbook
     Show {
-        /// Of the playbook
+        /// The playbook's name
         name: String,
     },
-    /// Add an entry, unless one says the same
+    /// Add an entry, unless the playbook already has the same advice
     Add {
-        /// Of the playbook, which is made if it is missing
+        /// The playbook's name; the playbook is created if it does not exist
         name: String,
         /// The advice
         text: String,
-        /// Where it goes
+        /// The section to add the entry to
         #[arg(long)]
         section: Option<String>,
     },
-    /// Give an entry another text
+    /// Replace the text of an entry
     Update {
-        /// Of the playbook
+        /// The playbook's name
         name: String,
-        /// Of the entry
+        /// The entry's id
         id: String,
-        /// The advice
+        /// The new text
         text: String,
     },
-    /// Make entries one, with the sum of their counters
+    /// Merge entries into one, and add up their counters
     Merge {
         #[command(flatten)]
         entries: Entries,
-        /// Else that of the first
+        /// The text of the merged entry [default: the text of the first entry]
         #[arg(long)]
         text: Option<String>,
     },
     /// Remove entries
     #[command(alias = "rm")]
     Delete(Entries),
-    /// Count that entries have helped
+    /// Record that entries were helpful
     Helpful(Entries),
-    /// Count that entries have misled
+    /// Record that entries were misleading
     Harmful(Entries),
 }
 

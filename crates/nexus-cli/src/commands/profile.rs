@@ -1,4 +1,4 @@
-//! `profile`, `status`: which node commands talk to, and as whom.
+//! `nexus profile` and `nexus status`: save and show the node and the API key that commands use.
 
 use clap::{Args, Subcommand};
 use nexus_client::Result;
@@ -10,12 +10,13 @@ use crate::{json, known_nodes};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The profile is ~/.config/nexus/profile.toml, for you alone. Options and variables go before it, and its
-key is sent to its own node only. `nexus status` shows what is in effect.
+The profile is stored in ~/.config/nexus/profile.toml, which only you can read. Options and
+environment variables override it. Its key is sent only to the node that it was saved for.
+`nexus status` shows the node and the key in use.
 
 Examples:
   nexus profile save --url https://files.example.org:2026 --key-file key.txt
-  nexus profile save                    What NEXUS_URL and NEXUS_API_KEY say")]
+  nexus profile save                    Save the values of NEXUS_URL and NEXUS_API_KEY")]
 pub struct ProfileCommand {
     #[command(subcommand)]
     action: Action,
@@ -23,10 +24,10 @@ pub struct ProfileCommand {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Try the node and key that are given, and keep them for later commands
+    /// Check the given URL and key, and save them for later commands
     #[command(alias = "set")]
     Save,
-    /// Forget them; the key stays valid
+    /// Delete the saved profile; the key itself is not revoked
     #[command(alias = "rm")]
     Remove,
 }
@@ -47,7 +48,7 @@ impl ProfileCommand {
         let file = profile.save()?.display().to_string();
         app.out.show(
             || json!({"url": profile.url, "file": file}),
-            |_| format!("{} and its key are kept in {file}", profile.url),
+            |_| format!("saved {} and its key in {file}", profile.url),
         )
     }
 }

@@ -1,4 +1,4 @@
-//! `cat`, `stat`.
+//! `nexus cat` and `nexus stat`: print the content and the attributes of files.
 
 use std::ops::Range;
 
@@ -18,29 +18,29 @@ use crate::style::Style;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+On a terminal, control characters are escaped; a pipe or a file receives the exact bytes. With
+--json, each chunk of a file is printed as a line {\"path\", \"data\"}, where the data is text or base64.
+
 Examples:
   nexus cat /a.txt /b.txt
-  nexus cat /a.txt --at 42              As of revision 42
-  nexus cat '/a.txt@{2h}' '/a.txt@{r42^}'   Two hours ago, and just before revision 42
-  nexus cat \"$path@{latest}\"           Whatever $path ends in, it is no point
-  nexus cat /a.txt --version 2          Its second content
-  nexus cat /report.pdf --as text       What a document says
-  nexus cat /data.bin --range 0..512    The first 512 bytes
-
-On a terminal, control characters are shown escaped; a pipe or a file gets the exact bytes.
-With --json a file comes as lines of {\"path\", \"data\"}, data in pieces: text, or base64.")]
+  nexus cat /a.txt --at 42                  Print the file as of revision 42
+  nexus cat '/a.txt@{2h}' '/a.txt@{r42^}'   As of two hours ago, and just before revision 42
+  nexus cat \"$path@{latest}\"                Safe even if $path itself ends in @{...}
+  nexus cat /a.txt --version 2              Print version 2
+  nexus cat /report.pdf --as text           Print the text of a document
+  nexus cat /data.bin --range 0..512        Print the first 512 bytes")]
 pub struct Cat {
-    /// Files, one after the other; - is standard input
+    /// The files to print, in order; - is standard input
     #[arg(required = true)]
     paths: Vec<String>,
-    /// Bytes from (included) to (excluded); either may be left out
+    /// Print only this byte range; FROM is included, TO is excluded, and either may be omitted
     #[arg(long, value_name = "FROM..TO", value_parser = range)]
     range: Option<Range<u64>>,
-    /// This version instead of the newest
+    /// Print this version instead of the current one
     #[arg(long, value_name = "VERSION", value_parser = points::version, conflicts_with = "at")]
     version: Option<u64>,
-    /// The text of a document: PDF, Word, Excel, PowerPoint, HTML, e-mail, a notebook, or text in any
-    /// encoding; also written --as text
+    /// Print the text of a document: PDF, Word, Excel, PowerPoint, HTML, e-mail, a notebook, or
+    /// text in any encoding; also written --as text
     #[arg(long)]
     text: bool,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub struct Cat {
 
 impl Cat {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
-        // The global `--as` names a principal, and this is none.
+        // `--as text` is parsed as the global `--as`, but here it names a format, not a principal.
         let is_form = app.on_behalf_of() == Some("text");
         if is_form {
             app.act_for_nobody();
@@ -57,7 +57,8 @@ impl Cat {
         let as_text = self.text || is_form;
         if as_text && (self.range.is_some() || self.version.is_some()) {
             return Err(Error::invalid(
-                "a text is read whole; leave out --range, and name a version by --at",
+                "--text cannot be combined with --range or --version; use --at to read an \
+                 earlier version",
             ));
         }
         let client = app.client().await?;
@@ -127,7 +128,7 @@ pub struct Stat {
     /// Files or directories
     #[arg(required = true)]
     paths: Vec<PastPath>,
-    /// What a symbolic link points to, not the link
+    /// Follow a symbolic link and show its target
     #[arg(short = 'L', long)]
     follow: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `records`.
+//! `nexus records`: inspects, waits for and rebuilds the SQL tables that are derived from a zone.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use crate::{format, points};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The tables that `nexus sql` asks are made from the zone, and follow it. Losing them loses nothing.
+The tables that `nexus sql` queries are derived from the zone, and are updated as it changes. They
+hold no data of their own, so they can be rebuilt at any time.
 
 Examples:
   nexus records status
@@ -25,18 +26,18 @@ pub struct Records {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show how far they have come; ends with status 1 while they are failing
+    /// Show how current the tables are; the exit status is 1 while updates to them are failing
     Status,
-    /// Wait until they know of a revision
+    /// Wait until the tables include a revision
     Wait {
-        /// The newest unless given
+        /// The revision to wait for [default: the newest]
         #[arg(value_parser = points::revision)]
         revision: Option<Revision>,
-        /// How long at most
+        /// The maximum time to wait
         #[arg(long, value_name = "TIME", value_parser = points::length, default_value = "1m")]
         timeout: Duration,
     },
-    /// Make them anew from the zone, in the background
+    /// Rebuild the tables from the zone, in the background
     Rebuild,
 }
 

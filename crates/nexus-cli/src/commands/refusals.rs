@@ -1,4 +1,4 @@
-//! `refusals`.
+//! `nexus refusals`: lists the requests that the node denied.
 
 use clap::Args;
 use nexus_api::{ListRefusals, ask};
@@ -8,15 +8,15 @@ use crate::app::App;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-For administrators; the newest first.
+This command is for administrators. The newest request is shown first.
 
 Example:
   nexus refusals --actor agent:fixer")]
 pub struct Refusals {
-    /// Only of this user or agent
+    /// Only requests of this user or agent
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// At most so many
+    /// Show at most this many requests
     #[arg(short = 'n', long, default_value_t = 100)]
     limit: usize,
 }
@@ -29,7 +29,7 @@ impl Refusals {
         });
         let refusals = app.client().await?.call(asked).await?;
         app.out.show_each(&refusals, |one, style| {
-            let actor = one.actor.as_deref().unwrap_or("a stranger");
+            let actor = one.actor.as_deref().unwrap_or("an anonymous caller");
             format!(
                 "{}  {actor}  {}  {}",
                 style.time(one.time),

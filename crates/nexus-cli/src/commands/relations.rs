@@ -1,4 +1,4 @@
-//! `relations`.
+//! `nexus relations`: relationship-based access control for an application's own objects.
 
 use std::path::PathBuf;
 
@@ -16,15 +16,15 @@ use crate::io::read_text;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-For administrators, and programs that keep the permissions of their own things here. For files there
-is `nexus share`.
+This command is for administrators, and for applications that store the permissions of their own
+objects in Nexus. To control access to files, use `nexus share`.
 
 Examples:
   nexus relations schema reports.zed
   nexus relations write report:plan#reader@group:auditors#member
   nexus relations check report:plan#read@user:ann
-  nexus relations lookup report#read@user:ann        What she may read
-  nexus relations lookup report:plan#read@user       Who may read it")]
+  nexus relations lookup report#read@user:ann        List the reports that ann may read
+  nexus relations lookup report:plan#read@user       List the users who may read the report")]
 pub struct Relations {
     #[command(subcommand)]
     action: Action,
@@ -32,9 +32,10 @@ pub struct Relations {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the zone's own definitions, or replace them
+    /// Show the zone's schema of object types and permissions, or replace it
     Schema {
-        /// In SpiceDB's language, or a model of OpenFGA; - is standard input
+        /// A file with the new schema, in SpiceDB's language or as an OpenFGA model; - reads
+        /// standard input
         file: Option<PathBuf>,
     },
     /// Write relationships, in one commit
@@ -42,27 +43,28 @@ enum Action {
     /// Delete relationships, in one commit
     #[command(alias = "rm")]
     Delete(Tuples),
-    /// List relationships as they were written
+    /// List the stored relationships
     #[command(aliases = ["ls", "read"])]
     List {
-        /// Only to this TYPE or TYPE:ID
+        /// Only relationships whose object is this TYPE or TYPE:ID
         object: Option<String>,
-        /// Only of this TYPE or TYPE:ID
+        /// Only relationships whose subject is this TYPE or TYPE:ID
         #[arg(long)]
         subject: Option<String>,
     },
-    /// Say whether a subject has a permission, and why; ends with status 1 for a no
+    /// Check whether a subject has a permission, and explain why; the exit status is 1 if it does
+    /// not
     Check(Question),
-    /// List the objects or subjects for which it has; leave out the id on one side
+    /// List the objects or the subjects that match a permission; omit the id on the side to list
     Lookup(Question),
-    /// Show what a permission on an object consists of
+    /// Show the expression that a permission on an object expands to
     Expand {
-        /// Like report:plan#read
+        /// The object and the permission, such as report:plan#read
         question: String,
     },
     /// Print changes of relationships, roles and groups as they happen
     Watch {
-        /// Begin after this revision
+        /// Start after this revision
         #[arg(long)]
         after: Option<u64>,
     },
@@ -70,16 +72,16 @@ enum Action {
 
 #[derive(Args, Debug)]
 struct Tuples {
-    /// Like report:plan#reader@user:ann
+    /// The relationships, such as report:plan#reader@user:ann
     #[arg(required = true)]
     tuples: Vec<String>,
 }
 
 #[derive(Args, Debug)]
 struct Question {
-    /// Like report:plan#read@user:ann
+    /// The object, permission and subject, such as report:plan#read@user:ann
     question: String,
-    /// What caveats go by
+    /// The values that caveats are evaluated with, as a JSON object
     #[arg(long, value_name = "JSON")]
     facts: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! `retention`.
+//! `nexus retention`: manages the policies that limit how much history is kept.
 
 use std::time::Duration;
 
@@ -12,17 +12,18 @@ use crate::points;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-PATTERN is an absolute glob. Of several that match a path the most specific one holds: one without
-wildcards, else the one whose fixed leading directories are most, else the longest. Where none
-does, everything is kept. Snapshots and forks keep what they need.
+PATTERN is an absolute glob. If several policies match a path, the most specific one applies: a
+pattern without wildcards, then the pattern with the most leading directories before its first
+wildcard, then the longest pattern. If no policy matches, all history is kept. History that a
+snapshot or a fork needs is never deleted.
 
-Without a policy for '/**' the log and names are kept for ever; with one, they go at the longest age
-that any policy has.
+Without a policy for '/**', the operation log and the history of names are kept for ever. With such
+a policy, they are kept for the longest --max-age of any policy.
 
 Examples:
   nexus retention set '/**' --max-age 30d
   nexus retention set '/logs/**' --max-age 1d --max-versions 5
-  nexus retention set '/contracts/**'        Keeps everything there
+  nexus retention set '/contracts/**'        Keep all history of these paths
   nexus retention list
   nexus retention run --dry-run
   nexus retention remove '/logs/**'")]
@@ -33,20 +34,21 @@ pub struct Retention {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Set how much history some paths keep; everything without limits
+    /// Set the policy for a pattern; a policy without limits keeps all history
     Set(Set),
     /// List the policies
     #[command(alias = "ls")]
     List,
-    /// Remove a policy; what was collected stays collected
+    /// Remove a policy; history that was already deleted does not come back
     #[command(alias = "rm")]
     Remove {
-        /// As it was set
+        /// The policy's pattern, exactly as it was set
         pattern: String,
     },
-    /// Collect history now, which otherwise is done now and then; `nexus gc` frees the content
+    /// Delete expired history now instead of at the next periodic pass; `nexus gc` frees the
+    /// content
     Run {
-        /// Change nothing, just count
+        /// Report what would be deleted, without deleting anything
         #[arg(short = 'n', long)]
         dry_run: bool,
     },
@@ -54,12 +56,12 @@ enum Action {
 
 #[derive(Args, Debug)]
 struct Set {
-    /// Which paths; '/**' for the zone
+    /// The paths that the policy applies to; '/**' is the whole zone
     pattern: String,
-    /// States that ended longer ago go: 12h, 30d
+    /// Delete history that was superseded longer ago than this, such as 12h or 30d
     #[arg(long, value_name = "TIME", value_parser = points::length)]
     max_age: Option<Duration>,
-    /// Versions beyond so many of the newest go, today's included
+    /// Keep at most this many versions of each file, including the current version
     #[arg(long, value_name = "COUNT")]
     max_versions: Option<u64>,
 }
@@ -130,7 +132,7 @@ fn line(policy: &RetentionPolicy) -> String {
     format!("{}  keeps {limits}", format::printable(&policy.pattern))
 }
 
-/// An age in its largest whole unit.
+/// Formats a duration in the largest unit that divides it exactly.
 fn age_text(age: Duration) -> String {
     let seconds = age.as_secs();
     for (unit, name) in [(86_400, "d"), (3_600, "h"), (60, "m")] {

@@ -1,4 +1,5 @@
-//! `run`: a command on a private view of a folder, and what becomes of its changes.
+//! `nexus run`: runs a command on a private view of a folder, and reviews, keeps or drops the
+//! changes that it staged.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -24,26 +25,28 @@ mod show;
     override_usage = "nexus run [OPTIONS] -- <COMMAND>...\n       nexus run <ACTION>",
     subcommand_help_heading = "Actions",
     after_help = "\
-Examples:
-  nexus run -- claude                        An agent, on this folder
-  nexus run -- npm install                   ... or any command
-  nexus run --deny .env --ask ~/notes -- bash
-  nexus run diff amber-3                     Look at what it did
-  nexus run keep amber-3 src README.md       Keep some of it
-  nexus run drop amber-3
-  nexus run --on nx:/project -- make         In a fork of a directory of a node
+The command sees this folder and your home folder, except for the secrets in your home folder. It
+can change both, but its changes are staged in the run and reach the real files only when you keep
+them. The rest of the machine is read-only, and the command gets a private /tmp. Network access is
+not restricted. The exit status is that of the command.
 
-The command sees this folder and your home folder as they are, without the secrets in it, and may
-change both: but only in its run, until you keep that. The rest of the machine is read-only, and /tmp
-is its own. The network is not limited. The exit status is the command's."
+Examples:
+  nexus run -- claude                        Run an agent on this folder
+  nexus run -- npm install                   Run any other command
+  nexus run --deny .env --ask ~/notes -- bash
+  nexus run diff amber-3                     Review the changes of the run amber-3
+  nexus run keep amber-3 src README.md       Keep some of the changes
+  nexus run drop amber-3                     Discard the rest
+  nexus run --on nx:/project -- make         Work in a fork of a directory on a node"
 )]
 pub struct RunCommand {
     #[command(subcommand)]
     action: Option<Action>,
-    /// What to call the run
+    /// A name for the run [default: a generated name]
     #[arg(long)]
     name: Option<String>,
-    /// Work in a fork of this directory of the node, which is shown in place of this folder
+    /// Work in a fork of this directory on the node; the command sees the fork in place of this
+    /// folder
     #[arg(long, value_name = "nx:PATH")]
     on: Option<RemotePath>,
     #[command(flatten)]
@@ -53,29 +56,31 @@ pub struct RunCommand {
     command: Vec<OsString>,
 }
 
-/// Each may be given several times, and holds for the rest of the run.
+/// The access rules. Each may be given more than once, and applies for the rest of the run.
 #[derive(Args, Debug)]
-#[command(next_help_heading = "Rules, for a path and all below it; the most specific one counts")]
+#[command(
+    next_help_heading = "Rules (each covers a path and everything below it; the most specific rule applies)"
+)]
 struct Flags {
-    /// It may be changed, in the run
+    /// Allow changes to the path; they are staged in the run
     #[arg(long, value_name = "PATH")]
     allow: Vec<PathBuf>,
-    /// It may be read
+    /// Allow reading the path, but not changing it
     #[arg(long, value_name = "PATH")]
     read_only: Vec<PathBuf>,
-    /// You are asked on the terminal before it is read or changed
+    /// Prompt on the terminal before the path is read or changed
     #[arg(long, value_name = "PATH")]
     ask: Vec<PathBuf>,
-    /// It is seen, and cannot be opened
+    /// Leave the path visible, but deny opening it
     #[arg(long, value_name = "PATH")]
     deny: Vec<PathBuf>,
-    /// It is not there; '**/*.pem' is such names at any depth
+    /// Hide the path; a pattern such as '**/*.pem' hides matching names at any depth
     #[arg(long, alias = "hide", value_name = "PATH")]
     hidden: Vec<PathBuf>,
-    /// How long a question waits before the answer is no
+    /// How long a prompt waits for an answer before access is denied
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = points::length)]
     ask_timeout: Duration,
-    /// Print no summary afterwards
+    /// Do not print a summary when the command exits
     #[arg(short, long, help_heading = None::<&str>)]
     quiet: bool,
 }
@@ -101,60 +106,60 @@ impl Flags {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the runs
+    /// List runs
     #[command(alias = "ls")]
     List,
-    /// Show what a run has changed, by directory
+    /// Show a summary of the changes in a run, by directory
     #[command(alias = "status")]
     Show {
-        /// This one inside a run, else the newest, if none is given
+        /// The run [default: the current run when inside one, otherwise the newest]
         name: Option<String>,
     },
-    /// Show it line by line
+    /// Show the changes in a run line by line
     Diff {
         name: Option<String>,
-        /// As the summary names them; all if none is given
+        /// The paths to show, as the summary lists them [default: all]
         #[arg(value_name = "PATH")]
         changed: Vec<PathBuf>,
     },
-    /// Write the changes into the real files; what you have changed since is merged by lines
+    /// Apply a run's changes to the real files, merging them with any edits made since
     Keep {
         name: String,
-        /// As the summary names them; `.` is the project; all if none is given
+        /// The paths to keep, as the summary lists them; `.` is the project [default: all]
         #[arg(value_name = "PATH")]
         changed: Vec<PathBuf>,
-        /// Where lines cannot be merged, leave the real file, and keep the rest
+        /// Leave files with merge conflicts unchanged, and keep the other changes
         #[arg(long, conflicts_with = "force")]
         skip_conflicts: bool,
-        /// Where lines cannot be merged, take the run's file; `undo` brings yours back
+        /// On a merge conflict, use the run's version of the file; `nexus run undo` restores yours
         #[arg(long)]
         force: bool,
     },
-    /// Take the last keep back
+    /// Revert the most recent keep of a run
     Undo {
         name: String,
-        /// Leave the files that were changed since in the same lines, and undo the rest
+        /// Skip files in which the same lines were changed after the keep, and revert the others
         #[arg(long)]
         skip_conflicts: bool,
     },
-    /// Forget runs, with all that was not kept
+    /// Delete runs and discard the changes that were not kept
     #[command(alias = "rm")]
     Drop {
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Also one that is half kept; the real files stay as they are
+        /// Also delete a run whose keep was interrupted; the real files are left as they are
         #[arg(long)]
         force: bool,
     },
-    /// Show every change in order, with the process that made it
+    /// List every change in a run in order, with the process that made it
     Log { name: String },
-    /// Go on in a run with your shell
+    /// Open your shell inside an existing run
     Shell {
         name: String,
         #[command(flatten)]
         flags: Flags,
     },
-    /// Run a command in a run, which is begun if need be, and show what that command changed
+    /// Run a command in a named run, creating the run if needed, and show what the command changed
     Exec {
         name: String,
         #[command(flatten)]
@@ -163,27 +168,28 @@ enum Action {
         #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
         command: Vec<OsString>,
     },
-    /// List the points that a run can go back to: one after each command that changed something
+    /// List the checkpoints of a run; there is one after each command that changed something
     Points { name: Option<String> },
-    /// Go back to a point, or forward again; 0 is the beginning
+    /// Return a run to an earlier or later checkpoint; 0 is the start of the run
     Back { name: String, point: usize },
-    /// From inside a run: make a point, and show what was changed since the last one
+    /// From inside a run, create a checkpoint and show the changes since the previous one
     Point {
-        /// What to call it
+        /// A label for the checkpoint
         #[arg(default_value = "point")]
         label: String,
-        /// As the hook of an agent's program: its event is read, and the answer is in its JSON
+        /// Act as an agent hook: read the event from standard input, and reply in the agent's JSON
+        /// format
         #[arg(long)]
         hook: bool,
     },
-    /// Show the rules that hold in this folder
+    /// Show the access rules that apply in this folder
     Rules {
         #[command(flatten)]
         flags: Flags,
     },
 }
 
-/// The run that this process is in.
+/// Returns the name of the run that this process is inside, if any.
 fn own_run() -> Option<String> {
     std::env::var_os(RUN_VARIABLE)?
         .into_string()
@@ -192,8 +198,12 @@ fn own_run() -> Option<String> {
 }
 
 fn here() -> Result<PathBuf> {
-    let unknown =
-        |error| crate::io::io_error("this folder is gone; go to the project first", &error);
+    let unknown = |error| {
+        crate::io::io_error(
+            "the current folder no longer exists; change to the project folder first",
+            &error,
+        )
+    };
     std::env::current_dir().map_err(unknown)
 }
 
@@ -212,16 +222,18 @@ impl RunCommand {
             self.name.is_some() || self.on.is_some() || !self.flags.rules().is_empty();
         match (self.action, own_run()) {
             (Some(_), _) if has_options => Err(Error::invalid(
-                "options come after the action; for a program of the same name, put `--` before it",
+                "write the options after the action; to run a program that has the name \
+                 of an action, put `--` before it",
             )),
             (Some(Action::Point { hook: true, .. }), own) => hook::answer(app, own.is_some()),
             (Some(action), Some(own)) => action.inside(app, &own),
             (Some(action), None) => action.outside(app).await,
             (None, _) if self.command.is_empty() => Err(Error::invalid(
-                "name a command, as in `nexus run -- make`; `nexus run --help` tells more",
+                "no command was given; try `nexus run -- make`, or see `nexus run --help`",
             )),
             (None, Some(own)) => Err(Error::invalid(
-                "this is inside a run already, and what a command does here is part of that; leave it for another",
+                "runs cannot be nested; run the command directly to add its changes to \
+                 the current run, or exit the run first",
             )
             .with("run", own)),
             (None, None) => {
@@ -233,7 +245,8 @@ impl RunCommand {
 }
 
 impl Action {
-    /// What is asked of a run in the same way from inside and outside, and its name.
+    /// Returns the run's name and the request for an action that works the same inside and outside
+    /// a run.
     fn request(&self) -> Option<(Option<&str>, Request)> {
         Some(match self {
             Self::Show { name } => (name.as_deref(), Request::Summary),
@@ -259,10 +272,17 @@ impl Action {
                 Reply::Summary(summary) if summary.lines.is_empty() && !app.out.is_json() => Ok(()),
                 reply => show::reply(app, &reply),
             },
-            Self::Exec { name, flags, command } if name == own && flags.rules().is_empty() => enter::exec_inside(app, &flags, &command),
+            Self::Exec {
+                name,
+                flags,
+                command,
+            } if name == own && flags.rules().is_empty() => {
+                enter::exec_inside(app, &flags, &command)
+            }
             _ => Err(Error::invalid(
-                "inside a run there are show, diff, points, point, back and exec, for that run and without new rules; \
-                 do the rest from outside",
+                "inside a run, only show, diff, points, point, back and exec are \
+                 available, for the current run and without new rules; exit the run for \
+                 anything else",
             )
             .with("run", own)),
         }
@@ -330,14 +350,15 @@ impl Action {
                 })
             }
             _ => Err(Error::invalid(
-                "this is not inside a run; outside, each command of a run ends with a point",
+                "`nexus run point` works only inside a run; a checkpoint is also created \
+                 automatically after each command",
             )),
         }
     }
 }
 
 fn newest(runs: &Runs) -> Result<String> {
-    let none = || Error::not_found("there is no run; `nexus run -- COMMAND` begins one");
+    let none = || Error::not_found("there are no runs; start one with `nexus run -- COMMAND`");
     Ok(runs.list()?.pop().ok_or_else(none)?.name)
 }
 

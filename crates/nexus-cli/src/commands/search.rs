@@ -1,4 +1,4 @@
-//! `glob`, `find`, `find-duplicates`.
+//! The commands that find paths: `glob`, `find` and `find-duplicates`.
 
 use std::future::ready;
 
@@ -18,20 +18,21 @@ use crate::style::Paint;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus glob '**/*.rs'                All Rust files
-  nexus glob '*.md' /docs             Those of one directory
-  nexus glob '/logs/2026-*/**' --at 42
+* matches within one name, and ** matches across directories. Quote the pattern, so that the shell
+does not expand it. A pattern that is the exact path of an existing file finds that file, even if it
+contains special characters, as in 'app/[id]/page.tsx'.
 
-* stays within a name, ** crosses directories. Quote the pattern, or the shell expands it. What is the
-path of something finds it, whatever characters it has: 'app/[id]/page.tsx'.")]
+Examples:
+  nexus glob '**/*.rs'                Find all Rust files
+  nexus glob '*.md' /docs             Find the Markdown files directly in /docs
+  nexus glob '/logs/2026-*/**' --at 42")]
 pub struct Glob {
-    /// Absolute, or relative to the path
+    /// A glob pattern, either absolute or relative to PATH
     pattern: String,
-    /// Where to look
+    /// The directory to search
     #[arg(default_value = "/")]
     path: PastPath,
-    /// Leave out hidden names and what .gitignore files say
+    /// Skip hidden files and files that .gitignore excludes
     #[arg(long)]
     ignore: bool,
     #[command(flatten)]
@@ -57,7 +58,7 @@ impl Glob {
     }
 }
 
-/// Answers how many there were.
+/// Prints the paths that were found, and returns their number.
 async fn show_paths(mut found: BoxStream<'static, Result<DirEntry>>, app: &mut App) -> Result<u64> {
     let mut count = 0;
     while let Some(entry) = found.try_next().await? {
@@ -76,20 +77,20 @@ Examples:
   nexus find /project -type d
   nexus find --tag draft
   nexus find --meta project=apollo
-  nexus find --meta project           Any value")]
+  nexus find --meta project           Match any value of the key")]
 pub struct Find {
-    /// Only below this directory
+    /// The directory to search
     path: Option<RemotePath>,
-    /// What has such a name; also written -name
+    /// Match names against this glob; also written -name
     #[arg(long, value_name = "GLOB", conflicts_with_all = ["tag", "meta"])]
     name: Option<String>,
-    /// Only files, directories or symbolic links; also written -type
+    /// Match only files (f), directories (d) or symbolic links (l); also written -type
     #[arg(long = "type", value_name = "TYPE", value_parser = ["f", "d", "l"])]
     kind: Option<String>,
-    /// What has this tag
+    /// Match paths that have this tag
     #[arg(long, conflicts_with = "meta")]
     tag: Option<String>,
-    /// What has this metadata key, and this value if one is given
+    /// Match paths that have this metadata key, and this value if one is given
     #[arg(long, value_name = "KEY[=VALUE]")]
     meta: Option<String>,
 }
@@ -98,7 +99,7 @@ impl Find {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let top = self.path.map(|path| path.to_string());
-        // `.` is the top, as the node has no working directory.
+        // `.` means the root, because the node has no working directory.
         let top = top.filter(|top| top != "/.").unwrap_or_else(|| "/".into());
         let found = match (&self.tag, &self.meta) {
             (Some(tag), _) => client.find_by_tag(tag),
@@ -126,7 +127,7 @@ impl Find {
             ready(is_of_kind && below(&entry.path, &top).is_ok())
         });
         if show_paths(Box::pin(found), app).await? == 0 {
-            note("nothing has that");
+            note("nothing matches");
         }
         Ok(())
     }
@@ -134,18 +135,18 @@ impl Find {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Example:
-  nexus find-duplicates / --min-bytes 1000000
+Identical content is stored only once, so duplicates use no extra space for their content.
 
-Equal content is stored once, whatever this finds.")]
+Example:
+  nexus find-duplicates / --min-bytes 1000000")]
 pub struct FindDuplicates {
-    /// Where to look
+    /// The directory to search
     #[arg(default_value = "/")]
     path: RemotePath,
-    /// Leave out smaller files
+    /// Ignore files that are smaller than this
     #[arg(long, default_value_t = 1, value_name = "BYTES")]
     min_bytes: u64,
-    /// At most so many sets
+    /// Show at most this many sets of duplicates
     #[arg(long, default_value_t = 1000)]
     limit: u32,
 }

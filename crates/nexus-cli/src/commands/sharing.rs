@@ -1,4 +1,4 @@
-//! `share`, `unshare`, `restrict`, `who`, `why`, `group`.
+//! The commands for roles and groups: `share`, `unshare`, `restrict`, `who`, `why` and `groups`.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -16,8 +16,9 @@ use crate::style::Style;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A viewer may read, an editor change, an owner share; who is denied may do nothing. No role gives more
-than the key allows. Until a directory is restricted, every key may use it.
+A viewer can read, an editor can also write, and an owner can also share. The role denied blocks all
+access. A role never grants more than the caller's API key allows. Until a directory is restricted,
+every key that is not denied can use it.
 
 Examples:
   nexus restrict /reports
@@ -26,16 +27,16 @@ Examples:
   nexus share /reports/summary.pdf --with everyone
   nexus share /project/secrets --with agent:coder --as denied")]
 pub struct Share {
-    /// A file, or a directory with all below it
+    /// The file or directory to share; a directory includes everything below it
     path: RemotePath,
-    /// A user, agent or group, or everyone
+    /// Who gets the role: a user, an agent, a group or everyone
     #[arg(long, value_name = "NAME")]
     with: String,
-    /// viewer (unless given), editor, owner or denied
-    // It takes the place of the global `--as` by having its id.
+    /// The role: viewer, editor, owner or denied [default: viewer]
+    // This option replaces the global `--as` because it has the same id.
     #[arg(long = "as", id = "on_behalf_of", value_name = "ROLE")]
     role: Option<String>,
-    /// When it ends: a time, the end of a day of the week, or a while from now like 2h
+    /// When the role expires: a time, a day of the week (at its end), or a duration such as 2h
     #[arg(long, visible_alias = "for", value_name = "WHEN")]
     until: Option<String>,
 }
@@ -60,7 +61,8 @@ impl Share {
         if sharing.restricted_at.is_none() && role != Role::Denied && !app.out.is_json() {
             app.out.flush()?;
             note(&format!(
-                "this keeps nobody out until `nexus restrict {}`, or a directory above it",
+                "other keys still have access until you run `nexus restrict {}`, or \
+                 restrict a parent directory",
                 shell_word(&sharing.path)
             ));
         }
@@ -73,9 +75,9 @@ impl Share {
 Example:
   nexus unshare /reports --with ann")]
 pub struct Unshare {
-    /// What the role was given on
+    /// The file or directory that the role was granted on
     path: RemotePath,
-    /// To whom
+    /// The user, agent or group that loses the role
     #[arg(long, visible_alias = "from", value_name = "NAME")]
     with: String,
 }
@@ -93,16 +95,17 @@ impl Unshare {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-It is then there only for those it is shared with, and for administrators. You stay its owner.
+A restricted directory is visible only to administrators and to those that it is shared with. You
+keep access as its owner.
 
 Examples:
   nexus restrict /reports
-  nexus restrict /                 Nobody sees anything that is not shared with them
+  nexus restrict /                 Users see only what is shared with them
   nexus restrict /reports --lift")]
 pub struct Restrict {
-    /// The directory
+    /// The directory to restrict
     path: RemotePath,
-    /// Take the restriction away
+    /// Remove the restriction
     #[arg(long)]
     lift: bool,
 }
@@ -142,14 +145,15 @@ impl Who {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-It goes by roles; a key may allow less. Ends with status 1 for a no.
+The result is based on roles only; an API key may allow less. The exit status is 1 if the action is
+denied.
 
 Example:
   nexus why ann write /reports/2026")]
 pub struct Why {
     /// A user or an agent
     name: String,
-    /// read, write or share
+    /// The action to explain: read, write or share
     #[arg(value_parser = role)]
     action: Role,
     /// A file or directory
@@ -171,9 +175,9 @@ impl Why {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  nexus group add auditors ann agent:checker group:interns
-  nexus group remove auditors ann
-  nexus group list")]
+  nexus groups add auditors ann agent:checker group:interns
+  nexus groups remove auditors ann
+  nexus groups list")]
 pub struct Group {
     #[command(subcommand)]
     action: GroupAction,
@@ -181,9 +185,9 @@ pub struct Group {
 
 #[derive(Debug, Subcommand)]
 enum GroupAction {
-    /// Add members; the first one makes the group
+    /// Add members to a group, creating the group if it does not exist
     Add(Members),
-    /// Remove members
+    /// Remove members from a group
     #[command(alias = "rm")]
     Remove(Members),
     /// List the groups and their members
@@ -193,7 +197,7 @@ enum GroupAction {
 
 #[derive(Args, Debug)]
 struct Members {
-    /// The group
+    /// The group's name
     name: String,
     /// Users, agents and groups
     #[arg(required = true)]
@@ -228,7 +232,7 @@ fn role(text: &str) -> Result<Role, &'static str> {
         "editor" | "edit" | "writer" | "write" => Ok(Role::Editor),
         "owner" | "own" | "share" => Ok(Role::Owner),
         "denied" | "deny" => Ok(Role::Denied),
-        _ => Err("write viewer (or read), editor (write), owner (share) or denied"),
+        _ => Err("expected viewer (or read), editor (or write), owner (or share), or denied"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `skills`.
+//! `nexus skills`: finds, validates, installs and publishes skills for agents.
 
 use std::path::PathBuf;
 
@@ -19,13 +19,14 @@ use crate::report;
 use crate::shared_args::named;
 use crate::style::Style;
 
-/// More than any archive that a node takes.
+/// The most that is read of a zip archive. It exceeds the size of any archive that a node accepts.
 const ARCHIVE_BYTES_MAX: u64 = 20 << 20;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A skill is a directory with a SKILL.md: in .agents/skills of a workspace, in /skills/shared or in
-/skills/system. Where a command takes a SKILL, that is its name or the path of its directory on the node.
+A skill is a directory that contains a SKILL.md. Skills are installed in one of three tiers: the
+.agents/skills directory of a workspace, /skills/shared or /skills/system. A SKILL argument is the
+skill's name, or the path of its directory on the node.
 
 Examples:
   nexus cp -r ./pdf-forms nx:/drafts/pdf-forms
@@ -34,7 +35,7 @@ Examples:
   nexus skills publish /drafts/pdf-forms
   nexus skills search fill in a form")]
 pub struct Skills {
-    /// Whose .agents/skills count; the directory of your key unless given
+    /// The workspace whose .agents/skills is used [default: the directory of your key]
     #[arg(long, global = true, value_name = "DIRECTORY")]
     workspace: Option<RemotePath>,
     #[command(subcommand)]
@@ -43,62 +44,62 @@ pub struct Skills {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// Into which: workspace; for administrators also shared and system
+    /// The tier to install into: workspace, or for administrators shared or system
     #[arg(long, default_value = "workspace", value_parser = named::<SkillTier>)]
     tier: SkillTier,
-    /// Over one of the same name
+    /// Replace a skill that has the same name
     #[arg(long)]
     replace: bool,
 }
 
 #[derive(Args, Debug)]
 struct Decision {
-    /// Of the proposal
+    /// The proposal's id
     id: String,
-    /// For who proposed it
+    /// An explanation for the author of the proposal
     #[arg(long)]
     reason: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Use {
-    /// List those that you can use
+    /// List the skills that you can use
     #[command(alias = "ls")]
     List,
-    /// List those that fit a task, the best first
+    /// Find the skills that fit a task, best match first
     Search {
-        /// What is to be done
+        /// A description of the task
         #[arg(required = true)]
         words: Vec<String>,
     },
-    /// Say what is wrong with one; the status is 1 if anything is
+    /// Check a skill for problems; the exit status is 1 if there are any
     #[command(alias = "show")]
     Validate {
-        /// Which
+        /// The skill's name or path
         skill: String,
     },
-    /// Copy one into a tier, with those that it needs
+    /// Copy a skill and its dependencies into a tier
     Install {
-        /// Which
+        /// The skill's name or path
         skill: String,
-        /// What the copy is called
+        /// A different name for the installed copy
         #[arg(long)]
         name: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Install those in a zip archive of this computer
+    /// Install the skills in a local zip archive
     Import {
-        /// The archive
+        /// The zip archive to read
         file: PathBuf,
         #[command(flatten)]
         target: Target,
     },
-    /// Write one, with those that it needs, to a new zip archive on this computer
+    /// Write a skill and its dependencies to a new local zip archive
     Export {
-        /// Which
+        /// The skill's name or path
         skill: String,
-        /// The archive
+        /// The zip archive to create
         file: PathBuf,
     },
 }
@@ -107,19 +108,19 @@ enum Use {
 enum Action {
     #[command(flatten)]
     Use(Use),
-    /// Propose one for everybody, and print the id of the proposal
+    /// Propose sharing a skill with everybody, and print the proposal's id
     Publish {
-        /// Which
+        /// The skill's name or path
         skill: String,
-        /// For who decides
+        /// A comment for the reviewer
         #[arg(long)]
         comment: Option<String>,
     },
-    /// List what was proposed
+    /// List proposals
     Proposals,
-    /// Let a proposed one be shared
+    /// Approve a proposal, which shares the skill
     Approve(Decision),
-    /// Turn a proposal down
+    /// Reject a proposal
     Reject(Decision),
 }
 
@@ -178,7 +179,7 @@ impl Skills {
 }
 
 impl Use {
-    /// Answers the skills to show.
+    /// Performs the action and returns the skills to print.
     async fn run(self, client: &Client, workspace: Option<String>) -> Result<Vec<Skill>> {
         Ok(match self {
             Self::List => client.call(ask!(ListSkills { workspace })).await?.skills,
@@ -248,10 +249,10 @@ async fn read(file: PathBuf) -> Result<Vec<u8>> {
         .await
         .map_err(failed)?;
     match bytes.len() as u64 {
-        ARCHIVE_BYTES_MAX => {
-            Err(Error::limit("an archive of skills has at most 16 MiB")
-                .with("file", file.display()))
-        }
+        ARCHIVE_BYTES_MAX => Err(Error::limit(
+            "the archive of skills is larger than the limit of 16 MiB",
+        )
+        .with("file", file.display())),
         _ => Ok(bytes),
     }
 }

@@ -1,4 +1,4 @@
-//! `snapshot`.
+//! `nexus snapshots`: creates, lists, compares, restores and deletes snapshots.
 
 use clap::{Args, Subcommand};
 use nexus_client::{At, NewSnapshot, RestoreOptions, Result, SnapshotQuery, SnapshotUpdate};
@@ -13,18 +13,19 @@ use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A snapshot names the state of a directory. It copies nothing, costs the same for any number of
-files, and keeps retention off what it needs. Its name can be given wherever a point in time can.
+A snapshot gives a name to the state of a directory. It copies nothing, so its cost does not depend
+on the number of files. Retention does not delete history that a snapshot needs. You can use a
+snapshot's name wherever a command accepts a point in time.
 
 Examples:
-  nexus snapshot create /project before-refactoring --tag release -m 'all tests green'
+  nexus snapshots create /project before-refactoring --tag release -m 'all tests green'
   nexus cat /project/main.rs@{before-refactoring}
-  nexus snapshot list /project
-  nexus snapshot diff before-refactoring
-  nexus snapshot restore before-refactoring --dry-run
-  nexus snapshot pin before-refactoring
-  nexus snapshot create /project nightly --expires 7d
-  nexus snapshot delete nightly")]
+  nexus snapshots list /project
+  nexus snapshots diff before-refactoring
+  nexus snapshots restore before-refactoring --dry-run
+  nexus snapshots pin before-refactoring
+  nexus snapshots create /project nightly --expires 7d
+  nexus snapshots delete nightly")]
 pub struct Snapshot {
     #[command(subcommand)]
     action: Action,
@@ -32,41 +33,41 @@ pub struct Snapshot {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a snapshot of a directory
+    /// Create a snapshot of a directory
     Create(Create),
     /// List snapshots
     #[command(alias = "ls")]
     List(List),
-    /// Show one
+    /// Show a snapshot
     Show {
-        /// Its name
+        /// The snapshot's name
         name: String,
     },
-    /// Show what changed in the directory since one, or from one to another
+    /// Show the changes since a snapshot, or between two snapshots
     Diff {
-        /// From
+        /// The snapshot to compare from
         name: String,
-        /// To: another, or any other point; now if not given
+        /// Another snapshot or any other point to compare to [default: the current state]
         to: Option<String>,
     },
-    /// Make the directory, or some paths in it, what they were when one was made
+    /// Restore the directory, or some paths in it, to their state in a snapshot
     Restore(Restore),
-    /// Change what is said of one
+    /// Change the description, tags or expiry of a snapshot
     Update(Update),
-    /// Hold one against deletion and expiry
+    /// Protect a snapshot from deletion and expiry
     Pin {
-        /// Its name
+        /// The snapshot's name
         name: String,
     },
-    /// Let one be deleted again
+    /// Allow a pinned snapshot to be deleted or to expire
     Unpin {
-        /// Its name
+        /// The snapshot's name
         name: String,
     },
-    /// Delete snapshots; a pinned one is refused
+    /// Delete snapshots; a pinned snapshot must be unpinned first
     #[command(alias = "rm")]
     Delete {
-        /// Their names
+        /// The names of the snapshots
         #[arg(required = true)]
         names: Vec<String>,
     },
@@ -76,46 +77,48 @@ enum Action {
 struct Create {
     /// The directory
     path: RemotePath,
-    /// Its name, which begins with a letter; made up if not given
+    /// The snapshot's name, which must begin with a letter [default: a generated name]
     name: Option<String>,
-    /// What it is for
+    /// A description of the snapshot
     #[arg(short = 'm', long, default_value = "")]
     description: String,
-    /// To find it by; may be given several times
+    /// Add a tag; may be given more than once
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// Hold it against deletion and expiry
+    /// Protect the snapshot from deletion and expiry
     #[arg(long)]
     pin: bool,
-    /// When it may go by itself: a time, or a while from now like 12h or 30d
+    /// When the snapshot expires: a time, or a duration such as 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
 }
 
 #[derive(Args, Debug)]
 struct List {
-    /// Only those of this directory, now or when they were made
+    /// List only snapshots of the directory that has this path now, or had it when they were
+    /// created
     path: Option<RemotePath>,
-    /// Only those with this tag
+    /// List only snapshots with this tag
     #[arg(long)]
     tag: Option<String>,
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus snapshot restore before-refactoring                    The whole directory
-  nexus snapshot restore before-refactoring src Cargo.toml     These paths in it
-  nexus snapshot restore before-refactoring --dry-run          What would happen
+Files that were added since the snapshot are removed, deleted files are restored, and moved files
+get their old names back. The same applies to the directory itself. The restore is one operation,
+which `nexus undo` can revert. The snapshot is kept.
 
-What was added since goes, what was deleted comes back, what was moved gets its old name back; the
-directory too. It is an operation that `nexus undo` takes back, and the snapshot stays.")]
+Examples:
+  nexus snapshots restore before-refactoring                   Restore the whole directory
+  nexus snapshots restore before-refactoring src Cargo.toml    Restore only these paths
+  nexus snapshots restore before-refactoring --dry-run         Show what would change")]
 struct Restore {
-    /// Its name
+    /// The snapshot's name
     name: String,
-    /// Only these paths, in the directory or whole ones
+    /// Restore only these paths, which are absolute or relative to the snapshot's directory
     paths: Vec<String>,
-    /// Only tell what would happen
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -125,21 +128,21 @@ struct Restore {
 #[derive(Args, Debug)]
 #[group(id = "change", required = true, multiple = true, args = ["description", "tags", "no_tags", "expires", "never_expires"])]
 struct Update {
-    /// Its name
+    /// The snapshot's name
     name: String,
-    /// What it is for
+    /// The new description
     #[arg(short = 'm', long)]
     description: Option<String>,
-    /// All its tags; may be given several times
+    /// Replace all tags with these; may be given more than once
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// It has no tags any more
+    /// Remove all tags
     #[arg(long, conflicts_with = "tags")]
     no_tags: bool,
-    /// When it may go by itself: a time, or a while from now like 12h or 30d
+    /// When the snapshot expires: a time, or a duration such as 12h or 30d
     #[arg(long, value_name = "WHEN")]
     expires: Option<String>,
-    /// It goes no more by itself
+    /// Remove the snapshot's expiry time
     #[arg(long, conflicts_with = "expires")]
     never_expires: bool,
 }
@@ -210,7 +213,7 @@ impl Restore {
             paths: self.paths,
             durability: self.durability.into(),
         };
-        // Not by its name, which may be another's by now.
+        // Use the revision rather than the name, which may refer to another snapshot by now.
         let at = At::revision(snapshot.revision);
         let report = client.restore(&snapshot.path, at, options).await?;
         undo::show(app, &report, self.dry_run)

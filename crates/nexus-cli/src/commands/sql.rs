@@ -1,4 +1,4 @@
-//! `sql`.
+//! `nexus sql`: runs a read-only SQL query and prints the result as a table, CSV or JSON.
 
 use std::time::Duration;
 
@@ -13,7 +13,9 @@ use crate::{format, json, points, report};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-One SELECT, for administrators. The answer knows of every change that was acknowledged before. Times
+This command runs one SELECT statement, and is for administrators. The result includes every change
+that was acknowledged before the query started.
+ Times
 are in UTC: a week ago is datetime('now', '-7 days') on SQLite, now() - interval '7 days' on PostgreSQL.
 With --json, a result that contains times also has `rows_rfc3339`: the rows with times as RFC 3339.
 
@@ -40,13 +42,13 @@ pub struct Sql {
     /// Show the tables and their columns
     #[arg(long)]
     schema: bool,
-    /// Print values separated by commas
+    /// Print the result as comma-separated values
     #[arg(long, conflicts_with_all = ["schema", "json"])]
     csv: bool,
-    /// Most rows
+    /// Return at most this many rows
     #[arg(long, short = 'n', value_name = "ROWS", default_value_t = 1_000)]
     limit: usize,
-    /// How long it may take
+    /// The time limit for the query
     #[arg(long, value_name = "TIME", value_parser = points::length, default_value = "10s")]
     timeout: Duration,
     /// Do not wait for the tables to catch up with the newest changes
@@ -83,8 +85,11 @@ impl Sql {
         if answer.truncated && !app.out.is_json() {
             app.out.flush()?;
             report::warn(match answer.rows.len() == self.limit {
-                true => "there are more rows; raise --limit, or ask for less",
-                false => "there are more rows than an answer holds; page with ORDER BY and WHERE",
+                true => "there are more rows; raise --limit, or narrow the query",
+                false => {
+                    "there are more rows than fit in one response; fetch them in pages with \
+                     ORDER BY and WHERE"
+                }
             });
         }
         Ok(())
@@ -100,9 +105,9 @@ fn plain(value: &SqlValue) -> String {
     }
 }
 
-/// Columns side by side, numbers to the right.
+/// Formats a result as aligned columns, with numbers aligned to the right.
 fn table(answer: &SqlAnswer, style: Style) -> String {
-    /// One long value does not make all rows long.
+    /// The maximum width of a column, so that one long value does not widen every row.
     const WIDTH_MAX: usize = 100;
     let mut lines = vec![String::new(); 1 + answer.rows.len()];
     for (column, name) in answer.columns.iter().enumerate() {
@@ -129,7 +134,8 @@ fn table(answer: &SqlAnswer, style: Style) -> String {
         .join("\n")
 }
 
-/// As RFC 4180 has it. What a spreadsheet would take for a formula gets an apostrophe in front.
+/// Formats a result as CSV (RFC 4180). Text that a spreadsheet would treat as a formula is prefixed
+/// with an apostrophe.
 fn csv(answer: &SqlAnswer) -> String {
     let quoted = |text: &str| {
         let lead = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) {

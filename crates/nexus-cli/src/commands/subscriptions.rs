@@ -1,4 +1,4 @@
-//! `webhooks` and `exporters`.
+//! `nexus webhooks` and `nexus exporters`: manage the subscriptions that send changes elsewhere.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -16,7 +16,8 @@ use crate::style::Style;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Each change is a POST of a CloudEvent, signed as Standard Webhooks says. What fails is sent again for three days.
+Each change is sent as a CloudEvent in a POST request, which is signed according to the Standard
+Webhooks specification. Failed deliveries are retried for three days.
 
 Examples:
   nexus webhooks add ci https://ci.example.com/hook --path '/repo/**' --kind file_write
@@ -29,67 +30,68 @@ pub struct Webhooks {
 
 #[derive(Args, Debug)]
 struct New {
-    /// What to call it
+    /// A name for the subscription
     name: String,
-    /// Where the changes go
-    // Not `url`, which is the node's.
+    /// The URL to send the changes to
+    // The field cannot be named `url`, which is the id of the global `--url`.
     #[arg(value_name = "URL")]
     address: String,
-    /// Only changes at paths that match this glob, or are below this directory; may be given several times
+    /// Only changes to paths that match this glob or are below this directory; may be given more
+    /// than once
     #[arg(long = "path", value_name = "GLOB")]
     paths: Vec<String>,
-    /// Only changes of these kinds, like file_write
+    /// Only changes of these kinds, such as file_write
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',')]
     kinds: Vec<String>,
-    /// Only changes by this one, user:ID or agent:ID
+    /// Only changes by this principal: user:ID or agent:ID
     #[arg(long)]
     actor: Option<String>,
-    /// Begin after this revision [default: now]
+    /// Start after this revision [default: now]
     #[arg(long, value_name = "REVISION", value_parser = points::revision)]
     after: Option<Revision>,
 }
 
 #[derive(Debug, Subcommand)]
 enum WebhookAction {
-    /// Have the changes that you may see sent to an address; prints the secret that signs them
+    /// Add a webhook for the changes that you may see, and print its signing secret
     #[command(alias = "create")]
     Add(New),
-    /// List them, with how far each has come
+    /// List webhooks, each with the revision that it has reached
     #[command(alias = "ls")]
     List,
-    /// End one
+    /// Remove a webhook
     #[command(aliases = ["rm", "delete"])]
     Remove {
-        /// Which
+        /// The webhook's name
         name: String,
     },
-    /// Give one a new secret, and print that
+    /// Give a webhook a new signing secret, and print it
     Rotate {
-        /// Which
+        /// The webhook's name
         name: String,
-        /// How long the old one signs too
+        /// How long requests are also signed with the old secret
         #[arg(long, value_name = "TIME", default_value = "24h")]
         overlap: String,
     },
-    /// Let one go on that was switched off, and send events again
+    /// Re-enable a disabled webhook, and send events again
     Replay {
-        /// Which
+        /// The webhook's name
         name: String,
-        /// Send all after this revision
+        /// Send all events after this revision again
         #[arg(long, value_name = "REVISION", value_parser = points::revision)]
         after: Option<Revision>,
-        /// Send the dead letters, and what waits for its next attempt, now
+        /// Immediately send the dead letters and the events that wait for a retry
         #[arg(long)]
         dead: bool,
     },
-    /// List what was sent to one, with the answers, from the newest on
+    /// List the deliveries of a webhook with their responses, newest first
     Deliveries {
-        /// Which
+        /// The webhook's name
         name: String,
-        /// Only such: delivered, retrying or dead
+        /// Only deliveries in this state: delivered, retrying or dead
         #[arg(long, value_parser = named::<DeliveryState>)]
         state: Option<DeliveryState>,
-        /// At most so many, up to 1000
+        /// Show at most this many deliveries, up to 1000
         #[arg(short = 'n', long, default_value_t = 20)]
         limit: usize,
     },
@@ -146,8 +148,8 @@ impl Webhooks {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Each change is a CloudEvent, in order, with an id by which JetStream drops what comes twice. The broker has
-to be in the node's setting `outbound.brokers`.
+Changes are published in order as CloudEvents. Each has an id that JetStream uses to drop
+duplicates. The broker must be listed in the node's setting `outbound.brokers`.
 
 Example:
   nexus exporters add bus nats://localhost:4222/nexus.changes")]
@@ -158,16 +160,16 @@ pub struct Exporters {
 
 #[derive(Debug, Subcommand)]
 enum ExporterAction {
-    /// Have the changes published to a subject of NATS
+    /// Add an exporter that publishes changes to a NATS subject
     #[command(alias = "create")]
     Add(New),
-    /// List them, with how far each has come
+    /// List exporters, each with the revision that it has reached
     #[command(alias = "ls")]
     List,
-    /// End one
+    /// Remove an exporter
     #[command(aliases = ["rm", "delete"])]
     Remove {
-        /// Which
+        /// The exporter's name
         name: String,
     },
 }

@@ -1,4 +1,4 @@
-//! `trajectories`.
+//! `nexus trajectories`: records and reviews the steps that an agent took in a task.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -25,56 +25,56 @@ pub struct Trajectories {
 
 #[derive(Args, Debug)]
 struct Event {
-    /// Of the trajectory
+    /// The trajectory's id
     id: String,
-    /// What there is to say
+    /// A description of the event
     text: Option<String>,
-    /// A word: the kind of step, how it ended, who judges
+    /// One word: the kind of a step, the outcome of the task, or the source of the feedback
     #[arg(long)]
     label: Option<String>,
-    /// From 0 to 1
+    /// A score from 0 to 1
     #[arg(long)]
     score: Option<f64>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Begin one, and print its id
+    /// Start a trajectory, and print its id
     Start {
-        /// What is to be done
+        /// A description of the task
         task: String,
-        /// Of the task
+        /// The kind of task
         #[arg(long)]
         kind: Option<String>,
     },
-    /// Add what was done, decided or seen
+    /// Record an action, a decision or an observation
     Step(Event),
-    /// End one
+    /// End a trajectory
     End(Event),
-    /// Judge one, at any time
+    /// Add feedback to a trajectory, before or after it has ended
     Feedback(Event),
-    /// Mark one whose lessons are to be drawn again
+    /// Mark a trajectory so that lessons are extracted from it again
     Relearn(Event),
-    /// Have the node's language model draw lessons, as memories that wait for approval
+    /// Extract lessons with the node's language model, and store them as pending memories
     Reflect {
-        /// Of the trajectory
+        /// The trajectory's id
         id: String,
     },
-    /// Show one with its events
+    /// Show a trajectory with its events
     Show {
-        /// Of the trajectory
+        /// The trajectory's id
         id: String,
     },
-    /// List the newest
+    /// List the newest trajectories
     #[command(alias = "ls")]
     List {
-        /// Only with this, like in_progress
+        /// Only trajectories with this status, such as in_progress
         #[arg(long)]
         status: Option<String>,
-        /// Only those that are marked
+        /// Only trajectories that are marked for relearning
         #[arg(long)]
         relearn: bool,
-        /// Most: 50 unless given
+        /// Show at most this many trajectories [default: 50]
         #[arg(long, short = 'n', value_name = "COUNT")]
         limit: Option<usize>,
     },

@@ -1,4 +1,4 @@
-//! `undo`, `restore`.
+//! `nexus undo` and `nexus restore`: revert operations, or return a path to an earlier state.
 
 mod last;
 
@@ -20,65 +20,67 @@ use crate::style::{Paint, Style};
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("what").required(true).args(["revision", "session", "last", "actor", "delegation"]))]
 #[command(after_help = "\
+An undo is an ordinary operation in one commit, so it can itself be undone.
+
+In a text file, an undo reverts only the affected lines, and keeps the lines that others have
+written since. There is a conflict if others have changed the same lines, or made another change
+that cannot be separated from the one being undone. By default, the conflicting files are listed and
+nothing is undone. `--on-conflict skip` leaves those files alone, and `--on-conflict force` undoes
+as much of them as it can without losing other people's work. Their work is discarded only at the
+exact paths that you name with --discard; a dry run lists those paths.
+
+--last reverts the most recent operation in which your user or agent changed files. It skips undos
+and operations that are already undone, so repeating it goes further back, one operation at a time.
+To redo a change, undo the revision that the undo printed. If NEXUS_SESSION, `nexus --session` or
+--as is set, --last considers only the operations of that session or for that principal; with
+--path, only the operations at or below that path. Some commands, such as `cp -r`, record several
+operations; give them a session to undo them together.
+
 Examples:
-  nexus undo --last                            Your most recent operation
-  nexus undo 4711                              One operation; `nexus log` tells its number
-  nexus undo 4711 --to 4720                    All from one to another
-  nexus undo --session run-17 --dry-run        What undoing a run of an agent would do
-  nexus undo --session run-17 --on-conflict skip
+  nexus undo --last                             Undo your most recent operation
+  nexus undo 4711                               Undo one operation; `nexus log` shows revisions
+  nexus undo 4711 --to 4720                     Undo a range of operations
+  nexus undo --session task-17 --dry-run        Preview undoing an agent's session
+  nexus undo --session task-17 --on-conflict skip
   nexus undo --actor agent:writer --since 2h
-  nexus undo --session run-17 --path /docs     Only what it did there
-  nexus undo --session run-17 --discard /a.txt Also what others have done there since
-
-An undo is an operation like others, in one commit: undo it to have back what it took. It takes lines
-out of a text and leaves those that others have written since. Only where they have changed the same
-ones, or something else that cannot be told apart, is there a conflict: these files are listed and
-nothing is undone, unless --on-conflict says to skip them, or to force what can be undone of them
-without a loss to others. What these have made stays whatever you say, but for the very paths that you
-name with --discard; a dry run lists them.
-
---last reverts the most recent operation in which your user or agent changed files. It skips undos and
-operations that are already undone, so repeating it goes further back, one operation at a time. To
-redo a change, undo the revision that the undo printed. If NEXUS_SESSION, `nexus --session` or --as is
-set, --last considers only the operations of that session or for that principal; with --path, only
-the operations at or below that path. Some commands, such as `cp -r`, record several operations; give
-them a session to undo them together.")]
+  nexus undo --session task-17 --path /docs     Undo only the session's changes in /docs
+  nexus undo --session task-17 --discard /a.txt Also discard later changes by others to /a.txt")]
 pub struct Undo {
-    /// The operation, by its revision
+    /// The revision of the operation to undo
     #[arg(value_parser = points::revision)]
     revision: Option<Revision>,
-    /// And all later ones up to and with this one
+    /// Also undo all later operations, up to and including this revision
     #[arg(long, value_name = "REVISION", requires = "revision", value_parser = points::revision)]
     to: Option<Revision>,
-    /// Your most recent operation that changed files and is not undone yet
+    /// Undo your most recent operation that changed files and is not undone yet
     #[arg(long, conflicts_with_all = ["to", "since", "until"])]
     last: bool,
-    /// All operations of a run of an agent
+    /// Undo all operations of this session
     #[arg(long)]
     session: Option<String>,
-    /// All operations of somebody, user:ID or agent:ID
+    /// Undo all operations of this principal: user:ID or agent:ID
     #[arg(long)]
     actor: Option<String>,
-    /// All operations with a key that `nexus delegate` made, by that key or its id
+    /// Undo all operations made with a key from `nexus delegate`; give the key or its id
     #[arg(long, value_name = "KEY", value_parser = super::keys::key_id)]
     delegation: Option<String>,
-    /// Of an actor: only after this point
+    /// With --actor: undo only operations after this point
     #[arg(long, value_name = "POINT", requires = "actor")]
     since: Option<String>,
-    /// Of an actor: only up to this point
+    /// With --actor: undo only operations up to this point
     #[arg(long, value_name = "POINT", requires = "actor")]
     until: Option<String>,
-    /// Only what they did at this path or below it
+    /// Undo only the changes at or below this path
     #[arg(long)]
     path: Option<RemotePath>,
-    /// What becomes of files that others have changed since: abort, skip or force
+    /// What to do with files that have conflicting later changes: abort, skip or force
     #[arg(long, value_name = "CHOICE", default_value = "abort")]
     on_conflict: OnConflict,
-    /// Undo what was done at this path also if that loses the work of others there; may be given more
-    /// than once, for a directory with each path in it
+    /// Undo the changes to this path even if that discards other people's work; may be given more
+    /// than once, and for a directory each path inside it must be named too
     #[arg(long, value_name = "PATH")]
     discard: Vec<RemotePath>,
-    /// Only tell what would happen
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -143,24 +145,24 @@ impl Undo {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus restore /work --to 2h                  What the directory was two hours ago
-  nexus restore /work --to before-migration    What a snapshot has of it
-  nexus restore /work --to r4711^ --path src --path Cargo.toml
-  nexus restore /notes.txt --to 4711 --dry-run
+Files that were added since the point are removed, deleted files are restored, and moved files get
+their old names back. The restore is one operation, which `nexus undo` can revert.
 
-What was added since goes, what was deleted comes back, what was moved gets its old name back. It
-is an operation that `nexus undo` takes back.")]
+Examples:
+  nexus restore /work --to 2h                  Restore the state of two hours ago
+  nexus restore /work --to before-migration    Restore the state of a snapshot
+  nexus restore /work --to r4711^ --path src --path Cargo.toml
+  nexus restore /notes.txt --to 4711 --dry-run")]
 pub struct Restore {
-    /// A directory or a file
+    /// The directory or file to restore
     path: RemotePath,
-    /// The point: a revision, a time, how long ago, an operation or a snapshot
+    /// The point to restore to: a revision, a time, a duration ago, an operation or a snapshot
     #[arg(long, value_name = "POINT")]
     to: String,
-    /// Only this path of the directory; may be given more than once
+    /// Restore only this path inside the directory; may be given more than once
     #[arg(long = "path", value_name = "PATH")]
     paths: Vec<String>,
-    /// Only tell what would happen
+    /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -186,7 +188,7 @@ pub(super) fn show(app: &mut App, report: &UndoReport, dry_run: bool) -> Result<
         .show_value(report, |style| text(report, dry_run, style))
 }
 
-/// Why nothing was undone.
+/// Prints the conflicts that prevented an undo.
 fn show_conflicts(app: &mut App, report: &UndoReport) -> Result<()> {
     let lines = |style| conflict_lines(report, style).join("\n");
     app.out.show_value(report, lines)
@@ -200,14 +202,14 @@ fn text(report: &UndoReport, dry_run: bool, style: Style) -> String {
     let mut lines: Vec<String> = effects.collect();
     lines.extend(conflict_lines(report, style));
     lines.push(match report.revisions.last() {
-        Some(revision) => format!("revision {revision}; `nexus undo {revision}` takes it back"),
+        Some(revision) => format!("revision {revision}; `nexus undo {revision}` reverts it"),
         None if dry_run => "nothing was changed; this is what would happen".to_owned(),
         None => "nothing had to be changed".to_owned(),
     });
     lines.join("\n")
 }
 
-/// What stands in the way, and what it takes to overrule it.
+/// Formats the conflicts, and the `--discard` options that would override them.
 fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
     let conflicts = report.conflicts.iter();
     let mut lines: Vec<String> = conflicts.map(|it| conflict_line(it, style)).collect();
@@ -220,7 +222,7 @@ fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
         let named = named.map(|path| format!(" --discard {}", shell_word(path)));
         let named: String = named.collect();
         lines.push(format!(
-            "what others have made there stays, unless you add{named}"
+            "other people's work at these paths is kept unless you add{named}"
         ));
     }
     lines
@@ -229,7 +231,7 @@ fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
 fn odds_line(path: &str, lines: UndoLines) -> String {
     let (path, first) = (printable(path), lines.first);
     match lines.count {
-        0 => format!("! {path}: others have deleted what was changed before line {first}"),
+        0 => format!("! {path}: others have deleted the changed lines before line {first}"),
         1 => format!("! {path}: others have changed line {first} too"),
         count => {
             let last = first + count - 1;
@@ -248,7 +250,7 @@ fn effect_line(effect: &UndoEffect, is_merged: bool, style: Style) -> String {
             format!("> {from} -> {path}")
         }
         UndoKind::RestoreContent if is_merged => {
-            format!("~ {path}: content, but for the lines of others")
+            format!("~ {path}: content, except for lines that others wrote")
         }
         UndoKind::RestoreContent => format!("~ {path}: content"),
         UndoKind::Attributes => format!("~ {path}: attributes"),
@@ -260,7 +262,7 @@ fn effect_line(effect: &UndoEffect, is_merged: bool, style: Style) -> String {
 fn conflict_line(conflict: &UndoConflict, style: Style) -> String {
     let path = printable(&conflict.path);
     if conflict.collected {
-        let line = format!("! {path}: what it was has been collected from history");
+        let line = format!("! {path}: its earlier state has been deleted from the history");
         return style.paint(Paint::Strong, &line);
     }
     let by = match (&conflict.revision, &conflict.actor) {
@@ -272,6 +274,6 @@ fn conflict_line(conflict: &UndoConflict, style: Style) -> String {
         true => "",
         false => "; cannot be forced",
     };
-    let line = format!("! {path}: {by} stands on it{force}");
+    let line = format!("! {path}: {by} depends on it{force}");
     style.paint(Paint::Strong, &line)
 }

@@ -1,4 +1,4 @@
-//! `users`, `login`.
+//! `nexus users` and `nexus login`: manage user accounts, and log in with a password.
 
 use clap::{Args, Subcommand};
 use nexus_api::{CreateUser, DeleteUser, ListUsers, SetPassword, SignIn, UpdateUser, User, ask};
@@ -10,7 +10,7 @@ use crate::password;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-An account lets a person sign in, and bounds all their keys, agents and links.
+An account lets a person log in. Its rights also limit all of that person's keys, agents and links.
 
 Examples:
   nexus users add ann --email ann@example.org
@@ -24,47 +24,49 @@ pub struct Users {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make an account
+    /// Create an account
     #[command(alias = "create")]
     Add(Account),
     /// List the accounts
     #[command(alias = "ls")]
     List,
-    /// Change one
+    /// Change an account
     #[command(alias = "update")]
     Set(Account),
-    /// Set a password, from the terminal or standard input; who is no administrator gives the current one first
+    /// Set a password, read from the terminal or standard input; users who are not administrators
+    /// must enter their current password first
     #[command(alias = "passwd")]
     Password {
-        /// Whose; your own unless given
+        /// The user [default: you]
         name: Option<String>,
     },
-    /// Keep somebody out, with their keys, agents and links
+    /// Disable an account, including its keys, agents and links
     Disable(Named),
-    /// Let them in again, also after a deletion
+    /// Enable an account that was disabled or deleted
     Enable(Named),
-    /// Delete an account and revoke its keys; files stay, and nobody else gets the name
+    /// Delete an account and revoke its keys; its files remain, and its name cannot be reused
     #[command(aliases = ["rm", "remove"])]
     Delete(Named),
 }
 
 #[derive(Args, Debug)]
 struct Named {
-    /// The user
+    /// The user's name
     name: String,
 }
 
 #[derive(Args, Debug)]
 struct Account {
-    /// The user
+    /// The user's name
     name: String,
-    /// Their address, by which a provider of OpenID Connect finds them
+    /// The user's e-mail address, which identifies them when they log in with OpenID Connect
     #[arg(long)]
     email: Option<String>,
-    /// What that provider calls them, where it verifies no addresses
+    /// The user's subject identifier at an OpenID Connect provider that does not verify e-mail
+    /// addresses
     #[arg(long)]
     subject: Option<String>,
-    /// read-only, read-write (unless given) or admin
+    /// The user's rights: read-only, read-write or admin [default for a new account: read-write]
     #[arg(long)]
     rights: Option<Rights>,
 }
@@ -132,12 +134,12 @@ async fn set_password(client: &Client, name: Option<String>) -> Result<User> {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The password comes from the terminal, or from a line of standard input.
+The password is read from the terminal, or from one line of standard input.
 
 Examples:
   export NEXUS_API_KEY=$(nexus login ann)
   nexus login ann@example.org --zone acme
-  nexus keys revoke \"$NEXUS_API_KEY\"        Sign out")]
+  nexus keys revoke \"$NEXUS_API_KEY\"        Log out")]
 pub struct Login {
     /// Your name or e-mail address
     user: String,

@@ -1,4 +1,4 @@
-//! `watch`.
+//! `nexus watch`: prints changes from the change feed as they happen.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -26,52 +26,56 @@ use exec::{Exec, Source};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+With --json, each change is printed as one event on its own line. If the node becomes unavailable,
+the watch tries to reconnect for 30 seconds. To resume after an interruption without missing a
+change, pass the last revision that you saw to --after, or use --cursor, whose position the node
+stores. With --wait or --exit-after, the exit status is 1 if --timeout expires first.
+
+--exec runs its command for each batch of changes, once no change has arrived for --debounce. Only
+one command runs at a time, and changes that arrive meanwhile form the next batch. The command
+receives the changed paths as arguments (\"$@\"), the changes on standard input in the format of
+--json, and the revision of the last change in NEXUS_REVISION. --wait and --exit-after then count
+batches, and the watch exits with the status of the last command. With --cursor, a command that
+fails ends the watch, and the next watch receives the same changes again. A signal is forwarded to
+the command, and ends the watch too.
+
 Examples:
-  nexus watch                                Everything, from now on
-  nexus watch /docs --after r42              What is in a directory, and was since revision 42
+  nexus watch                                Print all changes from now on
+  nexus watch /docs --after r42              Print the changes in /docs, starting after r42
   nexus watch '/inbox/*' --kind file_write --wait --timeout 5m && process-inbox
   nexus --json watch --cursor indexer | while read -r event; do ...; done
   nexus watch /site --exec 'make -C work/site'
-  nexus watch '/logs/*.csv' --exec 'for path; do ./load \"work$path\"; done'
-
-With --json, one event a line for each change. It waits 30 seconds for a node that is away. After an
-interruption go on with --after and the last revision seen, or with --cursor, which the node remembers:
-nothing is lost. --wait and --exit-after end with status 1 when the time is up before.
-
---exec runs its command for each batch of changes, once it is quiet, and never twice at a time: what
-comes meanwhile is the next batch. The changed paths are its arguments (\"$@\"), the changes its standard
-input, as --json prints them, and NEXUS_REVISION is the revision of the last. --wait and --exit-after count
-runs then, and the status of the last one is that of the watch. With --cursor a run that fails ends the
-watch, and the next one gets its changes again. A signal is passed on to the command and ends both.")]
+  nexus watch '/logs/*.csv' --exec 'for path; do ./load \"work$path\"; done'")]
 pub struct Watch {
-    /// Only changes of paths that match one of these globs, or are in a directory that one names;
-    /// everything if not given
+    /// Only changes to paths that match one of these globs, or are in a directory that one of them
+    /// names [default: all paths]
     patterns: Vec<String>,
     /// Only changes of this kind; may be given more than once
     #[arg(long, value_parser = log::change_kind())]
     kind: Vec<ChangeKind>,
-    /// Only by this principal: user:NAME or agent:NAME
+    /// Only changes by this principal: user:NAME or agent:NAME
     #[arg(long)]
     actor: Option<String>,
-    /// Only of this session
+    /// Only changes of this session
     #[arg(long, value_name = "NAME")]
     session: Option<String>,
-    /// What came after this revision, and from now on
+    /// Start after this revision instead of now
     #[arg(long, value_name = "REVISION", value_parser = points::revision)]
     after: Option<Revision>,
-    /// Go on where this cursor is, and move it past what is printed; made if there is none
+    /// Resume from this cursor, and advance it as changes are printed; it is created if it does not
+    /// exist
     #[arg(long, value_name = "NAME")]
     cursor: Option<String>,
-    /// Only what no loss of power takes back any more; so always with a cursor
+    /// Report changes only once they are durable; --cursor implies this
     #[arg(long)]
     durable: bool,
-    /// End after the first commit
+    /// Exit after the first commit
     #[arg(long, conflicts_with = "exit_after")]
     wait: bool,
-    /// End after so many commits
+    /// Exit after this many commits
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     exit_after: Option<u64>,
-    /// End after so long, like 30s or 5m
+    /// Exit after this duration, such as 30s or 5m
     #[arg(long, value_name = "TIME", value_parser = points::length)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -160,7 +164,7 @@ impl Watch {
     }
 }
 
-/// What is shown has left the program when this returns.
+/// Prints a record and flushes the output, so that the cursor can safely be advanced afterwards.
 fn show(app: &mut App, record: &Record, zone: &str) -> Result<()> {
     if app.out.is_json() {
         for change in &record.changes {

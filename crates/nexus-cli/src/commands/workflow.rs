@@ -1,4 +1,4 @@
-//! `workflow`.
+//! `nexus workflows`: enables and starts workflows, and inspects their executions.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -14,15 +14,15 @@ use crate::shared_args::named;
 use crate::style::Style;
 use crate::{json, points, zones};
 
-/// How often `logs -f` asks for new steps.
+/// How often `logs -f` polls for new steps.
 const LOOK_EVERY_MS: u64 = 500;
 const WAIT_MS: u64 = 20_000;
-/// Of an output, in a line about its step.
+/// The number of characters of a step's output that its summary line shows.
 const SHOWN_CHARS_MAX: usize = 160;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A workflow is a file of YAML in the folder .nexus/workflows of any directory:
+A workflow is a YAML file in the .nexus/workflows subdirectory of any directory:
 
   on:
     files: inbox/*.pdf
@@ -32,10 +32,10 @@ A workflow is a file of YAML in the folder .nexus/workflows of any directory:
 
 Examples:
   nexus cp inbox.yaml nx:/.nexus/workflows/inbox.yaml
-  nexus workflow enable inbox
-  nexus workflow runs
-  nexus workflow run report month=2026-01 --in 2h
-  nexus undo --session workflow:42        Take back all that run 42 did")]
+  nexus workflows enable inbox
+  nexus workflows executions
+  nexus workflows run report month=2026-01 --in 2h
+  nexus undo --session workflow:42        Revert all changes of execution 42")]
 pub struct Workflow {
     #[command(subcommand)]
     action: Action,
@@ -49,80 +49,82 @@ enum Action {
         /// The directory [default: /]
         path: Option<String>,
     },
-    /// Let one run, as its file is now, with the rights of your key
+    /// Enable the current version of a workflow file; it runs with the rights of your key
     Enable {
-        /// Its name or path
+        /// The workflow's name or path
         #[arg(value_name = "WORKFLOW")]
         path: String,
-        /// Only if the file has this etag: that of the text you have read
+        /// Fail unless the file has this etag, so that you enable the version that you reviewed
         #[arg(long, value_name = "ETAG")]
         if_match: Option<String>,
     },
-    /// Start one no more, and cancel its runs
+    /// Disable a workflow, and cancel its executions
     Disable {
-        /// Its name or path
+        /// The workflow's name or path
         workflow: String,
     },
-    /// Start one, and wait for its end unless it is for later
+    /// Start a workflow, and wait for it to finish unless it is scheduled for later
     Run(Run),
-    /// List runs, from the newest on
+    /// List executions, newest first
     #[command(name = "executions", aliases = ["execution", "runs"])]
     Runs {
-        /// Only of this workflow
+        /// Only executions of this workflow
         workflow: Option<String>,
-        /// Only such: waiting, queued, running, succeeded, failed, cancelled or refused
+        /// Only executions in this state: waiting, queued, running, succeeded, failed, cancelled or
+        /// refused
         #[arg(long, value_parser = named::<RunState>)]
         state: Option<RunState>,
-        /// At most so many, up to 1000
+        /// Show at most this many executions, up to 1000
         #[arg(short = 'n', long, default_value_t = 20)]
         limit: usize,
     },
-    /// Show a run: what started it, and its steps
+    /// Show an execution with its trigger and its steps
     Show {
-        /// Its number
+        /// The execution's number
         run: u64,
     },
-    /// Print what the steps of a run have answered, whole
+    /// Print the full output of the steps of an execution
     Logs {
-        /// Its number
+        /// The execution's number
         run: u64,
-        /// Go on until it ends
+        /// Keep printing until the execution ends
         #[arg(short, long)]
         follow: bool,
     },
-    /// End a run; what its steps have done stays
+    /// Cancel an execution; the changes that its steps have made are not reverted
     Cancel {
-        /// Its number
+        /// The execution's number
         run: u64,
     },
-    /// Go on with a run that failed or was cancelled, after its last finished step
+    /// Resume a failed or cancelled execution after its last finished step
     Retry {
-        /// Its number
+        /// The execution's number
         run: u64,
     },
-    /// Delete the records of runs that have ended; what their steps have done stays
+    /// Delete the records of finished executions; the changes that they made are not reverted
     #[command(alias = "rm")]
     Delete {
-        /// Their numbers
+        /// The numbers of the executions
         #[arg(required = true, value_name = "RUN")]
         runs: Vec<u64>,
     },
-    /// Tell what a workflow would do, and change nothing
+    /// Show what a workflow would do, without changing anything
     Test {
-        /// Its name or path
+        /// The workflow's name or path
         workflow: String,
-        /// Its inputs
+        /// The workflow's inputs
         #[arg(value_name = "NAME=VALUE", value_parser = input)]
         inputs: Vec<(String, String)>,
-        /// The commit whose change is the event [default: the newest that would start it]
+        /// Use the change at this revision as the event [default: the newest change that would
+        /// trigger the workflow]
         #[arg(long, value_parser = points::revision)]
         revision: Option<Revision>,
     },
-    /// List where `run` steps are allowed; with a directory, allow them in it and below
+    /// List the directories in which `run` steps are allowed, or allow them in a directory
     Commands {
-        /// The directory
+        /// Allow `run` steps in this directory and below it
         directory: Option<String>,
-        /// Forbid them there again
+        /// Forbid `run` steps in the directory instead
         #[arg(long, requires = "directory")]
         forbid: bool,
     },
@@ -130,27 +132,27 @@ enum Action {
 
 #[derive(Args, Debug)]
 struct Run {
-    /// Its name or path
+    /// The workflow's name or path
     workflow: String,
-    /// Its inputs
+    /// The workflow's inputs
     #[arg(value_name = "NAME=VALUE", value_parser = input)]
     inputs: Vec<(String, String)>,
-    /// Not before: a while like 2h, or a time like '2026-01-31 12:00'
+    /// Start later: after a duration such as 2h, or at a time such as '2026-01-31 12:00'
     #[arg(long, visible_alias = "in", value_name = "WHEN")]
     at: Option<String>,
-    /// From -100 to 100; each point counts as a minute of waiting
+    /// The priority in the queue, from -100 to 100; each point counts as one minute of waiting
     #[arg(long, allow_hyphen_values = true)]
     priority: Option<i32>,
-    /// Start nothing if a run was started with this text before, and show that one
+    /// An idempotency key; if an execution was already started with it, show that execution instead
     #[arg(long, value_name = "TEXT")]
     once: Option<String>,
-    /// Do not wait for its end
+    /// Do not wait for the execution to finish
     #[arg(short, long)]
     detach: bool,
 }
 
 fn input(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("an input is NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("write an input as NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -251,7 +253,7 @@ async fn delete(app: &mut App, client: &Client, runs: Vec<u64>) -> Result<()> {
     for id in runs {
         let run = client.call(ask!(DeleteRun { id })).await?;
         app.out
-            .show_each(&[run], |run, _| format!("deleted run {}", run.id))?;
+            .show_each(&[run], |run, _| format!("deleted execution {}", run.id))?;
     }
     Ok(())
 }
@@ -269,7 +271,7 @@ async fn to_its_end(app: &mut App, client: &Client, mut run: WorkflowRun) -> Res
     match run.state {
         RunState::Succeeded => Ok(()),
         state => Err(Error::invalid(format!(
-            "run {} has ended as {}",
+            "execution {} ended in the state {}",
             run.id,
             spelt(&state)
         ))),
@@ -290,7 +292,7 @@ fn line(workflow: &nexus_api::Workflow, node: &str, style: Style) -> String {
             .as_ref()
             .map(|address| format!("started by a POST to {node}{address} (shown only now)")),
         (workflow.state == nexus_api::WorkflowState::Edited)
-            .then(|| "runs as it was; enable it again".into()),
+            .then(|| "the previous version still runs; enable it again to use the edits".into()),
         workflow.problem.clone(),
     ];
     let notes: Vec<_> = notes.into_iter().flatten().collect();
@@ -310,7 +312,7 @@ fn headline(run: &WorkflowRun, style: Style) -> String {
         .join(" ");
     let waits = run
         .due
-        .map(|time| format!("goes on {}", style.exact_time(time)));
+        .map(|time| format!("resumes {}", style.exact_time(time)));
     let note = run.reason.clone().or(waits).unwrap_or_default();
     let (id, state) = (
         if run.id == 0 {
@@ -363,7 +365,8 @@ fn show(app: &mut App, run: &WorkflowRun) -> Result<()> {
     app.out.show_value(run, text)
 }
 
-/// A line for each field of an object, and for each further line of a text in it.
+/// Formats an object as `name: value` lines. A multi-line string gets one such line per line of
+/// text.
 fn fields(object: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, value) in object.as_object().into_iter().flatten() {

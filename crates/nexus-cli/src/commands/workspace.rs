@@ -1,4 +1,4 @@
-//! `workspace`, `fork` and `merge`.
+//! The commands for workspaces and forks: `workspaces`, `fork` and `merge`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,15 +18,16 @@ use crate::style::{Paint, Style};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus workspace register /proj --name website --tag web --meta owner=ada
-  nexus workspace register /scratch --ttl 7d
-  nexus workspace list
-  nexus workspace info /proj
-  nexus workspace forks /proj
-  nexus workspace unregister /proj
+A registration belongs to the directory, and follows the directory when it is moved. It does not
+grant any access.
 
-A registration is of the directory and follows it where it moves. It gives nobody any right.")]
+Examples:
+  nexus workspaces register /proj --name website --tag web --meta owner=ada
+  nexus workspaces register /scratch --ttl 7d
+  nexus workspaces list
+  nexus workspaces info /proj
+  nexus workspaces forks /proj
+  nexus workspaces unregister /proj")]
 pub struct WorkspaceCommand {
     #[command(subcommand)]
     action: Action,
@@ -34,22 +35,22 @@ pub struct WorkspaceCommand {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Register a directory
+    /// Register a directory as a workspace
     Register(Register),
     /// List the workspaces
     #[command(alias = "ls")]
     List,
-    /// Show what is registered of a directory
+    /// Show the registration of a workspace
     Info {
         /// The directory
         path: RemotePath,
     },
-    /// End a registration; the directory stays
+    /// Unregister a workspace; the directory itself is kept
     Unregister {
         /// The directory
         path: RemotePath,
     },
-    /// List the forks of a directory, or all
+    /// List the forks of a directory, or all forks
     Forks {
         /// The directory
         path: Option<RemotePath>,
@@ -60,42 +61,42 @@ enum Action {
 struct Register {
     /// The directory
     path: RemotePath,
-    /// What to call it
+    /// A name for the workspace
     #[arg(long)]
     name: Option<String>,
-    /// What it is for
+    /// A description of the workspace
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// To find it by; may be given several times
+    /// Add a tag; may be given more than once
     #[arg(long = "tag", value_name = "TAG")]
     tags: Vec<String>,
-    /// Whatever else there is to say; may be given several times
+    /// Add custom metadata; may be given more than once
     #[arg(long = "meta", value_name = "KEY=VALUE", value_parser = fact)]
     metadata: Vec<(String, String)>,
-    /// The run of an agent that it is for
+    /// The agent's session that the workspace belongs to
     #[arg(long = "for-session", value_name = "SESSION")]
     for_session: Option<String>,
-    /// End the registration after so long, up to 366d
+    /// Unregister the workspace after this duration, up to 366d
     #[arg(long, value_name = "TIME", value_parser = points::length)]
     ttl: Option<Duration>,
 }
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus fork /proj /tries/one        Another /proj, to be changed by itself
-  nexus fork /proj /tries/two -p
-  nexus merge /tries/one             Bring what changed there back into /proj
-  nexus rm -r /tries/two             Give the other up
+A fork copies no content, so its cost does not depend on the number of files. Changes that a mount
+has not yet sent to the node are not included in the fork.
 
-Content is not copied, and a million files take as long as ten. What open mounts have not written
-back is not in the fork.")]
+Examples:
+  nexus fork /proj /tries/one        Create an independent copy of /proj
+  nexus fork /proj /tries/two -p
+  nexus merge /tries/one             Merge the fork's changes back into /proj
+  nexus rm -r /tries/two             Discard a fork")]
 pub struct Fork {
-    /// The directory
+    /// The directory to fork
     from: RemotePath,
-    /// Where the fork is made
+    /// The path of the new fork
     to: RemotePath,
-    /// Make missing parents of the fork
+    /// Create missing parent directories
     #[arg(short, long)]
     parents: bool,
     #[command(flatten)]
@@ -104,26 +105,26 @@ pub struct Fork {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus merge /tries/one --dry-run             What would change, and what is in the way
-  nexus merge /tries/one
-  nexus merge /tries/one --strategy markers    Both versions of a line, between markers
-  nexus merge /tries/one --strategy theirs     The fork counts where both changed the same
-  nexus merge /tries/one --into /tries/two     Into another fork of the same directory
+The changes made in the fork since it was created, or since its last merge, are applied to the
+original directory in one commit. If there is a conflict that the strategy does not resolve, nothing
+is merged and the exit status is 4. The fork is kept, and can be merged again.
 
-What changed in the fork since it was made, or last merged, comes into the directory that it is
-of: in one commit, or, with a conflict that the strategy does not decide, not at all; then the
-exit status is that of a conflict. The fork stays and can be merged again.")]
+Examples:
+  nexus merge /tries/one --dry-run             Show the changes and the conflicts
+  nexus merge /tries/one
+  nexus merge /tries/one --strategy markers    Keep both sides, between conflict markers
+  nexus merge /tries/one --strategy theirs     Resolve conflicts in favour of the fork
+  nexus merge /tries/one --into /tries/two     Merge into another fork of the same directory")]
 pub struct Merge {
-    /// The fork
+    /// The fork to merge
     fork: RemotePath,
-    /// Another fork of the same directory; the directory itself unless given
+    /// Merge into another fork of the same directory [default: the directory that was forked]
     #[arg(long, value_name = "PATH")]
     into: Option<RemotePath>,
-    /// Where both sides changed the same: report, markers, ours (the target) or theirs (the fork)
+    /// How to handle conflicts: report, markers, ours (the target wins) or theirs (the fork wins)
     #[arg(long, value_name = "STRATEGY", default_value = "report")]
     strategy: MergeStrategy,
-    /// Show what would be done, and do nothing
+    /// Show what would change, without changing anything
     #[arg(short = 'n', long)]
     dry_run: bool,
     #[command(flatten)]
@@ -182,7 +183,7 @@ fn line(workspace: &Workspace, style: Style) -> String {
 }
 
 fn fork_line(fork: &nexus_client::Fork, style: Style) -> String {
-    let of = fork.origin_path.as_deref().unwrap_or("what has gone");
+    let of = fork.origin_path.as_deref().unwrap_or("a removed directory");
     format!(
         "{}  of {} at r{}  {}  {}",
         style.paint(Paint::Strong, &format::printable(&fork.path)),
@@ -230,7 +231,7 @@ pub(super) fn show_merge(app: &mut App, report: &MergeReport, flags: &str) -> Re
         .show_value(report, |style| whole(report, style, flags))
 }
 
-/// `flags` are those that decide conflicts.
+/// Formats a merge report. `flags` names the options that resolve conflicts, for the hint.
 fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
     let mut lines = Vec::new();
     for change in &report.changes {
@@ -248,9 +249,9 @@ fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
     let stuck = report.conflicts.iter().any(|conflict| !conflict.resolved);
     lines.push(match (report.revision, report.applied) {
         (Some(revision), _) => format!("merged into {into} in r{revision}"),
-        (None, true) => format!("{into} has it all already"),
+        (None, true) => format!("{into} is already up to date"),
         (None, false) if stuck => {
-            format!("nothing was merged; decide conflicts with {flags}, or change one side")
+            format!("nothing was merged; resolve the conflicts with {flags}, or change one side")
         }
         (None, false) => "nothing was merged yet: this was a dry run".to_owned(),
     });
@@ -259,6 +260,6 @@ fn whole(report: &MergeReport, style: Style, flags: &str) -> String {
 
 fn fact(text: &str) -> std::result::Result<(String, String), String> {
     let fact = text.split_once('=');
-    let (key, value) = fact.ok_or("write it as KEY=VALUE")?;
+    let (key, value) = fact.ok_or("expected KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }

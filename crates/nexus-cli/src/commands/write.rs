@@ -1,4 +1,4 @@
-//! `write`.
+//! `nexus write`: writes or appends to a file on the node.
 
 use bytes::{Bytes, BytesMut};
 use clap::Args;
@@ -14,22 +14,22 @@ use crate::shared_args::{self, DurabilityArgument};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus write /a.txt 'some text'              Exactly these bytes
-  tar c . | nexus write /backups/today.tar -p From standard input, however long
-  nexus write /lock '' --create               Only if there is no such file
-  nexus write /a.txt new --if-match b3-...    Only if the file still has this etag
-  nexus write /a.txt --based-on b3-... < a    Keep what others have written since, line by line
-  tail -f app.log | nexus write --append /logs/app.log
+A write is atomic: readers see all of it or none of it. With --append, each chunk of the input is a
+separate write.
 
-A write shows up whole or not at all. With --append each piece of the input is a write of its
-own.")]
+Examples:
+  nexus write /a.txt 'some text'               Write exactly these bytes, with no newline added
+  tar c . | nexus write /backups/today.tar -p  Write standard input, of any length
+  nexus write /lock '' --create                Write only if the file does not exist
+  nexus write /a.txt new --if-match b3-...     Write only if the file still has this etag
+  nexus write /a.txt --based-on b3-... < a     Merge with the changes that others made since
+  tail -f app.log | nexus write --append /logs/app.log")]
 pub struct Write {
-    /// The file
+    /// The file to write
     path: RemotePath,
-    /// Its content; from standard input if it is - or not given
+    /// The content; if it is - or omitted, the content is read from standard input
     content: Option<String>,
-    /// Make missing directories on the way
+    /// Create missing parent directories
     #[arg(short, long)]
     parents: bool,
     /// Fail if the file exists
@@ -38,17 +38,17 @@ pub struct Write {
     /// Fail unless the file has this etag
     #[arg(long, value_name = "ETAG", conflicts_with = "append")]
     if_match: Option<String>,
-    /// The etag of the content that this one was made from: what others have written since is merged
-    /// with it, or the write is refused
+    /// The etag of the version that you edited; later changes by others are merged in, and the
+    /// write fails if they conflict
     #[arg(long, value_name = "ETAG", conflicts_with_all = ["create", "if_match", "append"])]
     based_on: Option<String>,
-    /// Add to the end of the file
+    /// Append to the file
     #[arg(short, long)]
     append: bool,
-    /// Permission bits of a new file, octal
+    /// The permission bits of a new file, in octal
     #[arg(long, value_parser = shared_args::mode)]
     mode: Option<u32>,
-    /// Custom metadata to set with it
+    /// Custom metadata to set in the same write
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
     #[command(flatten)]
@@ -67,7 +67,7 @@ impl Write {
             let content = body.try_collect::<BytesMut>().await?.freeze();
             let written = client.write_based_on(path, content, base, options).await?;
             if written.merged {
-                note("merged with what others have written since it was read");
+                note("merged with the changes that others made since the file was read");
             }
             return wrote(app, path, &written.changed);
         }
@@ -102,7 +102,7 @@ async fn append(
     mut body: ByteStream,
     options: &WriteOptions,
 ) -> Result<nexus_client::Changed> {
-    // An empty input still makes the file.
+    // Empty input still creates the file.
     let mut piece = body.try_next().await?.unwrap_or_default();
     loop {
         let changed = client.append(path, piece, options.clone()).await?;

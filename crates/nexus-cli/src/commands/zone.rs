@@ -1,4 +1,4 @@
-//! `zone`: the zones of a node, and the archive of one.
+//! `nexus zones`: manages the zones of a node, and exports, verifies and restores zone archives.
 
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -20,23 +20,23 @@ mod restore;
 use checked::Checked;
 use export::Export;
 
-/// How much of a file is read at once.
+/// The size of the buffer for reading an archive.
 const BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus zone create acme --bytes 10GiB     Prints the key of its first administrator
-  nexus ls /zone:acme/                     Look into it, as an administrator of the root zone
-  nexus zone export zone.nxz               All files, their history, metadata and the log
-  nexus zone export zone.nxz --resume      Go on after a break
-  nexus zone export - | ssh backup 'cat > zone.nxz'
-  nexus zone verify zone.nxz               Check an archive, without a node
-  nexus zone restore acme --from acme.nxz  Bring one zone back while the node runs
-  nexus-node import-zone zone.nxz --data ./other-data
+`nexus-node import-zone` imports an archive into a data folder that no node has used yet. A node
+that is started on that folder has the same files and history, with the same revision numbers.
 
-An archive is imported by `nexus-node import-zone` into a data folder that no node has used yet; the
-node that is started on it then gives the same answers at the same revisions.")]
+Examples:
+  nexus zones create acme --bytes 10GiB     Create a zone, and print its first admin key
+  nexus ls /zone:acme/                      List it, as an administrator of the root zone
+  nexus zones export zone.nxz               Export all files, history, metadata and the log
+  nexus zones export zone.nxz --resume      Resume an interrupted export
+  nexus zones export - | ssh backup 'cat > zone.nxz'
+  nexus zones verify zone.nxz               Check an archive, without a node
+  nexus zones restore acme --from acme.nxz  Restore one zone while the node is running
+  nexus-node import-zone zone.nxz --data ./other-data")]
 pub struct Zone {
     #[command(subcommand)]
     action: Action,
@@ -46,9 +46,9 @@ pub struct Zone {
 enum Action {
     #[command(flatten)]
     Manage(manage::Manage),
-    /// Write the whole zone into an archive file, while others use it
+    /// Export a whole zone to an archive file; the zone stays in use
     Export(Export),
-    /// Read an archive file to its end and check everything that it has
+    /// Check the integrity of a zone archive
     Verify(Verify),
     /// Restore one zone into the running node, from an archive or a backup
     Restore(restore::Restore),
@@ -67,10 +67,11 @@ impl Zone {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Example:
-  nexus zone verify zone.nxz
+This command needs no node and no API key. The exit status is 8 if the archive is truncated or
+damaged, or if file contents are missing from it.
 
-Needs no node and no key. Ends with 8 if the archive is cut short or damaged, or lacks contents.")]
+Example:
+  nexus zones verify zone.nxz")]
 struct Verify {
     /// The archive; - for standard input
     file: PathBuf,
@@ -85,7 +86,7 @@ impl Verify {
 
 async fn open(path: &Path) -> Result<BufReader<File>> {
     let file = match is_standard(path) {
-        // A descriptor of its own to the same file or pipe.
+        // Duplicate the descriptor, so that the `File` can own it.
         true => std::io::stdin()
             .as_fd()
             .try_clone_to_owned()

@@ -1,4 +1,4 @@
-//! What all transfers share: how they are counted, and what they read.
+//! The parts that all transfers share: the summary, the size threshold and the choice of revision.
 
 use nexus_client::{At, Client, Result};
 use serde_json::{Value, json};
@@ -6,22 +6,22 @@ use serde_json::{Value, json};
 use crate::format;
 use crate::location::if_found;
 
-/// A file of at most this size travels whole; a larger one as a stream.
+/// A file of up to this size is sent in one piece. A larger file is streamed.
 pub(super) const SMALL_BYTES_MAX: u64 = 1 << 20;
 
-/// What a transfer did.
+/// The totals of a transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// Files sent.
+    /// The number of files that were copied.
     pub(crate) files: u64,
-    /// Their bytes.
+    /// The total size of the copied files.
     pub(crate) bytes: u64,
-    /// Files that were there already.
+    /// The number of files that already had the same content at the destination.
     pub(crate) unchanged: u64,
     pub(crate) directories: u64,
     /// Symbolic and hard links.
     pub(crate) links: u64,
-    /// What the other side has no place for.
+    /// The number of entries that were skipped because the destination cannot store them.
     pub(crate) left_out: u64,
 }
 
@@ -71,10 +71,12 @@ impl Summary {
     }
 }
 
-/// The state that all of a transfer reads: the newest, unless another is asked for.
+/// Returns a fixed point for the whole transfer to read: `at`, or the current revision if `at` is
+/// the latest state.
 pub(super) async fn pin(client: &Client, path: &str, at: At) -> Result<At> {
     if at == At::latest() {
-        // Of a mounted store a state has only what was looked at before. A link may lead nowhere.
+        // A revision includes only the parts of an attached store that were listed before it, so
+        // walk the tree first. `NotFound` is ignored, because the path may be a dangling link.
         if_found(client.usage(path, at).await)?;
         client.revision().await.map(At::revision)
     } else {
@@ -82,7 +84,7 @@ pub(super) async fn pin(client: &Client, path: &str, at: At) -> Result<At> {
     }
 }
 
-/// Whether `directory` is what holds `path`, both relative to the same top.
+/// Returns whether `directory` is the parent of `path`. Both are relative to the same top.
 pub(super) fn holds(directory: &str, path: &str) -> bool {
     match path.rsplit_once('/') {
         Some((parent, _)) => parent == directory,

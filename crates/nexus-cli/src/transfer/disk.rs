@@ -1,4 +1,4 @@
-//! The local disk: walking a tree, and what its entries are.
+//! Walks a tree on the local disk, and compares local files with etags.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -12,10 +12,10 @@ use nexus_client::{Error, Result, Timestamp};
 use crate::etag::hasher_like;
 use crate::io::io_error;
 
-/// What the walk came upon.
+/// An entry that the walk found.
 #[derive(Debug)]
 pub(super) struct DiskEntry {
-    /// Below the top, `/`-separated; empty for the top itself.
+    /// The `/`-separated path relative to the top. It is empty for the top itself.
     pub(super) relative: String,
     pub(super) path: PathBuf,
     pub(super) kind: DiskKind,
@@ -31,16 +31,17 @@ pub(super) enum DiskKind {
     Symlink {
         target: String,
     },
-    /// Another name of a file that came before.
+    /// A hard link to a file that the walk has already visited.
     HardLink {
         first: String,
     },
-    /// What a node has no place for, and why.
+    /// An entry that a node cannot store, with the reason.
     LeftOut(&'static str),
 }
 
-/// Shows every entry at or below `top` to `visit`, a directory before what is in it, names in
-/// byte order, until `visit` says stop. A symbolic link at the top itself is followed.
+/// Calls `visit` for every entry at or below `top`, until it returns [`Next::Stop`]. A directory
+/// comes before its contents, and names are in byte order. If `top` is a symbolic link, it is
+/// followed.
 pub(super) fn walk(top: &Path, visit: &mut dyn FnMut(DiskEntry) -> Next) -> Result<()> {
     let mut walk = Walk::default();
     let metadata = std::fs::metadata(top).map_err(|error| cannot_read(top, &error))?;
@@ -68,21 +69,21 @@ pub(super) fn walk(top: &Path, visit: &mut dyn FnMut(DiskEntry) -> Next) -> Resu
     Ok(())
 }
 
-/// Whether to go on.
+/// Whether the walk continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Go,
     Stop,
 }
 
-/// A name in a directory, and the directory's own path below the top.
+/// A directory entry, with its parent's path relative to the top.
 struct Named {
     name: OsString,
     path: PathBuf,
     directory: String,
 }
 
-/// The names of a directory, in byte order.
+/// Returns the entries of a local folder, sorted by name in byte order.
 fn read_directory(path: &Path, relative: &str) -> Result<Vec<Named>> {
     let failed = |error| cannot_read(path, &error);
     let mut names = Vec::new();
@@ -100,7 +101,7 @@ fn read_directory(path: &Path, relative: &str) -> Result<Vec<Named>> {
 
 #[derive(Default)]
 struct Walk {
-    /// The first name of every file that has several.
+    /// The first path seen for each file that has several hard links, by device and inode.
     first_names: HashMap<(u64, u64), String>,
 }
 
@@ -184,7 +185,7 @@ fn entry(relative: String, path: PathBuf, metadata: &Metadata, kind: DiskKind) -
     }
 }
 
-/// When a local file last changed.
+/// Returns the modification time of a local file.
 pub(super) fn modified(metadata: &Metadata) -> Timestamp {
     let nanos = metadata.mtime().saturating_mul(1_000_000_000);
     Timestamp(nanos.saturating_add(metadata.mtime_nsec()))
@@ -205,11 +206,11 @@ pub(super) fn has_etag(path: &Path, etag: &str) -> Result<bool> {
 }
 
 pub(super) fn cannot_read(path: &Path, error: &std::io::Error) -> Error {
-    io_error("could not read from the disk", error).with("path", path.display())
+    io_error("could not read from the local disk", error).with("path", path.display())
 }
 
 pub(super) fn cannot_write(path: &Path, error: &std::io::Error) -> Error {
-    io_error("could not write to the disk", error).with("path", path.display())
+    io_error("could not write to the local disk", error).with("path", path.display())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! From the node to the disk.
+//! Downloads a file or a tree from the node to the local disk.
 
 use std::collections::HashMap;
 use std::fs;
@@ -24,27 +24,27 @@ mod place;
 
 use place::{Links, give_way, is_there, make_directory, open_directory, set_attributes};
 
-/// Files on their way at the same time.
+/// The number of files that are downloaded concurrently.
 const IN_FLIGHT: usize = 32;
-/// Directories whose attributes wait for the files in them.
+/// The maximum number of deferred hard links and directory attributes.
 const LEFT_MAX: usize = 4096;
-/// Entries of a page.
+/// The number of entries that one request lists.
 const PAGE: u32 = 1000;
 
-/// What to copy from the node.
+/// The options of a download.
 pub(crate) struct Download {
-    /// Absolute.
+    /// The absolute path on the node.
     pub(crate) from: String,
     pub(crate) at: At,
-    /// The file or folder to make.
+    /// The local file or folder to create.
     pub(crate) to: PathBuf,
-    /// A directory with all below it.
+    /// Whether a directory may be copied with its contents.
     pub(crate) recursive: bool,
-    /// Show progress.
+    /// Whether to show progress.
     pub(crate) watch: bool,
 }
 
-/// Copies a file or a tree, as it is at one point, to the disk.
+/// Copies a file or a tree to the local disk, reading all of it at one revision.
 pub(crate) async fn download(client: Client, options: Download) -> Result<Summary> {
     let at = pin(&client, &options.from, options.at).await?;
     let top = client.stat(&options.from, at.clone()).await?;
@@ -81,19 +81,19 @@ pub(crate) async fn download(client: Client, options: Download) -> Result<Summar
     summary
 }
 
-/// Makes the entries of a tree, a directory before what is in it. Nothing lands outside of the top:
-/// every directory below it is one that this writer made or saw to be no link, and an entry comes
-/// right into the last of them that it leads to.
+/// Creates the entries of a tree on the local disk, each directory before its contents. Nothing is
+/// written outside the top: this writer has either created each directory below the top or checked
+/// that it is not a link, and it creates entries only directly inside such a directory.
 struct DiskWriter {
     client: Client,
     at: At,
     top: PathBuf,
     progress: Progress,
     tasks: Tasks,
-    /// The directories that lead to the next entry, below the top.
+    /// The ancestors of the next entry, relative to the top.
     open: Vec<(String, Stat)>,
     left: Vec<(String, Stat)>,
-    /// The first name of every file that has several.
+    /// The first local path of each file that has several hard links, by inode.
     first_names: HashMap<u64, PathBuf>,
     links: Vec<(PathBuf, PathBuf)>,
 }
@@ -115,10 +115,14 @@ impl DiskWriter {
 
     async fn entry(&mut self, entry: DirEntry, from: &str) -> Result<()> {
         let relative = below(&entry.path, from)?.to_owned();
-        // The node promises this; a disk must not depend on it.
+        // The node guarantees valid paths, but the safety of the local disk must not depend on
+        // that.
         check_path(&relative)?;
         let stat = entry.stat.ok_or_else(|| {
-            Error::unsupported("the node lists no attributes; use a client of its version")
+            Error::unsupported(
+                "the node's listing has no file attributes; use a client of the same version \
+                 as the node",
+            )
         })?;
         self.leave_for(&relative).await?;
         if self.open.is_empty() {
@@ -207,8 +211,9 @@ impl DiskWriter {
         }
     }
 
-    /// Waits for the files, makes links to them, and then sets what making something in a
-    /// directory would have changed again.
+    /// Waits for the downloads, creates the hard links, and then sets the attributes of
+    /// directories. The attributes come last because creating an entry changes its directory's
+    /// modification time.
     async fn settle(&mut self) -> Result<()> {
         self.tasks.join_all().await?;
         for (first, place) in std::mem::take(&mut self.links) {
@@ -237,7 +242,7 @@ impl DiskWriter {
     }
 }
 
-/// Where the top goes is the user's word, also by way of a link.
+/// Follows a symbolic link only at the top, because the user chose that path.
 fn links_at(relative: &str) -> Links {
     match relative.is_empty() {
         true => Links::Follow,
@@ -245,7 +250,7 @@ fn links_at(relative: &str) -> Links {
     }
 }
 
-/// A file to bring.
+/// The download of one file.
 struct Fetch {
     path: String,
     options: ReadOptions,
@@ -288,7 +293,8 @@ impl Fetch {
     }
 }
 
-/// Puts the content into a file beside the place it goes, so that the place never has half of it.
+/// Writes the content to a temporary file beside `place`, so that `place` never holds a partial
+/// file.
 async fn receive(
     place: &Path,
     mut body: ByteStream,
@@ -313,7 +319,7 @@ async fn receive(
     file.flush().await.map_err(failed)?;
     match (hasher.map(|hasher| hasher.finish().to_string()), etag) {
         (Some(received), Some(etag)) if received != etag => Err(Error::corrupt(
-            "what arrived is not what the node has; run the command again",
+            "the downloaded content does not match the file's etag; run the command again",
         )
         .with("path", place.display())),
         _ => Ok(part),

@@ -1,4 +1,4 @@
-//! From the node into an archive.
+//! Exports a file or a tree from the node into a tar archive.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -13,22 +13,22 @@ use crate::archive::{Entry, EntryKind, Total, Writer};
 use crate::etag::hasher_like;
 use crate::location::below;
 
-/// Entries whose content and metadata are asked for ahead.
+/// The number of entries whose content and metadata are prefetched.
 const AHEAD: usize = 32;
-/// Entries of a page.
+/// The number of entries that one request lists.
 const PAGE: u32 = 1000;
 
-/// What to export.
+/// The options of an export.
 pub(crate) struct Export {
-    /// Absolute.
+    /// The absolute path on the node.
     pub(crate) from: String,
     pub(crate) at: At,
-    /// Show progress.
+    /// Whether to show progress.
     pub(crate) watch: bool,
 }
 
-/// Writes a file or a tree, as it is at one point, into an archive; gives back `out` and what the
-/// archive holds.
+/// Writes a file or a tree to an archive, reading all of it at one revision. Returns `out` and the
+/// totals of the archive.
 pub(crate) async fn export<W: Write>(
     client: Client,
     options: Export,
@@ -63,7 +63,7 @@ struct Named {
     stat: Stat,
 }
 
-/// The top, and then all below it.
+/// Lists the top, followed by everything below it.
 async fn entries(
     client: &Client,
     from: String,
@@ -99,7 +99,10 @@ async fn entries(
 
 fn named(entry: DirEntry, from: &str) -> Result<Named> {
     let stat = entry.stat.ok_or_else(|| {
-        Error::unsupported("the node lists no attributes; use a client of its version")
+        Error::unsupported(
+            "the node's listing has no file attributes; use a client of the same version as \
+             the node",
+        )
     })?;
     Ok(Named {
         name: below(&entry.path, from)?.to_owned(),
@@ -109,7 +112,8 @@ fn named(entry: DirEntry, from: &str) -> Result<Named> {
 }
 
 impl Named {
-    /// Another name of a file that is in the archive already becomes a link to it.
+    /// Determines the entry's type. A file whose inode is already in the archive becomes a hard
+    /// link.
     fn with_kind(self, first_names: &mut HashMap<u64, String>) -> (Self, EntryKind) {
         let stat = &self.stat;
         let kind = match (stat.kind, first_names.get(&stat.ino)) {
@@ -137,7 +141,7 @@ impl Named {
     }
 }
 
-/// An archive's entry, with its content if that is small.
+/// An archive entry, with its content if the file is small.
 struct Gathered {
     entry: Entry,
     path: String,
@@ -148,7 +152,7 @@ async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> 
     let (Named { path, name, stat }, mut kind) = named?;
     let is_link = matches!(kind, EntryKind::Symlink { .. } | EntryKind::HardLink { .. });
     let (metadata, tags) = match is_link {
-        // A symbolic link has none, and a hard link's are its file's.
+        // A symbolic link has no metadata or tags, and a hard link shares those of its file.
         true => (Vec::new(), Vec::new()),
         false => futures::try_join!(
             client.metadata(&path, at.clone()),
@@ -165,7 +169,8 @@ async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> 
         }
         _ => None,
     };
-    // An archive has the hash before the content, and the node knows none of this.
+    // The hash precedes the content in an archive. The node has no hash for a file in an attached
+    // store, so compute it here.
     if let (EntryKind::File { etag, .. }, true) = (&mut kind, stat.external) {
         let mut hasher = hasher_like(etag)?;
         let mut body = match content.clone() {

@@ -1,4 +1,4 @@
-//! From an archive onto the node.
+//! Imports an archive that `nexus export` wrote into the node.
 
 use std::io::{BufReader, Read, Seek};
 use std::path::Path;
@@ -16,14 +16,14 @@ use super::tree_writer::shared;
 use crate::archive::{Entry, EntryKind, Reader, verify};
 use crate::io::io_error;
 
-/// Bytes of a large file that are read at once.
+/// The number of bytes of a large file that are read at a time.
 const PIECE: usize = 256 * 1024;
-/// Pieces and entries that the reading may be ahead.
+/// The number of chunks and entries that the reader may be ahead of the writer.
 const AHEAD: usize = 16;
 
-/// Writes what an archive holds at and below `to`, an absolute path; `name` is the archive's, for
-/// the lineage of what it becomes. The whole archive is checked
-/// before anything is written.
+/// Writes the contents of an archive at and below `to`, an absolute path. `name` is the archive's
+/// file name, which is recorded in the lineage of the files. The whole archive is verified before
+/// anything is written.
 pub(crate) async fn import(
     client: Client,
     archive: impl Read + Seek + Send + 'static,
@@ -50,7 +50,7 @@ pub(crate) async fn import(
     summary
 }
 
-/// Reads the archive to its end and goes back to its beginning.
+/// Verifies the archive, rewinds it, and returns it with the total size of its contents.
 fn checked<A: Read + Seek>(mut archive: A) -> Result<(A, u64)> {
     let total = verify(BufReader::with_capacity(PIECE, &mut archive))?;
     archive.rewind().map_err(|error| {
@@ -62,14 +62,14 @@ fn checked<A: Read + Seek>(mut archive: A) -> Result<(A, u64)> {
     Ok((archive, total.bytes))
 }
 
-/// What the reader passes on.
+/// A message from the reader thread to the writer.
 enum Piece {
     Entry(Box<Entry>),
-    /// Content of the file before it; all of it, if that is small.
+    /// A chunk of the content of the preceding entry.
     Content(Bytes),
 }
 
-/// Passes on what the archive holds, as long as somebody takes it.
+/// Sends the archive's entries and contents to the channel, until the receiver is dropped.
 fn read(archive: impl Read, send: &mpsc::Sender<Piece>) -> Result<()> {
     let mut reader = Reader::new(BufReader::with_capacity(PIECE, archive))?;
     while let Some(entry) = reader.next_entry()? {
@@ -95,14 +95,14 @@ async fn write(writer: &mut TreeWriter, pieces: &mut mpsc::Receiver<Piece>) -> R
     while let Some(piece) = next {
         next = match piece {
             Piece::Entry(entry) => write_entry(writer, *entry, pieces).await?,
-            // Of a file that is there already.
+            // Discard the content of a file that the node already has.
             Piece::Content(_) => pieces.recv().await,
         };
     }
     Ok(())
 }
 
-/// Writes one entry; gives what came after it.
+/// Writes one entry, and returns the next message.
 async fn write_entry(
     writer: &mut TreeWriter,
     entry: Entry,
@@ -141,7 +141,7 @@ async fn write_entry(
     Ok(pieces.recv().await)
 }
 
-/// A small content, and what came after it.
+/// Collects the content of a small file, and returns it with the next message.
 async fn collect(pieces: &mut mpsc::Receiver<Piece>) -> (Bytes, Option<Piece>) {
     let mut content = Vec::new();
     loop {
@@ -152,7 +152,7 @@ async fn collect(pieces: &mut mpsc::Receiver<Piece>) -> (Bytes, Option<Piece>) {
     }
 }
 
-/// Hands a large content on while it arrives; gives what came after it.
+/// Streams the content of a large file to the node as it is read, and returns the next message.
 async fn stream(
     writer: &mut TreeWriter,
     path: &str,
@@ -179,7 +179,7 @@ async fn stream(
         match pieces.recv().await {
             Some(Piece::Content(piece)) => {
                 if send.send(piece).await.is_err() {
-                    // Nobody listens: the write has failed, and says why.
+                    // The receiver is gone, so the write has failed. Return its error.
                     writer.check().await?;
                 }
             }

@@ -1,13 +1,13 @@
-//! How what comes from outside is named, for the lineage of what it becomes.
+//! Builds the URLs that the lineage of an uploaded or imported file records as its source.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 
-/// The longest name that a node takes.
+/// The maximum length of a source that a node accepts.
 const BYTES_MAX: usize = 4096;
-/// What a path in a URL cannot hold as it is.
+/// The characters that must be percent-encoded in the path of a URL.
 const ENCODED: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
@@ -20,14 +20,14 @@ const ENCODED: &AsciiSet = &CONTROLS
     .add(b'{')
     .add(b'}');
 
-/// A file of this computer as a URL; none if that is too long to be told.
+/// Returns the `file://` URL of a local file, or `None` if the URL would be too long.
 pub(super) fn of_file(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
     let url = format!("file://{}", encoded(path.as_os_str().as_bytes()));
     Some(url).filter(|url| url.len() <= BYTES_MAX)
 }
 
-/// A member of an archive; none if that is too long to be told.
+/// Returns the URL of an entry in an archive, or `None` if the URL would be too long.
 pub(super) fn of_member(archive: &str, path: &str) -> Option<String> {
     let url = format!("{archive}#{}", encoded(path.as_bytes()));
     Some(url).filter(|url| url.len() <= BYTES_MAX)

@@ -1,4 +1,4 @@
-//! A file on its way to the node: whether it must be sent, and sending it.
+//! Decides whether a file must be uploaded, and uploads it in a batch or as a stream.
 
 use std::path::{Path, PathBuf};
 
@@ -15,22 +15,22 @@ use super::disk::{cannot_read, has_etag};
 use super::progress::Progress;
 use super::tasks::blocking;
 
-/// Bytes of a large file that are read at once.
+/// The number of bytes of a large file that are read at a time.
 const PIECE: usize = 256 * 1024;
 
-/// What a copy keeps besides content.
+/// The attributes that a copy preserves.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Attributes {
     pub(crate) mode: u32,
     pub(crate) modified: Timestamp,
-    /// User and group, where they are kept.
+    /// The user and group ids, if the copy preserves them.
     pub(crate) owner: Option<(u32, u32)>,
     pub(crate) metadata: Vec<(String, Bytes)>,
     pub(crate) tags: Vec<String>,
 }
 
 impl Attributes {
-    /// What to set on the node so that the path has these, given what it has.
+    /// Returns the attributes to set on the node, or `None` if the existing file already has them.
     fn difference(&self, there: Option<&Stat>) -> Option<SetAttributes> {
         let same = there.is_some_and(|stat| {
             stat.mode == self.mode
@@ -51,7 +51,7 @@ impl Attributes {
         }
     }
 
-    /// Sets all of them, as is needed after the path was made by other means.
+    /// Sets all attributes, including the metadata, on a path that no write has set them on.
     pub(super) async fn apply(&self, client: &Client, path: &str) -> Result<()> {
         let (metadata, relaxed) = (self.metadata.clone(), Durability::Relaxed);
         if !metadata.is_empty() {
@@ -62,7 +62,7 @@ impl Attributes {
         self.apply_after_write(client, path, Some(self.all())).await
     }
 
-    /// Sets what a write does not.
+    /// Sets the tags and the attributes that a write request cannot carry.
     async fn apply_after_write(
         &self,
         client: &Client,
@@ -81,23 +81,23 @@ impl Attributes {
     }
 }
 
-/// Where a file's content is.
+/// The source of a file's content.
 pub(crate) enum Source {
     Memory(Bytes),
     Disk(PathBuf),
     Stream(ByteStream),
 }
 
-/// A file to be made on the node.
+/// A file to create on the node.
 pub(super) struct Planned {
-    /// Absolute.
+    /// The absolute path on the node.
     pub(super) path: String,
     pub(super) size: u64,
     pub(super) attributes: Attributes,
     pub(super) source: Source,
-    /// What names the source in the lineage of the file.
+    /// The source to record in the file's lineage.
     pub(super) origin: Option<String>,
-    /// The file that is there.
+    /// The existing file at the destination, if any.
     pub(super) there: Option<Stat>,
 }
 
@@ -105,7 +105,7 @@ impl Planned {
     fn options(&self) -> WriteOptions {
         WriteOptions {
             durability: Durability::Relaxed,
-            // Its directory may still be on its way in another batch.
+            // Another batch, which may not have been committed yet, may be creating the parent.
             parents: true,
             mode: Some(self.attributes.mode),
             metadata: self.attributes.metadata.clone(),
@@ -132,13 +132,13 @@ impl Planned {
     }
 }
 
-/// One step of a batch on its way to the node.
+/// One step of a batch.
 pub(super) enum Step {
     Mkdir(String),
     File(Box<Planned>),
 }
 
-/// Sends what must be sent of a batch, in one commit.
+/// Sends the new and changed entries of a batch in one commit, and then sets their attributes.
 pub(super) async fn send_batch(
     client: Client,
     steps: Vec<Step>,
@@ -182,7 +182,7 @@ struct Prepared {
     done: Summary,
 }
 
-/// Reads what is on the disk and compares it with what is on the node.
+/// Reads a step's content, and compares it with the existing file on the node.
 fn prepare(step: Step) -> Result<Prepared> {
     let file = match step {
         Step::Mkdir(path) => return Ok(prepare_directory(path)),
@@ -204,7 +204,7 @@ fn prepare(step: Step) -> Result<Prepared> {
     let content = match file.source {
         Source::Memory(bytes) => bytes,
         Source::Disk(path) => read_small(&path)?,
-        Source::Stream(_) => unreachable!("a stream is sent by itself"),
+        Source::Stream(_) => unreachable!("a stream is never part of a batch"),
     };
     let done = Summary {
         files: 1,
@@ -257,7 +257,7 @@ fn read_small(path: &Path) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// Sends a file by itself, as a stream.
+/// Uploads one file as a stream, unless the node already has its content.
 pub(super) async fn send_large(
     client: Client,
     file: Planned,

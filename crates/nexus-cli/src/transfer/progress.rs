@@ -1,4 +1,4 @@
-//! How far a transfer is, for people who watch.
+//! Progress bars and spinners for long-running commands.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::format;
 use crate::report::is_watched;
 
-/// A line on standard error that is redrawn, if that is a terminal.
+/// A progress line on standard error. It is hidden unless standard error is a terminal.
 #[derive(Clone)]
 pub(crate) struct Progress {
     bar: ProgressBar,
@@ -17,7 +17,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Without an end in sight.
+    /// Creates a spinner, for work of unknown size.
     pub(crate) fn spinner(wanted: bool) -> Self {
         Self::new(
             wanted,
@@ -26,7 +26,7 @@ impl Progress {
         )
     }
 
-    /// Towards so many bytes.
+    /// Creates a progress bar for a total of `bytes`.
     pub(crate) fn bar(wanted: bool, bytes: u64) -> Self {
         let template = "{bar:30} {percent:>3}% {decimal_bytes_per_sec:>12} {msg}, {eta} left";
         Self::new(wanted, ProgressBar::new(bytes), template)
@@ -38,7 +38,8 @@ impl Progress {
         } else {
             ProgressBar::hidden()
         };
-        let style = ProgressStyle::with_template(template).expect("the templates are ours");
+        let style =
+            ProgressStyle::with_template(template).expect("the templates are valid constants");
         bar.set_style(style);
         if !bar.is_hidden() {
             bar.enable_steady_tick(Duration::from_millis(200));
@@ -49,7 +50,7 @@ impl Progress {
         }
     }
 
-    /// Whether anybody sees it.
+    /// Returns whether the progress line is visible.
     pub(crate) fn is_shown(&self) -> bool {
         !self.bar.is_hidden()
     }
@@ -60,12 +61,12 @@ impl Progress {
         }
     }
 
-    /// Bytes that are done with.
+    /// Adds to the number of completed bytes.
     pub(crate) fn advance(&self, bytes: u64) {
         self.bar.inc(bytes);
     }
 
-    /// One more file that is done with.
+    /// Counts one more file.
     pub(crate) fn file(&self) {
         let files = self.files.fetch_add(1, Ordering::Relaxed) + 1;
         if self.is_shown() {
@@ -73,12 +74,12 @@ impl Progress {
         }
     }
 
-    /// Writes something else to standard error without tearing the line.
+    /// Hides the progress line while `write` prints to standard error.
     pub(crate) fn aside(&self, write: impl FnOnce()) {
         self.bar.suspend(write);
     }
 
-    /// Takes the line away.
+    /// Removes the progress line.
     pub(crate) fn end(&self) {
         self.bar.finish_and_clear();
     }

@@ -1,11 +1,11 @@
-//! Work in flight, so much at a time.
+//! Runs the tasks of a transfer with bounded concurrency.
 
 use nexus_client::Result;
 use tokio::task::{JoinError, JoinSet};
 
 use super::basics::Summary;
 
-/// Runs transfers concurrently and adds up what they did.
+/// Runs tasks concurrently and adds up their summaries.
 pub(super) struct Tasks {
     running: JoinSet<Result<Summary>>,
     most: usize,
@@ -21,7 +21,8 @@ impl Tasks {
         }
     }
 
-    /// Starts one more, once there is room for it. Fails with the error of one that failed.
+    /// Starts a task, first waiting for a free slot if necessary. Returns the error of a task that
+    /// fails during that wait.
     pub(super) async fn spawn(
         &mut self,
         work: impl Future<Output = Result<Summary>> + Send + 'static,
@@ -33,7 +34,7 @@ impl Tasks {
         Ok(())
     }
 
-    /// Waits until nothing is in flight.
+    /// Waits until all tasks have finished.
     pub(super) async fn join_all(&mut self) -> Result<()> {
         while !self.running.is_empty() {
             self.join_next().await?;
@@ -58,13 +59,13 @@ impl Tasks {
     }
 }
 
-/// Runs what blocks where it may.
+/// Runs a closure on the blocking thread pool.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|failure| repeat_panic(failure))
 }
 
-/// Goes on with a panic of something that ran aside.
+/// Resumes the panic of a spawned task in the current task.
 pub(super) fn repeat_panic(failure: JoinError) -> ! {
     std::panic::resume_unwind(failure.into_panic())
 }

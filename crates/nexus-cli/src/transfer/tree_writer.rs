@@ -1,4 +1,4 @@
-//! Writing a tree onto the node, from whatever walks one in order.
+//! Writes a tree to the node, given its entries in order. Uploads and imports both use it.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -16,37 +16,38 @@ use super::progress::Progress;
 use super::tasks::Tasks;
 use crate::location::{if_found, join};
 
-/// Files of one commit, and their bytes.
+/// A batch is sent when it reaches this number of steps, or the size below.
 const BATCH_STEPS: usize = 256;
 const BATCH_BYTES: u64 = 1 << 20;
-/// Batches and large files on their way at the same time.
+/// The number of batches and large files that are sent concurrently.
 const IN_FLIGHT: usize = 16;
-/// What waits for the files before it, until all of those are there.
+/// The maximum number of links and attribute updates that are deferred until earlier files have
+/// been written.
 const LATER_MAX: usize = 4096;
 
-/// Takes the entries of a tree, a directory before what is in it, and makes them on the node:
-/// many files in one commit, many commits at a time, and nothing that is there already.
-/// Everything is written `relaxed`, and made durable by [`finish`](Self::finish).
+/// Creates a tree on the node from its entries, each directory before its contents. It batches many
+/// files into one commit, sends several commits concurrently, and skips content that the node
+/// already has. All writes are `relaxed`, and [`finish`](Self::finish) makes them durable.
 pub(crate) struct TreeWriter {
     client: Client,
     top: String,
     progress: Progress,
-    /// The directories that lead to the next entry.
+    /// The ancestors of the next entry.
     open: Vec<OpenDirectory>,
     batch: Vec<Step>,
     batch_bytes: u64,
     tasks: Tasks,
     links: Vec<Link>,
     left: Vec<(String, Attributes)>,
-    /// The archive that is read, if it has a name.
+    /// The URL of the archive that is being imported, if it is a named file.
     archive: Option<String>,
 }
 
 struct OpenDirectory {
-    /// Below the top.
+    /// The path relative to the top.
     path: String,
     attributes: Attributes,
-    /// What was in it before; none for a new directory.
+    /// The directory's existing entries on the node, or `None` for a new directory.
     there: Option<HashMap<String, DirEntry>>,
 }
 
@@ -72,13 +73,13 @@ impl TreeWriter {
         }
     }
 
-    /// Names the archive that content comes from, for its lineage.
+    /// Sets the archive that the lineage of the files records as their source.
     pub(crate) fn reading(mut self, archive: Option<&Path>) -> Self {
         self.archive = archive.and_then(origin::of_file);
         self
     }
 
-    /// Makes a directory; paths are relative to the top, itself empty.
+    /// Creates a directory. Paths are relative to the top, and the top itself is the empty path.
     pub(crate) async fn directory(&mut self, path: &str, attributes: Attributes) -> Result<()> {
         self.leave_for(path).await?;
         let there = match path.is_empty() || self.room(path).await?.is_some_and(is_directory) {
@@ -96,7 +97,7 @@ impl TreeWriter {
         Ok(())
     }
 
-    /// Makes a file.
+    /// Creates a file.
     pub(crate) async fn file(
         &mut self,
         path: &str,
@@ -130,14 +131,14 @@ impl TreeWriter {
         self.push(Step::File(Box::new(planned)), size).await
     }
 
-    /// Whether the node has a file of this size and etag there already.
+    /// Returns whether the node already has a file with this size and etag at `path`.
     pub(crate) async fn has_file(&mut self, path: &str, size: u64, etag: &str) -> Result<bool> {
         self.leave_for(path).await?;
         let there = self.room(path).await?.and_then(|entry| entry.stat);
         Ok(there.is_some_and(|stat| stat.size == size && stat.etag.as_deref() == Some(etag)))
     }
 
-    /// Keeps a file as it is on the node, but for its attributes.
+    /// Leaves a file's content unchanged, and updates only its attributes.
     pub(crate) async fn keep(
         &mut self,
         path: &str,
@@ -154,7 +155,7 @@ impl TreeWriter {
         self.settle_if_much().await
     }
 
-    /// Makes a symbolic link.
+    /// Creates a symbolic link.
     pub(crate) async fn symlink(&mut self, path: &str, target: String) -> Result<()> {
         self.leave_for(path).await?;
         self.links.push(Link::Symbolic {
@@ -164,7 +165,7 @@ impl TreeWriter {
         self.settle_if_much().await
     }
 
-    /// Gives a file that was made before another name.
+    /// Creates a hard link to a file that was added earlier.
     pub(crate) async fn hard_link(&mut self, path: &str, existing: &str) -> Result<()> {
         self.leave_for(path).await?;
         let existing = join(&self.top, existing);
@@ -175,7 +176,7 @@ impl TreeWriter {
         self.settle_if_much().await
     }
 
-    /// Counts what has no place on the node.
+    /// Counts an entry that the node cannot store.
     pub(crate) fn leave_out(&mut self) {
         self.tasks.count(Summary {
             left_out: 1,
@@ -183,7 +184,7 @@ impl TreeWriter {
         });
     }
 
-    /// Waits until everything is there, and durable.
+    /// Waits until everything has been written and is durable.
     pub(crate) async fn finish(mut self) -> Result<Summary> {
         while let Some(OpenDirectory {
             path, attributes, ..
@@ -196,12 +197,12 @@ impl TreeWriter {
         Ok(self.tasks.summary())
     }
 
-    /// Fails with the error of something in flight that failed; waits for all of it.
+    /// Waits for the requests in flight, and returns the first error.
     pub(crate) async fn check(&mut self) -> Result<()> {
         self.tasks.join_all().await
     }
 
-    /// Leaves the directories that do not lead to `path`.
+    /// Closes the open directories that are not ancestors of `path`.
     async fn leave_for(&mut self, path: &str) -> Result<()> {
         while let Some(last) = self.open.pop() {
             if holds(&last.path, path) {
@@ -214,9 +215,9 @@ impl TreeWriter {
         self.settle_if_much().await
     }
 
-    /// What is at `path` on the node now. A symbolic link gives way at once, before anything is
-    /// written there or below: it would lead that out of the tree. Only the top may be one, since
-    /// that is the user's word.
+    /// Returns the existing entry at `path`, but removes it instead if it is a symbolic link,
+    /// because writes through the link could leave the tree. The top may be a link, because the
+    /// user chose that path.
     async fn room(&mut self, path: &str) -> Result<Option<DirEntry>> {
         let there = self.there(path).await?;
         let is_link = |entry: &DirEntry| entry.kind == FileKind::Symlink;
@@ -238,7 +239,7 @@ impl TreeWriter {
         Ok(None)
     }
 
-    /// What is at `path` on the node now.
+    /// Returns the existing entry at `path` on the node, if any.
     async fn there(&self, path: &str) -> Result<Option<DirEntry>> {
         if let Some(directory) = self.open.last() {
             return Ok(directory
@@ -257,7 +258,7 @@ impl TreeWriter {
         }))
     }
 
-    /// What is in a directory; none if there is no directory.
+    /// Lists a directory on the node. Returns `None` if it does not exist.
     async fn list(&self, path: &str) -> Result<Option<HashMap<String, DirEntry>>> {
         let options = ListOptions {
             details: true,
@@ -299,8 +300,8 @@ impl TreeWriter {
         }
     }
 
-    /// Waits for the files, then makes links, then sets what making something in a directory
-    /// would have changed again.
+    /// Waits for the files, creates the links, and then sets the deferred attributes. The
+    /// attributes come last because creating an entry changes its directory's modification time.
     async fn settle(&mut self) -> Result<()> {
         self.send().await?;
         self.tasks.join_all().await?;
@@ -321,7 +322,7 @@ impl TreeWriter {
 }
 
 impl Link {
-    /// Makes the link, in place of what may be there.
+    /// Creates the link, replacing an existing file or link.
     async fn make(&self, client: &Client, top: &str) -> Result<()> {
         if let Self::Hard { existing, .. } = self {
             check_way(client, top, existing).await?;
@@ -356,7 +357,7 @@ impl Link {
         }
     }
 
-    /// A file or another link gives way, a directory does not.
+    /// Replaces the existing file or link. Returns `error` if the path is a directory.
     async fn replace(&self, client: &Client, error: Error) -> Result<()> {
         if client.lstat(self.path(), At::latest()).await?.is_dir() {
             return Err(error);
@@ -372,7 +373,8 @@ impl Link {
     }
 }
 
-/// By way of a symbolic link a file of the tree could turn out to be any file of the node.
+/// Checks that every ancestor of a hard link's target below the top is a real directory. Through a
+/// symbolic link, the target could be any file on the node.
 async fn check_way(client: &Client, top: &str, existing: &str) -> Result<()> {
     let mut rest = existing;
     while let Some((directory, _)) = rest.rsplit_once('/')
@@ -380,7 +382,8 @@ async fn check_way(client: &Client, top: &str, existing: &str) -> Result<()> {
     {
         if !client.lstat(directory, At::latest()).await?.is_dir() {
             return Err(Error::invalid(
-                "a hard link leads through something that is no directory; export the tree again",
+                "the target of a hard link is below something that is not a directory; \
+                 export the tree again",
             )
             .with("path", existing));
         }
@@ -397,7 +400,7 @@ fn name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Metadata as the client takes it.
+/// Converts metadata to the types that the client takes.
 pub(super) fn shared(metadata: Vec<(String, Vec<u8>)>) -> Vec<(String, Bytes)> {
     metadata
         .into_iter()

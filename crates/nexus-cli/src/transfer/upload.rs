@@ -1,4 +1,4 @@
-//! From the disk to the node.
+//! Uploads a local file or folder to the node.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ use super::tasks::{blocking, repeat_panic};
 use super::tree_writer::TreeWriter;
 use crate::report::warn;
 
-/// Entries that the walk may be ahead.
+/// The number of entries that the walk may be ahead of the upload.
 const AHEAD: usize = 1024;
 
 /// Copies a file or a folder to `to`, an absolute path.
@@ -71,7 +71,7 @@ async fn add(writer: &mut TreeWriter, entry: DiskEntry, progress: &Progress) -> 
     }
 }
 
-/// The bytes to copy: counted only if somebody watches.
+/// Returns the total size of the files to copy, or 0 if no progress bar is shown.
 async fn total(top: PathBuf, watch: bool) -> Result<u64> {
     if !watch {
         return Ok(0);

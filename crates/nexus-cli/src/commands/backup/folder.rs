@@ -1,4 +1,4 @@
-//! Backups in a folder of this machine.
+//! Creates, checks and restores backups in a local folder, streaming the data from and to the node.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,8 @@ use nexus_client::{At, ByteStream, Client, Error, ExportOptions, Kind, Result, T
 use crate::transfer::Progress;
 use crate::{report, user_files};
 
-/// The path on this machine that an argument names. None for a bucket, which the node reaches.
+/// Returns the local path that an argument names, or `None` if the argument is missing or is the
+/// URL of a bucket.
 pub(crate) fn local_path(argument: Option<&str>) -> Result<Option<PathBuf>> {
     let Some(path) = argument.filter(|name| !is_url(name)) else {
         return Ok(None);
@@ -28,7 +29,7 @@ pub(super) async fn back_up(
 ) -> Result<BackupInfo> {
     let now = client.whoami().await?.now.ok_or_else(|| {
         Error::unsupported(
-            "this node is too old for backups; upgrade it, or use `nexus zone export`",
+            "this node is too old for backups; upgrade it, or use `nexus zones export`",
         )
     })?;
     let source = Node { client, bar };

@@ -1,4 +1,4 @@
-//! One call of a tool, on a server of MCP that is started for it.
+//! Starts an MCP server that a context manifest names, and calls one of its tools.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -23,11 +23,11 @@ pub(super) struct Tool {
 }
 
 impl Tool {
-    /// The text that it answers.
+    /// Calls the tool and returns the text of its result.
     pub(super) async fn call(&self) -> Result<String> {
         let called = tokio::time::timeout(WITHIN, self.exchange())
             .await
-            .unwrap_or_else(|_| Err("it did not answer within 60 seconds".to_owned()));
+            .unwrap_or_else(|_| Err("the server did not respond within 60 seconds".to_owned()));
         called.map_err(|why| {
             Error::unavailable("a tool that the manifest names has failed")
                 .with("tool", &self.tool)
@@ -71,7 +71,7 @@ impl Tool {
                     .await
                     .ok()
                     .flatten()
-                    .ok_or("it ended without an answer, or said more than 4 MiB")?;
+                    .ok_or("the server exited without responding, or wrote more than 4 MiB")?;
                 answer = serde_json::from_str(&line).unwrap_or_default();
             }
             if let Some(refusal) = answer.get("error") {

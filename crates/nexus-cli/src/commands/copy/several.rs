@@ -1,4 +1,4 @@
-//! Where each of several sources lands.
+//! Works out the destinations when `nexus cp` is given several sources.
 
 use std::collections::HashSet;
 
@@ -8,7 +8,7 @@ use super::refuse_at;
 use crate::commands::names::is_directory;
 use crate::location::{Location, join};
 
-/// Each under its own name in a directory that is there.
+/// Returns the destination of each source: its own name inside `directory`, which must exist.
 pub(super) async fn places(
     client: &Client,
     sources: &[&Location],
@@ -26,7 +26,8 @@ pub(super) async fn places(
     };
     if !is_there {
         return Err(Error::wrong_type(
-            "several are copied into a directory, and the last path is none; make it first",
+            "with several sources, the last path must be an existing directory; create it \
+             first",
         ));
     }
     let mut names = HashSet::new();
@@ -38,7 +39,10 @@ pub(super) async fn places(
         };
         let name = name.filter(|name| names.insert((*name).to_owned()));
         let name = name.ok_or_else(|| {
-            Error::invalid("each of several sources needs a name in UTF-8 that no other has; copy them one by one")
+            Error::invalid(
+                "with several sources, each must have a distinct UTF-8 name; copy them one at \
+                 a time",
+            )
         })?;
         Ok(match directory {
             Location::Remote { path, .. } => {

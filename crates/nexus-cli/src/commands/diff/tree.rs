@@ -1,4 +1,4 @@
-//! How trees differ.
+//! Prints the differences between two directory trees for `nexus diff`.
 
 use nexus_client::{
     At, Client, DiffMode, Error, FileDiff, FileKind, Kind, Result, Revision, TreeChange,
@@ -12,10 +12,10 @@ use crate::format::{count, printable};
 use crate::json;
 use crate::style::{Paint, Style};
 
-/// Changes asked for at once.
+/// The number of changes that one request fetches.
 const PAGE: u32 = 10_000;
 
-/// What was counted on the way.
+/// The totals for the last line of `--stat`.
 #[derive(Default)]
 struct Totals {
     files: u64,
@@ -23,7 +23,7 @@ struct Totals {
     removed: u64,
 }
 
-/// Shows how a tree differs; says whether it does.
+/// Prints the differences between two trees, and returns whether there are any.
 pub(super) async fn show(
     ask: &Diff,
     app: &mut App,
@@ -112,7 +112,7 @@ async fn show_change(
     }
 }
 
-/// How the content of a file differs, if it does.
+/// Returns the diff of a file's content, or `None` if the change is not to the content of a file.
 async fn content(
     ask: &Diff,
     client: &Client,
@@ -135,7 +135,7 @@ async fn content(
         new: side(&change.path, to),
     };
     match compare(client, &sides, ask.mode()).await {
-        // Too large to be compared line by line.
+        // The file is too large to compare line by line.
         Err(error) if error.kind() == Kind::LimitExceeded => {
             compare(client, &sides, DiffMode::Summary).await.map(Some)
         }
@@ -143,7 +143,7 @@ async fn content(
     }
 }
 
-/// For programs: what happened, and to what, with tabs between.
+/// Formats the `--name-status` line of a change: status letters and paths, separated by tabs.
 fn name_status(change: &TreeChange) -> String {
     let path = printable(&change.path);
     match &change.old_path {
@@ -163,7 +163,7 @@ fn letters(change: &TreeChange) -> &'static str {
     }
 }
 
-/// A change for people.
+/// Formats a change for a human reader.
 fn line(change: &TreeChange, style: Style) -> String {
     let paint = match change.kind {
         TreeChangeKind::Added => Paint::Added,

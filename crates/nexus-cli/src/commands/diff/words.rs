@@ -1,10 +1,10 @@
-//! Word by word, for people.
+//! Renders the word-level diff of `nexus diff --word`.
 
 use crate::format::printable;
 use crate::style::{Paint, Style};
 
-/// What the node tells run by run, as text with its changes marked: with colours, or as `[-old-]`
-/// and `{+new+}`.
+/// Renders the node's word diff, which has one span of words per line, as continuous text. Changes
+/// are marked with colours, or as `[-old-]` and `{+new+}`.
 pub(super) fn shown(runs: &str, style: Style) -> String {
     let mut text = String::new();
     for (number, run) in runs.split('\n').enumerate() {
@@ -30,7 +30,7 @@ pub(super) fn shown(runs: &str, style: Style) -> String {
 fn marked(mark: char, run: &str, style: Style) -> String {
     let run = printable(run);
     match mark {
-        // Only the end of a line came or went.
+        // Only a line ending was added or removed.
         '+' | '-' if run.is_empty() => run,
         '+' if style.color => style.paint(Paint::Added, &run),
         '-' if style.color => style.paint(Paint::Removed, &run),

@@ -1,4 +1,5 @@
-//! Finds personal memories and trajectories that other people can read, as earlier versions created them.
+//! Finds personal memories and trajectories that other people can read. Earlier versions of Nexus
+//! created them without restricting access.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ pub(super) async fn risks(zone: &Zone) -> Result<Vec<Risk>> {
     Ok(risks)
 }
 
-/// The directories that have personal ones below them.
+/// Returns the directories that can contain personal directories.
 async fn roots(client: &Client) -> Result<BTreeSet<String>> {
     let mut homes = vec![String::new()];
     let keys: Vec<_> = client.keys().try_collect().await?;
@@ -38,14 +39,14 @@ async fn roots(client: &Client) -> Result<BTreeSet<String>> {
     let mut roots: BTreeSet<_> = homes.iter().flat_map(below).collect();
     match client.call(ListMemoryDirectories::default()).await {
         Ok(registered) => roots.extend(registered.directories.into_iter().map(|one| one.path)),
-        // The node runs without memories.
+        // Memories are disabled on this node.
         Err(error) if error.kind() == Kind::Unsupported => {}
         Err(error) => return Err(error),
     }
     Ok(roots)
 }
 
-/// Empty if there is no such directory.
+/// Lists a directory. Returns an empty list if the directory does not exist.
 async fn entries(client: &Client, path: &str) -> Result<Vec<DirEntry>> {
     let options = ListOptions {
         details: true,
@@ -62,7 +63,8 @@ async fn sharing(client: &Client, path: String) -> Result<Sharing> {
     client.call(ask!(GetSharing { path })).await
 }
 
-/// Earlier versions named an agent after one delegation, as `NAME~KEY_ID`. The log knows for whom it acted.
+/// Resolves a principal to the owner of its files. Earlier versions named a delegated agent
+/// `NAME~KEY_ID`; for such a name, the log records on whose behalf the agent acted.
 async fn person_behind(client: &Client, principal: String) -> Result<Option<String>> {
     if !(principal.starts_with("agent:") && principal.contains('~')) {
         return Ok(Some(principal));
@@ -72,7 +74,8 @@ async fn person_behind(client: &Client, principal: String) -> Result<Option<Stri
     Ok(first.pop().and_then(|record| record.on_behalf_of))
 }
 
-/// A directory that is restricted itself has only the roles that its owner chose. Any other inherits its readers.
+/// Reports a personal directory that inherits other readers from its parents. A directory that is
+/// itself restricted is not reported, because its owner chose its roles.
 async fn open_directory(zone: &Zone, path: String, owner: String) -> Result<Option<Risk>> {
     let sharing = sharing(&zone.client, path).await?;
     let has_other_readers = sharing.restricted_at.is_none()
@@ -103,8 +106,9 @@ async fn open_directory(zone: &Zone, path: String, owner: String) -> Result<Opti
     Ok(Some(Check::Personal.risk(problem, fix)))
 }
 
-/// Earlier versions kept everybody's trajectories side by side. Each moves to its maker's personal directory, and the
-/// restriction hides where it was from the history.
+/// Reports trajectories that are directly in `/trajectories`, where earlier versions stored them
+/// for all users. The fix moves each file to its creator's personal directory, and restricts
+/// `/trajectories` so that others cannot read the old paths from the history.
 async fn shared_trajectories(zone: &Zone) -> Result<Option<Risk>> {
     const PATH: &str = "/trajectories";
     let mut files = entries(&zone.client, PATH).await?;
@@ -143,7 +147,8 @@ async fn shared_trajectories(zone: &Zone) -> Result<Option<Risk>> {
         );
     }
     let problem = format!(
-        "Everybody in the zone {} can read the trajectories that lie directly in {PATH}.",
+        "Everybody in the zone {} can read the trajectories that are stored directly in \
+         {PATH}.",
         zone.name
     );
     Ok(Some(Check::Personal.risk(problem, fix)))

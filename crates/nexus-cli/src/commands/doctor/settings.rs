@@ -1,4 +1,4 @@
-//! Finds risky settings of each node that the URL names.
+//! The `settings` check of `nexus doctor`: finds risky settings on each node that the URL lists.
 
 use std::time::Duration;
 
@@ -27,8 +27,12 @@ pub(super) async fn risks(app: &mut App) -> Result<Vec<Risk>> {
     }
     if let Some((one, other)) = answered_by_one_node(&nodes).await? {
         risks.push(Check::Settings.risk(
-            format!("One node answered for both {one} and {other}, so the settings of the other were not checked."),
-            "run `nexus-node config show` on both machines; followers answer for themselves only with `cluster.follower_reads = true`",
+            format!(
+                "The same node responded for both {one} and {other}, so the settings of the \
+                 other node were not checked."
+            ),
+            "run `nexus-node config show` on both machines; followers report their own \
+             settings only with `cluster.follower_reads = true`",
         ));
     }
     for (url, node) in &nodes {
@@ -40,18 +44,22 @@ pub(super) async fn risks(app: &mut App) -> Result<Vec<Risk>> {
 fn unchecked(url: &str, error: Error) -> Result<Risk> {
     match error.kind() {
         Kind::Unavailable => Ok(Check::Settings.risk(
-            format!("The node at {url} does not answer: {error}"),
+            format!("The node at {url} does not respond: {error}"),
             "start that node, or remove it from NEXUS_URL",
         )),
         Kind::NotFound => Ok(Check::Settings.risk(
-            format!("The settings of {url} were not checked: a stored /__sys__ hides them, or the node is of an earlier version."),
+            format!(
+                "The settings of {url} were not checked: a stored /__sys__ hides them, or the \
+                 node runs an earlier version."
+            ),
             "nexus mv /__sys__ /__sys__.old",
         )),
         _ => Err(error),
     }
 }
 
-/// Two URLs that still lead to the same process after followers have had time to open the zone.
+/// Returns two URLs that still reach the same process after followers have had time to open the
+/// zone.
 async fn answered_by_one_node<'u>(
     nodes: &[(&'u str, Client)],
 ) -> Result<Option<(&'u str, &'u str)>> {

@@ -1,21 +1,22 @@
-//! Matches as lines of text, the way ripgrep writes them.
+//! Formats the matches of `nexus grep` as lines of text, in the layout of ripgrep.
 
 use nexus_client::GrepMatch;
 
 use crate::format::printable;
 use crate::style::{Paint, Style};
 
-/// Puts matches and their context together: a line comes once, even if it is in the context
-/// of several matches.
+/// Merges matches with their context. Each line is printed once, even if it is in the context of
+/// several matches.
 pub(super) struct Lines {
     style: Style,
-    /// Under a heading for each file, for people; else each line with its path.
+    /// Whether lines are grouped under a heading for each file. Otherwise each line starts with its
+    /// path.
     headings: bool,
-    /// Whether to part what is not adjacent.
+    /// Whether context is shown, in which case `--` separates lines that are not adjacent.
     context: bool,
     path: String,
     last: u64,
-    /// Context after the last match: shown once it is known where the next match is.
+    /// The context after the last match, held back until the position of the next match is known.
     after: Vec<String>,
 }
 
@@ -32,7 +33,7 @@ impl Lines {
         }
     }
 
-    /// The lines to write now that this match has come.
+    /// Adds a match and returns the lines that can now be printed.
     pub(super) fn add(&mut self, found: GrepMatch) -> Vec<String> {
         let mut lines = Vec::new();
         if found.path != self.path {
@@ -66,7 +67,7 @@ impl Lines {
         lines
     }
 
-    /// The lines that were held back.
+    /// Returns the context lines that were held back.
     pub(super) fn finish(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         self.after_until(u64::MAX, &mut lines);
@@ -122,6 +123,7 @@ impl Lines {
         self.place(number, ':') + &text
     }
 
+    /// Formats a match in a binary file:
     /// `a.log: binary file matches (a zero byte is in line 42; -a shows all)`.
     fn binary_line(&self, found: &GrepMatch) -> String {
         let (content, line) = (printable(&found.content), found.line);

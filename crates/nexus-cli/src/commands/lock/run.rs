@@ -1,4 +1,4 @@
-//! `lock run`.
+//! `nexus locks run`: runs a command while holding a lock, and keeps the lease extended.
 
 use std::ffi::OsString;
 use std::process::ExitStatus;
@@ -16,26 +16,26 @@ use crate::io::io_error;
 use crate::points;
 use crate::report::warn;
 
-/// How often a lease is extended in its time to live.
+/// The number of times that a lease is extended within one time to live.
 const EXTENSIONS: u32 = 3;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus lock run /docs/plan.md -- ./rewrite.sh
-  nexus lock run name:deploy --wait 10m -- sh -c 'nexus cp -r ./site nx:/site'
-  nexus lock run name:a -- nexus lock run name:b -- ./needs-both.sh
+The command starts once the lock is granted. The lease is extended while the command runs, and is
+released when it exits. NEXUS_FENCE is set for the command, so any `nexus` commands that it starts
+change files only while the lease is held. If the lease is lost, a warning is printed and the
+command keeps running; if the command then succeeds, the exit status is 4 (conflict).
 
-The command is run once the lock is granted. Meanwhile the lease is extended, and when the command
-has ended it is released. NEXUS_FENCE tells `nexus` commands within to change files only while it
-is held. If it is lost, which a warning says, the command goes on; if it then ends well all the
-same, the exit status is that of a conflict.")]
+Examples:
+  nexus locks run /docs/plan.md -- ./rewrite.sh
+  nexus locks run name:deploy --wait 10m -- sh -c 'nexus cp -r ./site nx:/site'
+  nexus locks run name:a -- nexus locks run name:b -- ./needs-both.sh")]
 pub(super) struct Run {
-    /// What to lock
+    /// The resource to lock: a path, ino:NUMBER or name:NAME
     resource: String,
     #[command(flatten)]
     wanted: Wanted,
-    /// How long to wait while others hold it, up to 1h; first come, first served
+    /// How long to wait for the lock, up to 1h; waiters are served in order of arrival
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = points::length)]
     wait: Duration,
     /// The command and its arguments
@@ -61,11 +61,13 @@ impl Run {
         Ok(())
     }
 
-    /// Runs the command to its end, and keeps the lease meanwhile.
+    /// Runs the command until it exits, extending the lease in the meantime.
     async fn hold(&self, app: &App, client: &Client, lease: &Lease) -> Result<ExitStatus> {
-        let listen =
-            |kind| signal(kind).map_err(|error| io_error("signals cannot be received", &error));
-        // Whoever presses Ctrl-C interrupts the command too: it decides what comes of that.
+        let listen = |kind| {
+            signal(kind).map_err(|error| io_error("could not install a signal handler", &error))
+        };
+        // Ctrl-C also reaches the child, so ignore it here and let the child decide whether to
+        // exit.
         let _interrupts = listen(SignalKind::interrupt())?;
         let mut terminated = listen(SignalKind::terminate())?;
         let mut child = self.start(app, lease)?;
@@ -74,11 +76,12 @@ impl Run {
         loop {
             tokio::select! {
                 status = child.wait() => {
-                    return status.map_err(|error| io_error("the command cannot be waited for", &error));
+                    return status.map_err(|error| io_error("could not wait for the command to exit", &error));
                 }
                 error = &mut kept, if !lost => {
                     lost = true;
-                    warn(&format!("the lock was lost, and changes with its fence are refused: {error}"));
+                    warn(&format!("the lock was lost, so changes that carry its fence will be rejected: \
+                         {error}"));
                 }
                 _ = terminated.recv() => terminate(&child),
             }
@@ -86,7 +89,10 @@ impl Run {
     }
 
     fn start(&self, app: &App, lease: &Lease) -> Result<Child> {
-        let (program, arguments) = self.command.split_first().expect("the parser wants one");
+        let (program, arguments) = self
+            .command
+            .split_first()
+            .expect("the parser requires a command");
         let own = lease.fence();
         let fences = app.fences().iter().chain([&own]).map(ToString::to_string);
         let fences = fences.collect::<Vec<_>>().join("\n");
@@ -95,29 +101,30 @@ impl Run {
             .env("NEXUS_FENCE", fences)
             .spawn();
         started.map_err(|error| {
-            io_error("the command cannot be run", &error).with("command", program.display())
+            io_error("could not start the command", &error).with("command", program.display())
         })
     }
 }
 
-/// Extends a lease again and again; ends when it is lost, with the reason.
+/// Extends a lease repeatedly. Returns only when the lease is lost, with the reason.
 async fn keep(client: &Client, lease: &Lease, ttl: Duration) -> Error {
     loop {
         tokio::time::sleep(ttl / EXTENSIONS).await;
         let extended = client.extend_lock(&lease.resource, lease.token, ttl, Durability::Relaxed);
         match extended.await {
-            // The node may be back in time.
+            // An unavailable node may recover before the lease expires, so keep trying.
             Err(error) if error.kind() != Kind::Unavailable => return error,
             _ => {}
         }
     }
 }
 
-/// Why a command that ended well did not do so under the lock.
+/// Returns the error for a command that succeeded but whose lease could not be released.
 fn lost(lease: &Lease, error: Error) -> Error {
     match error.kind() {
         Kind::NotFound | Kind::Conflict => Error::conflict(
-            "the lock was lost while the command ran; look at what others have done meanwhile",
+            "the lock was lost while the command ran; check whether others made changes \
+             in the meantime",
         )
         .with("resource", &lease.resource)
         .with("token", lease.token),
@@ -125,14 +132,14 @@ fn lost(lease: &Lease, error: Error) -> Error {
     }
 }
 
-/// Passes on that it is time to end.
+/// Forwards SIGTERM to the child.
 fn terminate(child: &Child) {
     let pid = child
         .id()
         .and_then(|id| i32::try_from(id).ok())
         .and_then(Pid::from_raw);
     if let Some(pid) = pid {
-        // It may have ended by itself just now.
+        // The child may have exited already.
         let _ = kill_process(pid, Signal::TERM);
     }
 }

@@ -1,4 +1,4 @@
-//! A message on its way to the node, of which only what decides the way is read.
+//! An MCP message from the client. Only the fields that the relay needs are parsed.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,7 +13,8 @@ const METHOD: HeaderName = HeaderName::from_static("mcp-method");
 const NAME: HeaderName = HeaderName::from_static("mcp-name");
 
 pub(super) struct Message {
-    /// As it came: the node reads what a parser here may not take.
+    /// The original bytes. They are forwarded unchanged, because the node may accept input that the
+    /// parser here does not.
     pub(super) line: Bytes,
     head: Head,
     params: Params,
@@ -45,7 +46,7 @@ struct Meta {
 }
 
 impl Message {
-    /// None if it is no object of JSON.
+    /// Parses a line. Returns `None` if it is not a JSON object.
     pub(super) fn read(line: Bytes) -> Option<Self> {
         if !line.trim_ascii_start().starts_with(b"{") {
             return None;
@@ -68,28 +69,29 @@ impl Message {
         self.head.method.as_deref() == Some(method)
     }
 
-    /// Whether it begins a session.
+    /// Returns whether the message opens an MCP connection.
     pub(super) fn is_hello(&self) -> bool {
         self.is("initialize")
     }
 
-    /// Whether it is a request that may run beside others.
+    /// Returns whether the message is a request that may run concurrently with others.
     pub(super) fn is_call(&self) -> bool {
         self.head.id.is_some() && !self.is_hello()
     }
 
-    /// Whether it is answered until it is cancelled.
+    /// Returns whether the response is a stream that lasts until the request is cancelled.
     pub(super) fn is_endless(&self) -> bool {
         self.is("subscriptions/listen")
     }
 
-    /// The request that nobody waits for any longer.
+    /// Returns the id of the request that this message cancels, if any.
     pub(super) fn cancels(&self) -> Option<&Value> {
         let id = self.params.request_id.as_ref();
         id.filter(|_| self.is("notifications/cancelled"))
     }
 
-    /// The resource whose changes the session is to be told, or not any longer.
+    /// Returns the URI of the resource that this message subscribes to (`true`) or unsubscribes
+    /// from (`false`), if any.
     pub(super) fn subscribes(&self) -> Option<(&str, bool)> {
         let begins = self.is("resources/subscribe");
         let uri = self.params.uri.as_deref();
@@ -97,7 +99,8 @@ impl Message {
             .map(|uri| (uri, begins))
     }
 
-    /// The headers that repeat what a message says, for versions that carry their own in each message.
+    /// Returns the HTTP headers that mirror the message's version, method and name. They are sent
+    /// only for protocol versions in which every message states its version.
     pub(super) fn headers(&self) -> HeaderMap {
         let mut headers = HeaderMap::new();
         let Some(version) = self.params.meta.version.as_deref() else {

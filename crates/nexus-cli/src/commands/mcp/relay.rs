@@ -1,4 +1,5 @@
-//! Messages of the Model Context Protocol, to a node and back over HTTP.
+//! Relays MCP messages to a node over HTTP and prints the responses. If the node loses the MCP
+//! connection, the relay initialises a new one and restores its subscriptions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,29 +27,29 @@ use answer::Answer;
 
 const SESSION: HeaderName = HeaderName::from_static("mcp-session-id");
 const READY: &[u8] = br#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#;
-/// When a node that tells of changes is gone, the pause before the next try to reach it.
+/// The delay before reconnecting when the node's notification stream has ended.
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Relay {
     url: String,
-    /// Who calls.
+    /// The headers that identify the caller.
     headers: HeaderMap,
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     session: Mutex<Session>,
-    /// Held while a session is begun again, which one does for all.
+    /// Held while the connection is reinitialised, so that only one task does it.
     beginning: tokio::sync::Mutex<()>,
     out: Arc<Out>,
-    /// Ends what tells of changes.
+    /// Stops the task that forwards notifications when it is dropped.
     telling: Mutex<Option<DropGuard>>,
 }
 
-/// What the protocol keeps between messages; versions from 2026-07-28 on keep nothing.
+/// The state of an MCP connection. Protocol versions from 2026-07-28 on are stateless.
 #[derive(Clone, Default)]
 struct Session {
-    /// The message that began it.
+    /// The `initialize` message that opened the connection.
     hello: Option<Bytes>,
     headers: HeaderMap,
-    /// The resources whose changes it is told, each with the message that asked for it.
+    /// The subscribed resources by URI, each with the message that subscribed to it.
     subscribed: BTreeMap<String, Bytes>,
 }
 
@@ -61,7 +62,8 @@ impl Relay {
     ) -> Result<Self> {
         if !url.starts_with("http://") && !url.starts_with("https://") {
             return Err(
-                Error::unsupported("a node is reached by http:// or https://").with("url", url),
+                Error::unsupported("the node's URL must begin with http:// or https://")
+                    .with("url", url),
             );
         }
         let connector = HttpsConnectorBuilder::new().with_tls_config(trust.tls_config());
@@ -77,14 +79,14 @@ impl Relay {
         })
     }
 
-    /// Passes a message on, and prints what the node sends back for it, each message as it comes.
+    /// Sends a message to the node, and prints each message of the response as it arrives.
     pub(super) async fn send(self: &Arc<Self>, message: &Message) -> Result<()> {
         if let Some((_, true)) = message.subscribes() {
             self.tell().await?;
         }
         let mut answer = self.post(&message.line, message.headers()).await?;
         while let Some(mut told) = answer.next().await? {
-            // What could not be read whole was not answered by its id.
+            // The node's error has no id if it could not parse the request, so add the id.
             if let (Some(_), None, Some(id)) = (told.get("error"), told.get("id"), message.id()) {
                 told["id"] = id.clone();
             }
@@ -100,7 +102,7 @@ impl Relay {
             }
             self.out.print(&told).await?;
             if told.get("result").or(told.get("error")).is_some() {
-                // The request has its answer, also if the node dies before the stream ends.
+                // The request now has its response, so ignore errors in the rest of the stream.
                 while let Ok(Some(_)) = answer.next().await {}
                 break;
             }
@@ -108,18 +110,18 @@ impl Relay {
         Ok(())
     }
 
-    /// Ends the session, of which a node keeps only so many.
+    /// Closes the MCP connection, because a node keeps only a limited number of them.
     pub(super) async fn end(&self) -> Result<()> {
         drop(self.telling.lock().take());
         let session = self.session.lock().headers.clone();
         if session.contains_key(&SESSION) {
-            // A node that is gone has forgotten it.
+            // Ignore errors: a node that has stopped no longer has the connection.
             _ = self.ask(Method::DELETE, Bytes::new(), session).await;
         }
         Ok(())
     }
 
-    /// Prints what the node tells of by itself, from here on.
+    /// Starts a task that prints the node's notifications, unless that task is already running.
     async fn tell(self: &Arc<Self>) -> Result<()> {
         let has_session = self.session.lock().headers.contains_key(&SESSION);
         if !has_session || self.telling.lock().is_some() {
@@ -155,8 +157,8 @@ impl Relay {
         self.asked_again(Method::POST, message, headers).await
     }
 
-    /// What the node answers within the session. One that it has forgotten, as after a restart, is begun
-    /// again.
+    /// Sends a request on the MCP connection. If the node no longer knows the connection, for
+    /// example after a restart, initialises a new one and retries.
     async fn asked_again(&self, method: Method, body: &Bytes, own: HeaderMap) -> Result<Answer> {
         let session = self.session.lock().clone();
         let mut headers = session.headers.clone();
@@ -227,7 +229,7 @@ impl Relay {
             .header(ACCEPT, "application/json, text/event-stream")
             .body(Full::new(body));
         let mut request = request.map_err(|error| {
-            Error::invalid("this is no address of a node")
+            Error::invalid("the URL is invalid, so there is no address to connect to")
                 .with("url", &self.url)
                 .because(error)
         })?;
@@ -239,7 +241,7 @@ impl Relay {
             let problem = causes
                 .last()
                 .map_or_else(|| error.to_string(), ToString::to_string);
-            Error::unavailable("the node does not answer; is it running?")
+            Error::unavailable("the node does not respond; check that it is running")
                 .with("url", &self.url)
                 .with("problem", problem)
         })

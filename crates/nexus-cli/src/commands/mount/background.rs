@@ -1,4 +1,4 @@
-//! Going on in the background.
+//! `nexus mount --daemon`: starts the mount as a background process.
 
 use std::env;
 use std::ffi::OsStr;
@@ -17,20 +17,21 @@ use crate::exit::Exit;
 use crate::io::io_error;
 
 const STANDARD_ERROR: i32 = 2;
-/// In octal, among a descriptor's flags in `/proc/self/fdinfo`: it is closed when another program
-/// takes over, as every one is that this program opens.
+/// The close-on-exec flag, as it appears in `/proc/self/fdinfo`. Every descriptor that this program
+/// opens has the flag, so a descriptor without it was inherited.
 const CLOSES_ON_EXEC: u32 = 0o2_000_000;
 
-/// Starts the same command once more, without `--daemon`, and waits until it has mounted. It keeps
-/// nothing open that the caller may wait for to be closed: it logs to a file.
+/// Starts the same command without `--daemon`, and waits until it has mounted the zone. The child
+/// logs to a file and inherits no descriptor that the caller might wait to see closed.
 pub(super) async fn start(app: &mut App, directory: &Path) -> Result<()> {
-    // A key file may be one of the descriptors that are closed next: `--key-file <(pass nexus)`.
+    // Read the key first. Its file may be an inherited descriptor, as in
+    // `--key-file <(pass nexus)`.
     let key = app.api_key()?;
     close_what_was_given()
-        .map_err(|error| io_error("could not let go of the caller's open files", &error))?;
+        .map_err(|error| io_error("could not close inherited file descriptors", &error))?;
     let log = LogFile::open(directory)?;
     let program = env::current_exe()
-        .map_err(|error| io_error("this program could not find itself", &error))?;
+        .map_err(|error| io_error("could not find the path of the nexus executable", &error))?;
     let mut command = std::process::Command::new(program);
     let arguments = env::args_os().skip(1);
     command
@@ -39,38 +40,44 @@ pub(super) async fn start(app: &mut App, directory: &Path) -> Result<()> {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(log.writer()?)
-        // The terminal's Ctrl-C is not meant for it.
+        // A separate process group keeps the terminal's Ctrl-C from reaching the child.
         .process_group(0);
     let child = Command::from(command).spawn();
-    let mut child = child.map_err(|error| io_error("could not go to the background", &error))?;
+    let mut child =
+        child.map_err(|error| io_error("could not start the background process", &error))?;
     match first_line(&mut child).await? {
         Some(line) => {
             log.repeat_notes()?;
             app.out.line(&line)
         }
         None => {
-            // It has said why.
+            // The child failed and wrote the reason to its log.
             log.repeat()?;
             app.exit = Exit::Failure;
             let ended = child.wait().await;
             ended
                 .map(drop)
-                .map_err(|error| io_error("could not hear from the background", &error))
+                .map_err(|error| io_error("could not wait for the background process", &error))
         }
     }
 }
 
-/// What it says when it is mounted.
+/// Reads the line that the child prints once the zone is mounted.
 async fn first_line(child: &mut Child) -> Result<Option<String>> {
     let Some(output) = child.stdout.take() else {
         return Ok(None);
     };
     let line = BufReader::new(output).lines().next_line().await;
-    line.map_err(|error| io_error("could not hear from the background", &error))
+    line.map_err(|error| {
+        io_error(
+            "could not read the output of the background process",
+            &error,
+        )
+    })
 }
 
-/// Closes what this process was started with beside its three streams, as a pipe or a lock that
-/// somebody waits for.
+/// Closes all inherited descriptors except the three standard streams. Another process may be
+/// waiting for one of them, such as a pipe or a lock, to be closed.
 fn close_what_was_given() -> std::io::Result<()> {
     let mut given = Vec::new();
     for entry in fs::read_dir("/proc/self/fdinfo")? {

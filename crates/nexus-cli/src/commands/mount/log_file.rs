@@ -1,4 +1,4 @@
-//! Where a mount in the background says what happens to it.
+//! The log file of a mount that runs in the background.
 
 use std::env;
 use std::fs::{DirBuilder, File};
@@ -11,20 +11,20 @@ use nexus_client::Result;
 use crate::io::io_error;
 use crate::report::{aside, note};
 
-/// Most bytes of the directory's path in the name of the file; what is longer keeps its end.
+/// The maximum length of the mount point's path in the file name. A longer path loses its
+/// beginning.
 const PATH_BYTES_MAX: usize = 200;
 
-/// A log that others may have written to before.
+/// An open log file, which may already contain the output of earlier mounts.
 pub(super) struct LogFile {
     file: File,
-    /// Where what is written from now on begins.
+    /// The offset at which this mount's output begins.
     begin: u64,
 }
 
 impl LogFile {
-    /// The log of mounts on `directory`, in the folder for what programs keep of themselves (the XDG
-    /// Base Directory Specification calls it the state). Where that cannot be written to, a new
-    /// temporary file, which is named.
+    /// Opens the log for mounts on `directory`, in the XDG state folder. If that folder is not
+    /// writable, creates a temporary file instead and prints its path.
     pub(super) fn open(directory: &Path) -> Result<Self> {
         let path = state_folder().map(|folder| folder.join(name(directory)));
         let opened = path.as_deref().map(append_to);
@@ -38,24 +38,30 @@ impl LogFile {
         });
         opened.map_err(|error| {
             io_error(
-                "no log could be made for the mount; set XDG_STATE_HOME to a folder for it",
+                "could not create the mount's log file; set XDG_STATE_HOME to a writable \
+                 folder",
                 &error,
             )
         })
     }
 
-    /// For who is to write to it.
+    /// Returns a second handle to the file, for the background process.
     pub(super) fn writer(&self) -> Result<File> {
         let file = self.file.try_clone();
-        file.map_err(|error| io_error("the log of the mount could not be shared", &error))
+        file.map_err(|error| {
+            io_error(
+                "could not pass the log file to the background process",
+                &error,
+            )
+        })
     }
 
-    /// Says on standard error what was written so far.
+    /// Copies this mount's output so far to standard error.
     pub(super) fn repeat(self) -> Result<()> {
         self.repeat_lines(|_| true)
     }
 
-    /// Says on standard error what was written so far for who typed the command.
+    /// Copies this mount's notes and warnings so far to standard error.
     pub(super) fn repeat_notes(self) -> Result<()> {
         self.repeat_lines(|line| line.starts_with("note: ") || line.starts_with("warning: "))
     }
@@ -76,13 +82,13 @@ impl LogFile {
 
 fn state_folder() -> Option<PathBuf> {
     let named = env::var_os("XDG_STATE_HOME").map(PathBuf::from);
-    // By the specification, a relative path there counts as none.
+    // The XDG specification requires a relative path to be ignored.
     let state = named.filter(|folder| folder.is_absolute());
     let state = state.or_else(|| Some(env::home_dir()?.join(".local/state")))?;
     Some(state.join("nexus"))
 }
 
-/// `mount-home-ada-work.log`.
+/// Returns the log's file name, such as `mount-home-ada-work.log`.
 fn name(directory: &Path) -> String {
     let path = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
     let path = path.to_string_lossy().trim_matches('/').replace('/', "-");

@@ -1,4 +1,4 @@
-//! Telling a service manager how it goes, as `sd_notify(3)` does.
+//! Reports the state of a mount to a service manager, with the protocol of `sd_notify(3)`.
 
 use std::ffi::OsString;
 use std::os::linux::net::SocketAddrExt;
@@ -9,17 +9,17 @@ use nexus_client::Result;
 
 use crate::io::io_error;
 
-/// It is mounted.
+/// Reports that the zone is mounted.
 pub(super) fn ready() -> Result<()> {
     tell(b"READY=1")
 }
 
-/// It is being unmounted.
+/// Reports that the zone is being unmounted.
 pub(super) fn stopping() -> Result<()> {
     tell(b"STOPPING=1")
 }
 
-/// Nothing where no manager listens.
+/// Sends a state to the service manager. Does nothing if `NOTIFY_SOCKET` is not set.
 fn tell(state: &[u8]) -> Result<()> {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else {
         return Ok(());
@@ -29,7 +29,7 @@ fn tell(state: &[u8]) -> Result<()> {
         sender.send_to_addr(state, &address)
     });
     sent.map(drop)
-        .map_err(|error| io_error("the service manager could not be told", &error))
+        .map_err(|error| io_error("could not notify the service manager", &error))
 }
 
 fn address(socket: &OsString) -> std::io::Result<SocketAddr> {

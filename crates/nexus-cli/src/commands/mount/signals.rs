@@ -1,23 +1,24 @@
-//! Being told to stop.
+//! Handles the signals that stop a long-running command.
 
 use nexus_client::Result;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::io::io_error;
 
-/// SIGINT (Ctrl-C), SIGTERM, and SIGHUP (its terminal is gone).
+/// Listeners for SIGINT (Ctrl-C), SIGTERM and SIGHUP (the terminal was closed).
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// None under `nohup`, which is there to outlive the terminal.
+    /// `None` under `nohup`, so that the process outlives its terminal.
     hangup: Option<Signal>,
 }
 
 impl Signals {
-    /// From now on they no longer end the process by themselves.
+    /// Installs the handlers. From then on, these signals no longer terminate the process.
     pub(crate) fn new() -> Result<Self> {
-        let listen =
-            |kind| signal(kind).map_err(|error| io_error("signals cannot be received", &error));
+        let listen = |kind| {
+            signal(kind).map_err(|error| io_error("could not install a signal handler", &error))
+        };
         let hangup = (!hangups_are_ignored()).then(|| listen(SignalKind::hangup()));
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
@@ -26,7 +27,7 @@ impl Signals {
         })
     }
 
-    /// Waits for any, and tells which it was.
+    /// Waits for one of the signals, and returns its kind.
     pub(crate) async fn received(&mut self) -> SignalKind {
         tokio::select! {
             _ = self.interrupt.recv() => SignalKind::interrupt(),
@@ -43,7 +44,7 @@ async fn received(signal: &mut Option<Signal>) {
     }
 }
 
-/// By the kernel's list of what this process was started to ignore.
+/// Returns whether SIGHUP is ignored, according to `/proc/self/status`.
 fn hangups_are_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

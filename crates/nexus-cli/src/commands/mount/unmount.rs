@@ -1,4 +1,4 @@
-//! `umount`.
+//! `nexus umount`: unmounts a zone.
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,20 +15,20 @@ use serde_json::json;
 use crate::app::App;
 use crate::io::io_error;
 
-/// As the kernel lists what is mounted.
+/// The source name of Nexus mounts in `/proc/self/mounts`.
 const NAME: &[u8] = b"nexus";
-/// Symbolic links that are followed.
+/// The maximum number of symbolic links to follow.
 const LINKS_MAX: usize = 40;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
   nexus umount work
-  nexus umount --lazy work     Also while programs use it; they go on until they are done")]
+  nexus umount --lazy work     Unmount while in use; programs keep their open files")]
 pub struct Umount {
-    /// Where the zone is mounted
+    /// The mount point
     directory: PathBuf,
-    /// Take it out of sight at once, and end it when nobody uses it any more
+    /// Detach the mount now, and finish unmounting when it is no longer in use
     #[arg(short, long)]
     lazy: bool,
 }
@@ -46,7 +46,7 @@ impl Umount {
     }
 }
 
-/// The directory by its full name, if a zone is mounted there.
+/// Resolves `directory` to an absolute path, and fails if no zone is mounted there.
 fn mounted_at(directory: &Path) -> Result<PathBuf> {
     let mounts = fs::read("/proc/self/mounts")
         .map_err(|error| io_error("the list of mounts could not be read", &error))?;
@@ -61,13 +61,14 @@ fn mounted_at(directory: &Path) -> Result<PathBuf> {
         };
         full = full_name(&full.with_file_name(target))?;
     }
-    Err(
-        Error::not_found("no zone is mounted there; `findmnt -t fuse.nexus` lists those that are")
-            .with("directory", full.display()),
+    Err(Error::not_found(
+        "no zone is mounted there; `findmnt -t fuse.nexus` lists the mounted zones",
     )
+    .with("directory", full.display()))
 }
 
-/// Not by asking the directory itself, which may not answer; so it may be a link.
+/// Makes a path absolute and resolves its parent. The last component is not accessed, because the
+/// mount may not respond, so the result may still be a symbolic link.
 fn full_name(directory: &Path) -> Result<PathBuf> {
     let full = std::path::absolute(directory)
         .map_err(|error| io_error("there is no such directory", &error))?;
@@ -78,7 +79,7 @@ fn full_name(directory: &Path) -> Result<PathBuf> {
     })
 }
 
-/// Where zones are mounted, by the kernel's list.
+/// Returns the mount points of zones in the text of `/proc/self/mounts`.
 fn zones(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
     mounts.split(|byte| *byte == b'\n').filter_map(|line| {
         let mut fields = line.split(|byte| *byte == b' ');
@@ -87,7 +88,7 @@ fn zones(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// The kernel writes blanks, and the backslash, as octal numbers.
+/// Decodes the octal escapes that the kernel writes for whitespace and backslashes.
 fn unescaped(mut text: &[u8]) -> OsString {
     let mut plain = Vec::with_capacity(text.len());
     while let Some((first, rest)) = text.split_first() {
@@ -111,9 +112,10 @@ fn unmount(directory: &Path, lazy: bool) -> Result<()> {
     rustix::mount::unmount(directory, flags).map_err(|errno| {
         let error = match errno {
             Errno::BUSY => Error::conflict(
-                "programs still use it (`fuser -vm` lists them); end them, or unmount with --lazy",
+                "programs are still using the mount (`fuser -vm` lists them); stop them, \
+                 or unmount with --lazy",
             ),
-            _ => io_error("it could not be unmounted", &errno.into()),
+            _ => io_error("could not unmount the zone", &errno.into()),
         };
         error.with("directory", directory.display())
     })
@@ -124,7 +126,8 @@ fn unmount_as_user(directory: &Path, lazy: bool) -> Result<()> {
     command.arg(if lazy { "-uz" } else { "-u" }).arg(directory);
     let output = command.output().map_err(|error| {
         io_error(
-            "fusermount3, which unmounts for users, could not be started; install fuse3",
+            "could not start fusermount3, which is needed to unmount without root; \
+             install fuse3",
             &error,
         )
     })?;
@@ -133,7 +136,7 @@ fn unmount_as_user(directory: &Path, lazy: bool) -> Result<()> {
     }
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(
-        Error::conflict("it could not be unmounted; if programs still use it, try --lazy")
+        Error::conflict("could not unmount the zone; if programs are still using it, try --lazy")
             .with("reason", said),
     )
 }

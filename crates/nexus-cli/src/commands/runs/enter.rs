@@ -1,4 +1,4 @@
-//! Running a command in a run.
+//! Starts a command inside a new or an existing run, and prints the summary when it exits.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -73,7 +73,7 @@ pub(super) async fn go_on(
     tell(app, flags, &summary, None, show::Advice::Given)
 }
 
-/// A run whose first command could not be started is not left behind.
+/// Runs the first command of a new run. If the command cannot be started, the run is dropped.
 async fn first(
     app: &mut App,
     run: Run,
@@ -110,7 +110,7 @@ async fn session(
     Ok(ended)
 }
 
-/// The view is there already.
+/// Handles `nexus run exec` from inside the run, where the private view is already set up.
 pub(super) fn exec_inside(app: &mut App, flags: &Flags, command: &[OsString]) -> Result<()> {
     let words: Vec<_> = command.iter().map(|word| word.to_string_lossy()).collect();
     let label = words.join(" ");

@@ -1,7 +1,8 @@
-//! After each tool of an agent's program: a point, and what the tool changed, for the model to read.
+//! The agent hook, which an agent's program calls after each tool call. It creates a checkpoint and
+//! reports the changed files to the model.
 //!
-//! Claude Code, Codex CLI and Gemini CLI name their event in `hook_event_name`, and take the text in
-//! `hookSpecificOutput`; Copilot CLI does neither.
+//! Claude Code, Codex CLI and Gemini CLI send the event's name in `hook_event_name`, and read the
+//! reply from `hookSpecificOutput`. Copilot CLI uses neither field.
 
 use std::io::{Read, stdin};
 
@@ -13,10 +14,10 @@ use super::show;
 use crate::app::App;
 use crate::style::Style;
 
-/// An event has the tool's whole output.
+/// The maximum size of an event, which includes the tool's whole output.
 const EVENT_BYTES_MAX: u64 = 64 << 20;
 
-/// What the programs write for themselves, all the time.
+/// Paths in which the agents' programs constantly write their own state. They are not reported.
 const THEIR_OWN: [&str; 5] = [
     "~/.claude",
     "~/.codex",
@@ -25,9 +26,9 @@ const THEIR_OWN: [&str; 5] = [
     "~/.cache/",
 ];
 
-/// Outside of a run it says nothing, so that the hook can stay installed.
+/// Handles one event. Outside a run it prints nothing, so the hook can stay installed.
 pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
-    // The point is made whatever the event looks like.
+    // Create the checkpoint even if the event cannot be parsed.
     let event: Value =
         serde_json::from_reader(stdin().lock().take(EVENT_BYTES_MAX)).unwrap_or_default();
     let mut labels = ["/tool_input/command", "/tool_name", "/toolName"].into_iter();
@@ -47,7 +48,8 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
         return Ok(());
     }
     let text = format!(
-        "Files changed by this step:\n{}\nIf any of that was not meant, take the step back: nexus run back {} {}",
+        "Files changed by this step:\n{}\nIf any of these changes were unintended, revert \
+         the step with: nexus run back {} {}",
         show::lines(&summary, Style::default()).join("\n"),
         summary.run,
         summary.since

@@ -1,5 +1,6 @@
-//! A run in a fork of a directory of a node. The fork is mounted with the user's key, which the
-//! command does not get; what the command changes outside of it is staged as in any run.
+//! `nexus run --on`: a run that works in a fork of a directory on a node. The fork is mounted with
+//! the user's API key, which the command does not receive. Changes outside the fork are staged as
+//! in any other run.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,18 +24,21 @@ use crate::io::io_error;
 use crate::location::RemotePath;
 use crate::report;
 
-/// How long programs wait for a node that does not answer: less than the mount gives a request.
+/// How long programs wait for a node that does not respond. It is shorter than the mount's deadline
+/// for a request.
 const PATIENCE: Duration = Duration::from_secs(25);
 
 async fn client(app: &mut App, fork: &Fork) -> Result<Client> {
     if app.url() != fork.url {
-        let message = "the run is on another node; name that one by --url, with a key for it";
+        let message =
+            "the run uses another node; pass that node's URL with --url, and a key for it";
         return Err(Error::invalid(message).with("node", &fork.url));
     }
     app.client().await
 }
 
-/// Beside the directory, or inside it for a caller who may not write to its parent. The name makes it private.
+/// Creates the run's fork beside `origin`, or inside it if the caller may not write to its parent.
+/// The form of the fork's name makes it private.
 pub(super) async fn fork(app: &mut App, origin: &RemotePath, run: &str) -> Result<Fork> {
     let (client, origin) = (app.client().await?, origin.to_string());
     let [mut path, inside] = nexus_api::run_forks::paths(&origin, run);
@@ -74,7 +78,7 @@ pub(super) async fn session(
     };
     let volume = Arc::new(RemoteVolume::start(client, options).await?);
     let place = runs.mount_place(run.name());
-    // One that a killed run left cannot be looked at, and mounting clears it away.
+    // Ignore errors: a stale mount from a killed run cannot be accessed, and mounting removes it.
     let _ = std::fs::create_dir_all(&place);
     let mount =
         nexus_fuse_engine::Mount::start(volume, &place, nexus_fuse_engine::Options::default())
@@ -88,7 +92,7 @@ pub(super) async fn session(
     Ok(ended)
 }
 
-/// Puts what was changed in the fork since a revision before what was changed outside of it.
+/// Adds the fork's changes since the revision `since` to the front of the summary.
 pub(super) async fn add_changes(
     app: &mut App,
     summary: &mut Summary,
@@ -178,7 +182,8 @@ pub(super) async fn ask(
             }
         }
         _ => {
-            let message = "a run on a node has no points: every revision of its fork is one, for `nexus log` and `nexus restore`";
+            let message = "a run on a node has no checkpoints; use `nexus log` and `nexus restore` with \
+                 the revisions of its fork";
             return Err(Error::unsupported(message).with("fork", &fork.path));
         }
     }
@@ -197,7 +202,8 @@ pub(super) async fn merge(
 ) -> Result<()> {
     if paths.iter().any(|path| path.as_os_str() != ".") {
         return Err(Error::unsupported(
-            "a fork is merged whole: keep all of the run, or `.` for the fork alone",
+            "a fork cannot be merged in part; keep the whole run, or give `.` to keep \
+             only the fork",
         ));
     }
     let strategy = match on_conflict {
@@ -228,11 +234,12 @@ pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) 
         _ => {}
     }
     let place = runs.mount_place(name);
-    // There is a mount only if the run was killed.
+    // A mount is left only if the run was killed.
     let _ = rustix::mount::unmount(&place, rustix::mount::UnmountFlags::DETACH);
     match std::fs::remove_dir(&place) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            let message = "a killed run has left its mount; remove that by `nexus umount`";
+            let message = "a run that was killed left its mount behind; remove the mount with `nexus \
+                 umount`";
             Err(io_error(message, &error).with("directory", place.display()))
         }
         _ => Ok(()),
@@ -241,12 +248,13 @@ pub(super) async fn remove(app: &mut App, runs: &Runs, name: &str, fork: &Fork) 
 
 pub(super) fn point_to_log(name: &str) {
     report::note(&format!(
-        "what it did on the node: nexus log --session run:{name}"
+        "to see the run's changes on the node, use: nexus log --session run:{name}"
     ));
 }
 
 pub(super) fn point_to_undo() {
     report::note(
-        "a merge on the node is taken back by `nexus undo`, with the revision that `keep` printed",
+        "to revert the merge on the node, use `nexus undo` with the revision that `keep` \
+         printed",
     );
 }

@@ -1,4 +1,4 @@
-//! Runs and their changes as people read them.
+//! Formats the output of `nexus run`: summaries, diffs, lists and the results of keep and undo.
 
 use std::io::stderr;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::format::{count, printable, size};
 use crate::style::{Paint, Style, has_colors};
 use crate::{json, report, terminal};
 
-/// The column of paths is no wider than this.
+/// The maximum width of the column of paths.
 const PATH_WIDTH_MAX: usize = 40;
 const REFUSALS_SHOWN: usize = 5;
-/// Of a command, in a list.
+/// The number of characters of a command that the list of runs shows.
 const COMMAND_WIDTH: usize = 60;
 
-/// Whether a summary ends with what can be done next.
+/// Whether a summary ends with the commands that the user can run next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Advice {
     Given,
@@ -31,7 +31,8 @@ pub(super) enum Way {
     Undo,
 }
 
-/// For people on standard error, so that standard output is the command's alone.
+/// Prints the summary after a command has exited. The text goes to standard error, so that standard
+/// output contains only the command's own output.
 pub(super) fn ended(
     app: &mut App,
     summary: &Summary,
@@ -72,7 +73,8 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
 pub(super) fn warn_if_torn(may_be_torn: bool) {
     if may_be_torn {
         report::warn(
-            "the machine went down during this run: files that its command had not flushed may be cut short",
+            "the machine went down during this run, so files that the command had not \
+             flushed may be truncated",
         );
     }
 }
@@ -158,13 +160,14 @@ fn details(line: &Line) -> String {
     details.join(", ")
 }
 
-/// Into a file or a pipe it is exact, in the form of git, so that `git apply` takes it.
+/// Prints the diff of one file. A pipe or a file gets the exact bytes in git's format, which
+/// `git apply` accepts.
 fn diff(app: &mut App, file: &FileDiff) -> Result<()> {
     if app.out.is_json() {
         return app.out.line(&json::of(file).to_string());
     }
     let path = file.path.trim_start_matches('/');
-    // A tab ends a name that has spaces.
+    // In git's format, a name that contains spaces is followed by a tab.
     let end = if path.contains(' ') { "\t" } else { "" };
     let side = |letter, mode: Option<u32>| {
         mode.map_or_else(|| "/dev/null".to_owned(), |_| format!("{letter}/{path}"))
@@ -233,34 +236,45 @@ pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) ->
     if !outcome.applied {
         app.exit = Exit::Conflict;
     }
-    let text = |style: Style| {
-        let mut text: Vec<_> = outcome
-            .merged
-            .iter()
-            .map(|path| format!("merged    {path}"))
-            .collect();
-        text.extend(
-            outcome
-                .not_empty
+    let text =
+        |style: Style| {
+            let mut text: Vec<_> = outcome
+                .merged
                 .iter()
-                .map(|path| format!("stays     {path}/: it has files that the run did not see")),
-        );
-        for conflict in &outcome.conflicts {
-            text.push(format!(
-                "conflict  {}: {}",
-                style.paint(Paint::Strong, &conflict.path),
-                conflict.reason
-            ));
-        }
-        let files = count(outcome.files, "file");
-        text.push(match (way, outcome.applied) {
-            (Way::Keep, true) if outcome.files == 0 => format!("no file was left to keep of {name}"),
-            (Way::Keep, true) => format!("kept {files} of {name}   take it back: nexus run undo {name}   forget the run: nexus run drop {name}"),
-            (Way::Keep, false) => "nothing was kept: --skip-conflicts keeps the rest (a repository's .git is kept whole or not at all), --force takes the run's files".to_owned(),
-            (Way::Undo, true) => format!("took back {files}; the changes are in {name} again"),
-            (Way::Undo, false) => "nothing was taken back: --skip-conflicts undoes the rest".to_owned(),
-        });
-        text.join("\n")
-    };
+                .map(|path| format!("merged    {path}"))
+                .collect();
+            text.extend(outcome.not_empty.iter().map(|path| {
+                format!("stays     {path}/: it contains files that the run did not see")
+            }));
+            for conflict in &outcome.conflicts {
+                text.push(format!(
+                    "conflict  {}: {}",
+                    style.paint(Paint::Strong, &conflict.path),
+                    conflict.reason
+                ));
+            }
+            let files = count(outcome.files, "file");
+            text.push(match (way, outcome.applied) {
+                (Way::Keep, true) if outcome.files == 0 => {
+                    format!("{name} has no changes left to keep")
+                }
+                (Way::Keep, true) => format!(
+                    "kept {files} of {name}   undo it: nexus run undo {name}   drop the run: \
+                 nexus run drop {name}"
+                ),
+                (Way::Keep, false) => {
+                    "nothing was kept: --skip-conflicts keeps the other changes (a repository's \
+                 .git is kept whole or not at all), and --force uses the run's files"
+                        .to_owned()
+                }
+                (Way::Undo, true) => {
+                    format!("reverted {files}; the changes are staged in {name} again")
+                }
+                (Way::Undo, false) => {
+                    "nothing was reverted: --skip-conflicts reverts the other files".to_owned()
+                }
+            });
+            text.join("\n")
+        };
     app.out.show_value(outcome, text)
 }

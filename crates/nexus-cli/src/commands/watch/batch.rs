@@ -1,4 +1,4 @@
-//! Changes that wait for a command.
+//! Queues changes for `nexus watch --exec`, and splits them into batches.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -6,13 +6,14 @@ use nexus_client::{FeedPosition, Record};
 
 use crate::json;
 
-/// Most bytes of paths that a command gets as arguments: half of what Linux allows at least
-/// (`ARG_MAX` in execve(2) is a quarter of the stack's limit, and never below 128 KiB).
+/// The maximum total size of the paths that one command receives as arguments. It is half of the
+/// smallest limit on Linux: `ARG_MAX` in execve(2) is a quarter of the stack limit, and at least
+/// 128 KiB.
 const ARGUMENT_BYTES_MAX: usize = 64 << 10;
-/// When so many bytes wait, no more are asked for.
+/// When the queue holds this many bytes, no more changes are read from the feed.
 const GATHERED_BYTES_MAX: usize = 8 << 20;
 
-/// All that wait.
+/// The queue of changes that have not been passed to the command yet.
 #[derive(Default)]
 pub(super) struct Gathered {
     events: VecDeque<Event>,
@@ -20,20 +21,20 @@ pub(super) struct Gathered {
 }
 
 struct Event {
-    /// The new path and the old one.
+    /// The path of the change, and the old path if there is one.
     paths: Vec<String>,
     json: String,
     until: FeedPosition,
 }
 
-/// What one run is for.
+/// The changes that one execution of the command handles.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// Each path once, in the order of first changes.
+    /// The distinct paths, in the order in which they first changed.
     pub(super) paths: Vec<String>,
-    /// As `watch --json` prints them.
+    /// The changes, in the format of `watch --json`.
     pub(super) events: String,
-    /// Where all of them are behind one.
+    /// The feed position after the last change of the batch.
     pub(super) until: FeedPosition,
 }
 
@@ -72,7 +73,7 @@ impl Gathered {
         }
     }
 
-    /// As much as goes into one run; at least one change.
+    /// Removes and returns as many changes as fit in one batch, and always at least one.
     pub(super) fn take(&mut self) -> Batch {
         let mut batch = Batch {
             paths: Vec::new(),
@@ -89,7 +90,10 @@ impl Gathered {
             if bytes > ARGUMENT_BYTES_MAX && !batch.paths.is_empty() {
                 break;
             }
-            let event = self.events.pop_front().expect("it was just looked at");
+            let event = self
+                .events
+                .pop_front()
+                .expect("the queue has a front element");
             self.bytes -= event.json.len();
             batch.events += &event.json;
             batch.until = event.until;

@@ -1,4 +1,4 @@
-//! `watch --exec`: a command for each batch of changes.
+//! `nexus watch --exec`: runs a shell command for each batch of changes.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
@@ -23,33 +23,34 @@ use crate::io::io_error;
 use crate::report::warn;
 use crate::{format, points};
 
-/// After how many times the silence that is waited for a batch is handed over at the latest, so that
-/// constant change does not hold it back for ever.
+/// A batch is started after at most this many extra debounce intervals, so that continuous changes
+/// cannot delay it for ever.
 const SILENCES_MAX: u32 = 10;
 
 #[derive(Args, Debug)]
 pub(super) struct Exec {
-    /// Run this with sh for each batch of changes, one run at a time: the changed paths are "$@"
+    /// Run this command with sh for each batch of changes, one batch at a time; "$@" holds the
+    /// changed paths
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// How long it has to be quiet before --exec runs its command
+    /// How long there must be no changes before --exec runs its command
     #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = points::length)]
     debounce: Duration,
 }
 
-/// Where the changes come from, and until when.
+/// The source of the changes, and the conditions that end the watch.
 pub(super) struct Source<'a> {
     pub(super) client: &'a Client,
     pub(super) records: BoxStream<'static, Result<Record>>,
     pub(super) zone: &'a str,
-    /// What is moved past the changes that the command has handled.
+    /// The cursor to advance past the changes that the command has handled.
     pub(super) cursor: Option<&'a str>,
-    /// How many runs there are.
+    /// The maximum number of times to run the command.
     pub(super) most: Option<u64>,
     pub(super) until: Option<Instant>,
 }
 
-/// Why no run follows.
+/// The reason why the watch ends.
 enum Over {
     TimeIsUp,
     Signalled(SignalKind),
@@ -61,7 +62,7 @@ impl Exec {
         self.exec.as_deref()
     }
 
-    /// Runs the command for batch after batch. What comes while it runs is the next.
+    /// Runs the command once per batch. Changes that arrive while it runs form the next batch.
     pub(super) async fn run(&self, app: &mut App, command: &str, source: Source<'_>) -> Result<()> {
         let mut watch = Watching {
             source,
@@ -104,13 +105,14 @@ impl Over {
 struct Watching<'a> {
     source: Source<'a>,
     gathered: Gathered,
-    /// What ended it before all was handed over.
+    /// The reason to stop, if one arose while changes were still queued.
     over: Option<Over>,
     signals: Signals,
 }
 
 impl Watching<'_> {
-    /// Waits for changes, and then until no more come for a while. Or answers why there are none.
+    /// Waits for changes, and then until none has arrived for `silence`. Returns `None` when a
+    /// batch is ready, and otherwise the reason to stop.
     async fn gather(&mut self, silence: Duration) -> Option<Over> {
         let mut latest = None;
         loop {
@@ -120,7 +122,7 @@ impl Watching<'_> {
                 false => Some(quiet.min(*latest.get_or_insert(quiet + silence * SILENCES_MAX))),
             };
             match &self.over {
-                // What has come is handed over all the same.
+                // Changes that have already arrived are still passed to the command.
                 Some(Over::Feed(_) | Over::TimeIsUp) if ready.is_some() => return None,
                 Some(_) => return self.over.take(),
                 None if self.gathered.is_full() => return None,
@@ -143,7 +145,7 @@ impl Watching<'_> {
         }
     }
 
-    /// Runs the command to its end, passes signals on to it, and gathers meanwhile.
+    /// Runs the command until it exits. Meanwhile, forwards signals to it and queues new changes.
     async fn execute(&mut self, command: &str, batch: &Batch) -> Result<ExitStatus> {
         let mut child = start(command, batch)?;
         let group = child.id();
@@ -156,11 +158,11 @@ impl Watching<'_> {
             }
             tokio::select! {
                 status = child.wait() => {
-                    return status.map_err(|error| io_error("the command cannot be waited for", &error));
+                    return status.map_err(|error| io_error("could not wait for the command to exit", &error));
                 }
                 written = write(&mut input, more) => match written {
                     Ok(written) => told += written,
-                    // A command need not read what has changed.
+                    // The command is not required to read its standard input.
                     Err(_) => input = None,
                 },
                 record = self.source.records.next(),
@@ -173,13 +175,14 @@ impl Watching<'_> {
         }
     }
 
-    /// Notes that a batch is done with; answers whether to go on.
+    /// Advances the cursor, if there is one, past a batch that succeeded. Returns whether the watch
+    /// continues.
     async fn handled(&self, batch: &Batch, status: ExitStatus) -> Result<bool> {
         let Some(cursor) = self.source.cursor else {
             return Ok(true);
         };
         if !status.success() {
-            // Whoever starts it again gets the same changes again.
+            // The cursor stays where it is, so the next watch receives the same changes.
             return Ok(false);
         }
         let acknowledged = self
@@ -190,7 +193,7 @@ impl Watching<'_> {
     }
 }
 
-/// The command in a group of its own, so that a signal reaches all that it has started.
+/// Starts the command in its own process group, so that a signal also reaches its children.
 fn start(command: &str, batch: &Batch) -> Result<Child> {
     let started = Command::new("sh")
         .args(["-c", command, "nexus"])
@@ -199,10 +202,11 @@ fn start(command: &str, batch: &Batch) -> Result<Child> {
         .stdin(Stdio::piped())
         .process_group(0)
         .spawn();
-    started.map_err(|error| io_error("the command cannot be run", &error).with("command", command))
+    started
+        .map_err(|error| io_error("could not start the command", &error).with("command", command))
 }
 
-/// Waits for ever where there is nothing to write, or nowhere.
+/// Writes to the command's standard input. Never completes if the input has been closed.
 async fn write(
     input: &mut Option<tokio::process::ChildStdin>,
     bytes: &[u8],
@@ -213,7 +217,7 @@ async fn write(
     }
 }
 
-/// Waits for a time, or for ever.
+/// Sleeps until `time`. Never completes if `time` is `None`.
 pub(super) async fn at(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
@@ -226,12 +230,12 @@ fn pass_on(group: Option<u32>, kind: SignalKind) {
         .and_then(|id| i32::try_from(id).ok())
         .and_then(Pid::from_raw);
     if let (Some(group), Some(signal)) = (group, Signal::from_named_raw(kind.as_raw_value())) {
-        // It may have ended by itself just now.
+        // The process group may have exited already.
         let _ = kill_process_group(group, signal);
     }
 }
 
-/// Says how a run ended: to programs always, to people if not well.
+/// Reports the command's exit status: always with `--json`, and otherwise only if it failed.
 fn show(app: &mut App, batch: &Batch, status: ExitStatus) -> Result<()> {
     if app.out.is_json() {
         let run = || {

@@ -1,4 +1,4 @@
-//! A watch that outlasts a restart of its node, and a change of a cluster's leader.
+//! A watch that reconnects and resumes after a node restarts or a cluster elects a new leader.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::report::note;
 
-/// As long as a mount waits for its node.
+/// How long to keep trying to reconnect. It equals the default timeout of a mount.
 const PATIENCE: Duration = Duration::from_secs(30);
 const REST: Duration = Duration::from_millis(200);
 
 type Records = BoxStream<'static, Result<Record>>;
 
-/// Ends only with an error.
+/// Returns a stream of log records that ends only with an error.
 pub(super) async fn watch(client: &Client, mut query: WatchQuery) -> Result<Records> {
     if query.start == WatchStart::Now {
         query.start = client.revision().await?.into();
@@ -35,7 +35,10 @@ pub(super) async fn watch(client: &Client, mut query: WatchQuery) -> Result<Reco
 }
 
 async fn again(client: &Client, query: &WatchQuery) -> Result<Records> {
-    note("the node is away; the watch goes on where it was when it is back");
+    note(
+        "the node is unavailable; the watch will resume from the same position when the node \
+         is back",
+    );
     let end = Instant::now() + PATIENCE;
     loop {
         sleep(REST).await;

@@ -1,4 +1,4 @@
-//! Reading an archive to its end, and reporting what it has and lacks.
+//! Verifies a zone archive by reading all of it, and reports its contents and any missing blobs.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::exit::Exit;
 use crate::transfer::Progress;
 use crate::{format, report};
 
-/// An archive that was read to its end.
+/// The result of verifying an archive.
 pub(super) struct Checked {
     header: Header,
     archived: Archived,
@@ -51,7 +51,8 @@ impl Checked {
         self.missing_blobs == 0
     }
 
-    /// Lists on standard error what the archive lacks, and makes the command fail if it lacks anything.
+    /// If blobs are missing, lists the affected files on standard error and sets the exit status to
+    /// 8.
     pub(super) fn report_damage(&self, app: &mut App) {
         if self.is_complete() {
             return;

@@ -1,4 +1,4 @@
-//! `zone export`.
+//! `nexus zones export`: writes a zone to an archive, and resumes an interrupted export.
 
 use std::path::{Path, PathBuf};
 
@@ -17,28 +17,29 @@ use crate::transfer::Progress;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
+This command needs an admin key. The archive is named FILE.part until it is complete and verified,
+and only you can read it (mode 0600). After an interruption, --resume keeps the contents that were
+already written and continues at the same revision. If the interruption came before all metadata was
+written, the export starts again.
+
+Damaged contents are left out, and the affected files are listed by path and version. The archive is
+still written and can be imported, but the exit status is 8. If --force replaces an archive with
+such an incomplete archive, the old archive is kept as FILE.previous.
+
 Examples:
-  nexus zone export zone.nxz
-  nexus zone export zone.nxz --resume
-  nexus zone export zone.nxz --secrets     With the hashes of keys
-
-Needs an admin key. Until it is whole and was checked, the archive is FILE.part. After a break
---resume goes on with the contents it has, at the same revision; an archive whose rows were not
-complete is begun anew. Only you can read the file (mode 0600).
-
-Damaged contents are left out, and their files are listed by path and version. The archive is still
-written and can be imported, and the command ends with 8. An archive that --force would replace by
-such a one is kept as FILE.previous.")]
+  nexus zones export zone.nxz
+  nexus zones export zone.nxz --resume
+  nexus zones export zone.nxz --secrets     Include the hashes of the API keys")]
 pub(super) struct Export {
     /// The archive to write; - for standard output
     file: PathBuf,
-    /// Go on with an export that was interrupted; not one to standard output
+    /// Resume an interrupted export; not possible when writing to standard output
     #[arg(short, long)]
     resume: bool,
-    /// Replace the archive, or a part of one, if it exists
+    /// Replace an existing archive or partial archive
     #[arg(short, long)]
     force: bool,
-    /// With the settings of the zone: a node with the archive takes the same keys
+    /// Include the zone's settings and key hashes, so that the same keys work after an import
     #[arg(long)]
     secrets: bool,
 }
@@ -48,7 +49,7 @@ impl Export {
         if is_standard(&self.file) {
             return self.print(app).await;
         }
-        // The other commands on zones take a name here.
+        // The other `zones` commands take a zone's name in this position, so catch that mistake.
         if let Some(name) = self.file.to_str().filter(|name| !name.contains(['.', '/']))
             && app
                 .client()
@@ -58,7 +59,8 @@ impl Export {
                 .is_ok()
         {
             return Err(Error::invalid(format!(
-                "that is a zone, and this takes a file; write `nexus zone export {name}.nxz --zone {name}`"
+                "this command takes a file name, not a zone's name; use `nexus zones \
+                 export {name}.nxz --zone {name}`"
             )));
         }
         let path = Part::path_of(&self.file);
@@ -75,7 +77,7 @@ impl Export {
         checked.show(app, &self.file, resumed_after)
     }
 
-    /// Writes the archive to standard output as it comes.
+    /// Streams the archive to standard output, verifying it on the way.
     async fn print(&self, app: &mut App) -> Result<()> {
         if self.resume {
             return Err(Error::invalid(
@@ -118,14 +120,15 @@ impl Export {
         }
         if part.exists() && !self.resume {
             return Err(Error::already_exists(
-                "a part of an archive is there; add --resume to go on with it, or --force to begin anew",
+                "a partial archive exists; add --resume to continue it, or --force to \
+                 start again",
             )
             .with("file", part.display()));
         }
         Ok(())
     }
 
-    /// Writes what is missing; answers how much was there.
+    /// Writes the rest of the archive, and returns the number of bytes that were already there.
     async fn complete(
         &self,
         app: &mut App,
@@ -151,7 +154,7 @@ impl Export {
 
     fn publish(&self, part: &Path, checked: &Checked) -> Result<()> {
         let failed = |error| cannot("could not write the archive", &self.file, &error);
-        // The archive that is replaced may have the only good copy of what is damaged now.
+        // The existing archive may hold the only intact copy of the content that is now damaged.
         let previous = self.file.with_added_extension("previous");
         if !checked.is_complete() && self.file.exists() && !previous.exists() {
             std::fs::rename(&self.file, &previous).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! Making, changing and destroying zones.
+//! The `nexus zones` commands that create, list, change and destroy zones.
 
 use clap::{Args, Subcommand};
 use nexus_api::{
@@ -12,27 +12,27 @@ use crate::format;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Manage {
-    /// Make a zone, and print the key of its first administrator
+    /// Create a zone, and print the key of its first administrator
     #[command(alias = "add")]
     Create(Settings),
-    /// List the zones beside the root zone
+    /// List all zones except the root zone
     #[command(alias = "ls")]
     List,
     /// Show a zone's quota, and how much of it is used
     #[command(aliases = ["describe", "info"])]
     Show {
-        /// The zone; that of the key unless given
+        /// The zone's name [default: the zone of your key]
         name: Option<String>,
     },
-    /// Change its quota or description; 0 lifts a limit
+    /// Change the quota or the description of a zone; a limit of 0 means no limit
     #[command(alias = "update")]
     Set(Settings),
-    /// Destroy a zone with all its files and history, for good
+    /// Permanently destroy a zone with all its files and history
     #[command(aliases = ["rm", "delete"])]
     Destroy {
-        /// The zone
+        /// The zone's name
         name: String,
-        /// Its name once more
+        /// The zone's name again, as confirmation
         #[arg(long, value_name = "NAME")]
         confirm: Option<String>,
     },
@@ -40,18 +40,18 @@ pub(super) enum Manage {
 
 #[derive(Args, Debug)]
 pub(super) struct Settings {
-    /// The zone
+    /// The zone's name
     name: String,
-    /// What it is for
+    /// A description of the zone
     #[arg(long)]
     description: Option<String>,
-    /// Most files, directories and links
+    /// The maximum number of files, directories and links
     #[arg(long, value_name = "COUNT")]
     files: Option<u64>,
-    /// Most bytes in its files, like 10GiB; earlier versions don't count
+    /// The maximum total size of the files, such as 10GiB; earlier versions do not count
     #[arg(long, value_name = "SIZE", value_parser = size)]
     bytes: Option<u64>,
-    /// Most requests a second, of all its keys together
+    /// The maximum number of requests per second, for all keys of the zone together
     #[arg(long, value_name = "COUNT")]
     rate: Option<u32>,
 }
@@ -128,7 +128,8 @@ fn line(zone: &ZoneInfo) -> String {
     )
 }
 
-/// As coreutils reads them: `G` and `GiB` count by 1,024, `GB` by 1,000.
+/// Parses a size with the units of coreutils: `G` and `GiB` are powers of 1,024, and `GB` is a
+/// power of 1,000.
 fn size(text: &str) -> Result<u64, &'static str> {
     let text = text.to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));

@@ -1,4 +1,4 @@
-//! The part of an archive that an export has written so far.
+//! The `.part` file that a zone export writes to, and from which an interrupted export resumes.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -14,22 +14,22 @@ use super::{cannot, open};
 use crate::report;
 use crate::transfer::Progress;
 
-/// An archive has everybody's files, and may have secrets.
+/// An archive contains all users' files and may contain secrets, so only its owner may read it.
 const PRIVATE: u32 = 0o600;
 
-/// A file beside the archive, which gets its name when it is whole.
+/// A partial archive. It is renamed to the archive's name once it is complete.
 pub(super) struct Part {
     pub(super) path: PathBuf,
     file: File,
 }
 
-/// How much of an archive a part has.
+/// How much of the archive a partial file contains.
 pub(super) enum Found {
-    /// Nothing that can be gone on with: without all rows, another state has others.
+    /// Nothing that can be resumed. If rows are missing, a new export would have different rows.
     Nothing,
-    /// All rows, and blobs up to there.
+    /// All rows, and the blobs up to the given progress.
     Rows(Archived),
-    /// Everything.
+    /// The complete archive.
     Whole(Archived),
 }
 
@@ -45,7 +45,7 @@ impl Part {
         options.read(true).write(true).create(true).truncate(false);
         let file = options.mode(PRIVATE).open(&path).await;
         let file = file.map_err(|error| cannot("could not write the archive", &path, &error))?;
-        // A part that was there already has kept its mode.
+        // A file that already existed still has its old mode, so set the mode explicitly.
         if let Err(error) = file.set_permissions(Permissions::from_mode(PRIVATE)).await {
             report::warn(&format!(
                 "others may be able to read {}: {error}",
@@ -55,7 +55,7 @@ impl Part {
         Ok(Self { path, file })
     }
 
-    /// Reads what there is, as far as it is good.
+    /// Reads the partial file up to its first missing or damaged block.
     pub(super) async fn inspect(&self) -> Result<Found> {
         let Ok(mut reader) = Reader::begin(open(&self.path).await?).await else {
             return Ok(Found::Nothing);
@@ -65,14 +65,16 @@ impl Part {
             match reader.next().await {
                 Ok(Some(_)) if reader.missing().is_empty() => good = *reader.progress(),
                 Ok(None) => return Ok(Found::Whole(good)),
-                // Missing blobs are asked for again, so that the node lists their files.
+                // Resume before any missing blobs, so that the node retries them and lists their
+                // files.
                 _ if good.has_all_rows => return Ok(Found::Rows(good)),
                 _ => return Ok(Found::Nothing),
             }
         }
     }
 
-    /// The names of the blobs that its rows want and that it does not have, in their order.
+    /// Returns, in order, the names of the blobs that the rows refer to and the file does not
+    /// contain yet.
     pub(super) async fn wanted(&self, found: &Archived) -> Result<BoxStream<'static, BlobName>> {
         let reader = Reader::begin(open(&self.path).await?).await?;
         let there = usize::try_from(found.blobs).unwrap_or(usize::MAX);
@@ -80,7 +82,7 @@ impl Part {
         Ok(names.skip(there).boxed())
     }
 
-    /// Goes on after so many bytes with those of a stream.
+    /// Truncates the file to `after` bytes, and appends `body`.
     pub(super) async fn write(
         &mut self,
         after: u64,
@@ -99,7 +101,7 @@ impl Part {
             let piece = match piece {
                 Ok(piece) => piece,
                 Err(error) => {
-                    // What there is can be gone on with.
+                    // Flush what has arrived, so that the export can be resumed from it.
                     self.file.flush().await.map_err(failed)?;
                     return Err(error.with("part", path.display()));
                 }
@@ -113,7 +115,7 @@ impl Part {
     }
 }
 
-/// The names in the next block of rows; none after the last.
+/// Returns the blob names in the next block of rows, or `None` after the last block.
 async fn next_names(
     mut reader: Reader<BufReader<File>>,
 ) -> Option<(Vec<BlobName>, Reader<BufReader<File>>)> {
@@ -124,7 +126,8 @@ async fn next_names(
                 .filter_map(|row| blob_named_by(row).ok().flatten());
             Some((names.collect(), reader))
         }
-        // The node counts the names: fewer than were wanted make no archive.
+        // Stopping on an error is safe: the node counts the names, and does not complete the
+        // archive if any are missing.
         _ => None,
     }
 }

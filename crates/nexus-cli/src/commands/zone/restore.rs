@@ -1,4 +1,4 @@
-//! `zone restore`.
+//! `nexus zones restore`: restores one zone into a running node, from an archive or a backup.
 
 use clap::Args;
 use futures::TryStreamExt;
@@ -16,21 +16,22 @@ use crate::transfer::Progress;
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Examples:
-  nexus zone restore acme --from acme.nxz                   From an archive
-  nexus zone restore acme --from /mnt/backups --replace     From the newest backup in a folder
-  nexus zone restore acme --from s3://my-bucket/backups --backup 12
-  nexus zone restore acme --replace                         From the node's scheduled backups
+This command needs an admin key of the root zone. Other zones are not affected. A zone that is being
+replaced stays available until the restore is complete, and is unchanged if the restore fails.
 
-Needs an admin key of the root zone. The other zones are not touched. A zone that is replaced is served
-until the restored one is complete, and stays as it is if the restore fails.")]
+Examples:
+  nexus zones restore acme --from acme.nxz                  Restore from an archive
+  nexus zones restore acme --from /mnt/backups --replace    Use the newest backup in a folder
+  nexus zones restore acme --from s3://my-bucket/backups --backup 12
+  nexus zones restore acme --replace                        Use the node's scheduled backups")]
 pub(super) struct Restore {
-    /// The zone
+    /// The zone's name
     name: String,
-    /// An archive (- for standard input), or a folder or bucket with backups; by default, the bucket with the node's contents
+    /// An archive (- for standard input), or a folder or bucket with backups [default: the bucket
+    /// that stores the node's contents]
     #[arg(long = "from", value_name = "SOURCE")]
     source: Option<String>,
-    /// Which backup; by default, the newest
+    /// The number of the backup [default: the newest]
     #[arg(long, value_name = "NUMBER")]
     backup: Option<u64>,
     /// Replace the zone if it exists; its later changes are lost
@@ -58,7 +59,8 @@ impl Restore {
             });
         } else {
             report::warn(&format!(
-                "the archive has no keys or users; make a key with `nexus --zone {} keys create NAME --rights admin`",
+                "the archive has no keys or users; create a key with `nexus --zone {} \
+                 keys create NAME --rights admin`",
                 restored.zone
             ));
         }

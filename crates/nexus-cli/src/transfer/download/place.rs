@@ -1,4 +1,5 @@
-//! What is at a place on the disk, and making room there.
+//! Prepares the local destination of a download: checks what exists, replaces it, and sets
+//! attributes.
 
 use std::fs::{self, File, FileTimes, Permissions};
 use std::io::{self, ErrorKind};
@@ -11,7 +12,7 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::transfer::disk::{cannot_write, has_etag};
 
-/// Reading, writing and executing, by the owner, the group and others.
+/// The read, write and execute bits of the owner, the group and others.
 const PERMISSIONS: u32 = 0o777;
 
 /// Whether a symbolic link to a directory counts as the directory.
@@ -21,8 +22,8 @@ pub(super) enum Links {
     Refuse,
 }
 
-/// Makes a directory if there is none; answers whether it did. A link that does not count as a
-/// directory gives way, and so does a file in its place.
+/// Creates a directory if none exists, and returns whether it did. With [`Links::Refuse`], a
+/// symbolic link or a file at that path is removed first.
 pub(super) fn make_directory(place: &Path, links: Links) -> Result<bool> {
     let there = match links {
         Links::Follow => fs::metadata(place),
@@ -53,7 +54,7 @@ fn open(place: &Path, links: Links, kind: OFlags) -> io::Result<File> {
     Ok(rustix::fs::open(place, flags, Mode::empty())?.into())
 }
 
-/// Whether the file is there with the same content; then with the same attributes too.
+/// Returns whether the local file already has the same content. If so, also updates its attributes.
 pub(super) fn is_there(place: &Path, stat: &Stat) -> Result<bool> {
     let same_size =
         fs::symlink_metadata(place).is_ok_and(|there| there.is_file() && there.len() == stat.size);
@@ -69,7 +70,7 @@ pub(super) fn is_there(place: &Path, stat: &Stat) -> Result<bool> {
         .map_err(|error| cannot_write(place, &error))
 }
 
-/// Removes a file or link; a directory does not give way.
+/// Removes a file or a link if it exists. Fails for a directory.
 pub(super) fn give_way(place: &Path) -> Result<()> {
     match fs::remove_file(place) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -77,8 +78,9 @@ pub(super) fn give_way(place: &Path) -> Result<()> {
     }
 }
 
-/// Sets times and permissions. What would lend the rights of whoever copies to others, set-user-ID
-/// and set-group-ID, and the sticky bit with them, stays on the node.
+/// Sets the modification time and the permissions. The set-user-ID and set-group-ID bits are
+/// dropped, because they would give others the rights of the user who copies the file. The sticky
+/// bit is dropped too.
 pub(super) fn set_attributes(file: &File, stat: &Stat) -> io::Result<()> {
     let since = Duration::from_nanos(stat.modified.0.unsigned_abs());
     let modified = match stat.modified.0 {

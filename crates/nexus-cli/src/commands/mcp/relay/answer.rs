@@ -1,4 +1,4 @@
-//! What a node sends back.
+//! Reads the MCP messages in a node's HTTP response.
 
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
@@ -9,13 +9,14 @@ use hyper::body::Incoming;
 use nexus_client::{Error, Result};
 use serde_json::Value;
 
-/// One message as JSON, or several as a stream of events; each can be taken as soon as it is there.
+/// An HTTP response that holds one JSON message or a stream of server-sent events. Each message can
+/// be read as soon as it arrives.
 pub(super) struct Answer {
     parts: Parts,
     body: Incoming,
-    /// Of a stream of events, what is not taken yet.
+    /// For an event stream, the bytes that have been received but not yet parsed.
     events: BytesMut,
-    /// Of one message, whether it was taken.
+    /// For a single message, whether it has been returned.
     is_taken: bool,
 }
 
@@ -38,7 +39,7 @@ impl Answer {
         &self.parts.headers
     }
 
-    /// The next message, if there is one.
+    /// Returns the next message, or `None` at the end of the response.
     pub(super) async fn next(&mut self) -> Result<Option<Value>> {
         let kind = self.parts.headers.get(CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok());
@@ -77,7 +78,8 @@ impl Answer {
 }
 
 fn broken(error: &hyper::Error) -> Error {
-    Error::unavailable("the node's answer broke off; is it running?").with("problem", error)
+    Error::unavailable("the node's response was interrupted; check that the node is running")
+        .with("problem", error)
 }
 
 fn one_message(status: StatusCode, body: &Bytes) -> Result<Option<Value>> {
@@ -86,7 +88,8 @@ fn one_message(status: StatusCode, body: &Bytes) -> Result<Option<Value>> {
     }
     match serde_json::from_slice::<Value>(body) {
         Ok(message) if message.get("jsonrpc").is_some() => Ok(Some(message)),
-        // What refused it knows nothing of the protocol: who may not come in, for one.
+        // The request was rejected before it reached the MCP handler, for example by
+        // authentication.
         Ok(Value::Object(mut problem)) if problem.contains_key("error") => {
             let message = problem["error"]["message"].take();
             Err(Error::unavailable(
@@ -94,8 +97,7 @@ fn one_message(status: StatusCode, body: &Bytes) -> Result<Option<Value>> {
             ))
         }
         _ => Err(
-            Error::unavailable("the node's answer is no message of the protocol")
-                .with("status", status),
+            Error::unavailable("the node's response is not an MCP message").with("status", status),
         ),
     }
 }
