@@ -11,7 +11,7 @@ use crate::exit::Exit;
 use crate::io::io_error;
 use crate::output::Output;
 use crate::profile::Profile;
-use crate::report::{self, Voice};
+use crate::report::{self, Verbosity};
 use crate::{known_nodes, points};
 
 /// The context that every command runs in.
@@ -89,7 +89,7 @@ impl App {
             on_behalf_of: self.connection.on_behalf_of.clone(),
             fences: self.connection.fences.clone(),
         };
-        if report::voice() == Voice::Verbose {
+        if report::verbosity() == Verbosity::Verbose {
             report::note(&format!("node {url}, key from {}", self.key_source()));
         }
         let trust = self.trust().await?;
@@ -109,7 +109,7 @@ impl App {
     }
 
     /// Ignores the global `--as`, for a command that gives that option another meaning.
-    pub(crate) fn act_for_nobody(&mut self) {
+    pub(crate) fn clear_on_behalf_of(&mut self) {
         self.connection.on_behalf_of = None;
     }
 

@@ -5,8 +5,8 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, care, cluster, completions, context, copy, credentials, cursors, delegate,
-    diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, mcp, memories,
+    agents, archive, cluster, completions, context, copy, credentials, cursors, delegate, diff,
+    edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp, memories,
     metadata, mount, mount_store, names, passages, playbooks, profile, read, records, refusals,
     relations, retention, runs, search, sessions, sharing, skills, snapshot, sql, subscriptions,
     trajectories, undo, users, watch, workflow, workspace, write, zone,
@@ -238,17 +238,17 @@ commands! {
     /// Show which node and key are in use, and check the connection
     Status(profile::Status),
     /// Show the identity and the rights of your API key
-    Whoami(care::Whoami),
+    Whoami(maintenance::Whoami),
     /// Check that the node responds
-    Health(care::Health),
+    Health(maintenance::Health),
     /// Make all acknowledged changes durable
-    Sync(care::Sync),
+    Sync(maintenance::Sync),
     /// Delete stored content that is no longer referenced
-    Gc(care::Gc),
+    Gc(maintenance::Gc),
     /// Erase a file or directory and all its versions permanently
     Erase(crate::commands::erase::Erase),
     /// Check all stored data against its hashes
-    Verify(care::Verify),
+    Verify(maintenance::Verify),
     /// Report risks and problems, each with the command that fixes it
     Doctor(crate::commands::doctor::Doctor),
     /// Manage the node's long-running background jobs

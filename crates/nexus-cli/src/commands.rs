@@ -3,7 +3,6 @@
 pub(crate) mod agents;
 pub(crate) mod archive;
 pub(crate) mod backup;
-pub(crate) mod care;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod context;
@@ -25,6 +24,7 @@ pub(crate) mod links;
 pub(crate) mod list;
 pub(crate) mod lock;
 pub(crate) mod log;
+pub(crate) mod maintenance;
 pub(crate) mod mcp;
 pub(crate) mod memories;
 pub(crate) mod metadata;

@@ -10,7 +10,7 @@ use nexus_client::Fingerprint;
 use crate::args::Cli;
 use crate::connection::Extras;
 use crate::profile::Profile;
-use crate::report::{self, Voice};
+use crate::report::{self, Verbosity};
 use crate::{habits, help, synonyms, zones};
 
 const GLOBAL: &str = "Global options";
@@ -49,7 +49,7 @@ impl Cli {
         if let Some(zone) = zone {
             cli.connection.url = format!("{}/zone:{zone}", zones::of_node(&cli.connection.url));
         }
-        report::speak(voice(&matches));
+        report::set_verbosity(verbosity(&matches));
         (cli, extras)
     }
 }
@@ -109,10 +109,10 @@ fn is_given(matches: &ArgMatches, id: &str) -> bool {
         || inner.is_some_and(|(_, inner)| is_given(inner, id))
 }
 
-fn voice(matches: &ArgMatches) -> Voice {
+fn verbosity(matches: &ArgMatches) -> Verbosity {
     match (is_given(matches, QUIET), is_given(matches, VERBOSE)) {
-        (true, _) => Voice::Quiet,
-        (_, true) => Voice::Verbose,
-        _ => Voice::Usual,
+        (true, _) => Verbosity::Quiet,
+        (_, true) => Verbosity::Verbose,
+        _ => Verbosity::Normal,
     }
 }

@@ -73,7 +73,7 @@ fn known(node: &str) -> Result<Option<Trust>> {
     let Some(file) = user_files::path(FILE) else {
         return Ok(None);
     };
-    match text(&file)?.lines().find_map(|line| said_of(node, line)) {
+    match text(&file)?.lines().find_map(|line| entry_for(node, line)) {
         None => Ok(None),
         Some(SYSTEM) => Ok(Some(Trust::System)),
         Some(said) => {
@@ -86,7 +86,7 @@ fn known(node: &str) -> Result<Option<Trust>> {
 fn store(node: &str, trust: Trust) -> Result<()> {
     let changed = user_files::change(FILE, |file| {
         let (old, own) = (text(file)?, format!("{node} {}\n", shown(trust)));
-        let others = old.lines().filter(|line| said_of(node, line).is_none());
+        let others = old.lines().filter(|line| entry_for(node, line).is_none());
         Ok(others.chain([&*own]).collect::<Vec<_>>().join("\n"))
     });
     changed.map(drop)
@@ -96,7 +96,7 @@ fn text(file: &Path) -> Result<String> {
     Ok(user_files::read(file)?.unwrap_or_default().0)
 }
 
-fn said_of<'a>(node: &str, line: &'a str) -> Option<&'a str> {
+fn entry_for<'a>(node: &str, line: &'a str) -> Option<&'a str> {
     let mut words = line.split_whitespace();
     (words.next()? == node).then(|| words.next().unwrap_or_default())
 }

@@ -47,7 +47,7 @@ impl fmt::Display for RemotePath {
 }
 
 /// A path on the node, optionally with a point in history: `path@{point}`. If a file's name really
-/// ends in `@{...}`, [`settle`](Self::settle) makes the path refer to that file.
+/// ends in `@{...}`, [`resolve`](Self::resolve) makes the path refer to that file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PastPath {
     pub(crate) path: RemotePath,
@@ -61,7 +61,7 @@ impl PastPath {
     }
 
     /// Treats the `@{...}` suffix as part of the name if a file with that full name exists.
-    pub(crate) async fn settle(&mut self, client: &Client, at: At) -> Result<()> {
+    pub(crate) async fn resolve(&mut self, client: &Client, at: At) -> Result<()> {
         if self.point.is_none() {
             return Ok(());
         }
@@ -71,14 +71,14 @@ impl PastPath {
                 self.point = None;
                 Ok(())
             }
-            Err(error) if is_of_the_path(error.kind()) => Ok(()),
+            Err(error) if is_path_error(error.kind()) => Ok(()),
             Err(error) => Err(error),
         }
     }
 }
 
 /// Returns whether an error means that the path does not exist, is invalid or is inaccessible.
-fn is_of_the_path(kind: Kind) -> bool {
+fn is_path_error(kind: Kind) -> bool {
     matches!(
         kind,
         Kind::NotFound

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::io::io_error;
 use crate::style::Style;
-use crate::terminal::{self, Pieces};
+use crate::terminal::{self, ChunkEscaper};
 
 /// The destination and the format of results. Output to a terminal is escaped; output to a pipe or
 /// a file is not.
@@ -17,7 +17,7 @@ pub struct Output {
     json: bool,
     live: bool,
     style: Style,
-    pieces: Pieces,
+    pieces: ChunkEscaper,
 }
 
 impl Output {
@@ -36,7 +36,7 @@ impl Output {
                 local: live && !json,
                 deferred: true,
             },
-            pieces: Pieces::default(),
+            pieces: ChunkEscaper::default(),
         }
     }
 

@@ -8,14 +8,14 @@ use nexus_client::{At, Error, Result, Revision, Timestamp, VersionAt};
 
 use crate::format::rfc3339;
 use crate::report::note;
-use crate::times::{Nearest, Written, shown};
+use crate::times::{Nearest, ParsedTime, shown};
 
 /// Parses `--at`. `5 minutes ago` becomes an age, which the node subtracts from its own clock. A
 /// time without an offset is in the local time zone. Any other text is passed to the node
 /// unchanged. A time without fractional seconds means the end of that second, so a change is
 /// visible at the time that is printed for it.
 pub(crate) fn at(text: &str, now: Timestamp) -> Result<At> {
-    point(text, now, Written::end)
+    point(text, now, ParsedTime::end)
 }
 
 /// Parses `--since`. It is like [`at`], but a time without fractional seconds means the start of
@@ -25,7 +25,7 @@ pub(crate) fn since(text: &str, now: Timestamp) -> Result<At> {
     point(text, now, |time| Some(time.begin()?.plus_nanos(-1)))
 }
 
-fn point(text: &str, now: Timestamp, moment: fn(&Written) -> Option<Timestamp>) -> Result<At> {
+fn point(text: &str, now: Timestamp, moment: fn(&ParsedTime) -> Option<Timestamp>) -> Result<At> {
     if let Some(span) = text.strip_suffix(" ago") {
         // The node counts ages in whole seconds. Round down, so that the age is never too large.
         return Ok(At::from(&*format!("{}s", duration(span)?.as_secs())));
@@ -40,8 +40,8 @@ fn point(text: &str, now: Timestamp, moment: fn(&Written) -> Option<Timestamp>) 
 }
 
 /// Parses a date or a time. If it has no offset, prints a note with the time that was assumed.
-fn written(text: &str, now: Timestamp, of: Nearest) -> Option<Written> {
-    let time = Written::read(text, now, &TimeZone::system(), of)?;
+fn written(text: &str, now: Timestamp, of: Nearest) -> Option<ParsedTime> {
+    let time = ParsedTime::read(text, now, &TimeZone::system(), of)?;
     if !time.has_offset {
         let meant = shown(time.begin()?, time.time.time_zone().clone());
         note(&format!("{text} is interpreted as {meant}"));

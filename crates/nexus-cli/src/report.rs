@@ -14,21 +14,21 @@ use crate::{format, known_nodes};
 
 /// How much is printed in addition to results, warnings and errors.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Voice {
+pub(crate) enum Verbosity {
     Quiet,
-    Usual,
+    Normal,
     Verbose,
 }
 
 /// The verbosity is global, because the process has only one standard error.
-static VOICE: OnceLock<Voice> = OnceLock::new();
+static VERBOSITY: OnceLock<Verbosity> = OnceLock::new();
 
-pub(crate) fn speak(voice: Voice) {
-    VOICE.get_or_init(|| voice);
+pub(crate) fn set_verbosity(verbosity: Verbosity) {
+    VERBOSITY.get_or_init(|| verbosity);
 }
 
-pub(crate) fn voice() -> Voice {
-    VOICE.get().copied().unwrap_or(Voice::Usual)
+pub(crate) fn verbosity() -> Verbosity {
+    VERBOSITY.get().copied().unwrap_or(Verbosity::Normal)
 }
 
 /// Writes the error to standard error, and returns the exit status for it.
@@ -54,7 +54,7 @@ pub(crate) fn warn_all(warnings: &[String]) {
 
 /// Writes a note to standard error, unless `--quiet` is set.
 pub(crate) fn note(text: &str) {
-    if voice() != Voice::Quiet {
+    if verbosity() != Verbosity::Quiet {
         aside(&format!("note: {text}"));
     }
 }
@@ -67,7 +67,7 @@ pub(crate) fn aside(line: &str) {
 /// Returns whether progress should be shown: standard error is a terminal, and `--quiet` is not
 /// set.
 pub(crate) fn is_watched() -> bool {
-    voice() != Voice::Quiet && stderr().is_terminal()
+    verbosity() != Verbosity::Quiet && stderr().is_terminal()
 }
 
 fn text(error: &Error) -> String {
@@ -115,7 +115,7 @@ fn error_json(error: &Error) -> Value {
 pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
     app.out.show_value(changed, |_| match &changed.stat {
-        _ if voice() == Voice::Quiet => String::new(),
+        _ if verbosity() == Verbosity::Quiet => String::new(),
         Some(stat) if !stat.is_dir() => {
             let size = format::size(stat.size);
             format!(
@@ -130,8 +130,8 @@ pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> 
 /// Confirms a change that has no result to show. The text is printed only with `--verbose`.
 pub(crate) fn done(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
     warn_all(&changed.warnings);
-    app.out.show_value(changed, |_| match voice() {
-        Voice::Verbose => format::printable(&format!("{path}: revision {}", changed.revision)),
+    app.out.show_value(changed, |_| match verbosity() {
+        Verbosity::Verbose => format::printable(&format!("{path}: revision {}", changed.revision)),
         _ => String::new(),
     })
 }

@@ -25,7 +25,7 @@ impl AtArgument {
         let given = self.at.as_deref();
         let given = given.map(|at| points::at(at, app.now)).transpose()?;
         let at = given.clone().unwrap_or(At::latest());
-        path.settle(&app.client().await?, at.clone()).await?;
+        path.resolve(&app.client().await?, at.clone()).await?;
         match (&path.point, given) {
             (None, _) => Ok(at),
             (Some(own), None) => points::at(own, app.now),

@@ -67,11 +67,11 @@ pub(crate) fn exit_with_usage(error: &clap::Error, arguments: &[OsString]) -> ! 
 
 /// Escapes content that arrives in chunks. A chunk may end inside a UTF-8 sequence or a CRLF.
 #[derive(Default)]
-pub(crate) struct Pieces {
+pub(crate) struct ChunkEscaper {
     unfinished: Vec<u8>,
 }
 
-impl Pieces {
+impl ChunkEscaper {
     /// Adds a chunk, and returns the escaped text that is complete so far.
     pub(crate) fn push(&mut self, piece: &[u8]) -> String {
         let mut bytes = std::mem::take(&mut self.unfinished);

@@ -8,7 +8,7 @@ use nexus_client::Timestamp;
 
 /// A time that was parsed from the command line.
 #[derive(Clone, Debug)]
-pub(crate) struct Written {
+pub(crate) struct ParsedTime {
     pub(crate) time: ZonedDateTime,
     /// Whether the time has no fractional seconds, and therefore means that whole second. Times are
     /// printed to the second, and a printed time must find the changes that it was printed for.
@@ -24,7 +24,7 @@ pub(crate) enum Nearest {
     Future,
 }
 
-impl Written {
+impl ParsedTime {
     /// Parses `2026-12-22 20:15:03+01:00` and its shorter forms, such as `2026-12-22 20:15`,
     /// `2026-12-22`, `20:15` and `yesterday 20:15`. Returns `None` if the text is not a time.
     pub(crate) fn read(text: &str, now: Timestamp, zone: &TimeZone, of: Nearest) -> Option<Self> {

@@ -5,7 +5,7 @@
 //! already have the same content at the destination are not sent again, so repeating an interrupted
 //! transfer resumes it.
 
-mod basics;
+mod common;
 mod disk;
 mod download;
 mod export;
@@ -17,7 +17,7 @@ mod tasks;
 mod tree_writer;
 mod upload;
 
-pub(crate) use basics::Summary;
+pub(crate) use common::Summary;
 pub(crate) use download::{Download, download};
 pub(crate) use export::{Export, export};
 pub(crate) use import::import;

@@ -88,7 +88,7 @@ pub(super) fn size(header: &Header) -> Result<u64> {
 
 /// Builds an entry from its plain header and the PAX records that precede it.
 pub(super) fn entry(header: &Header, records: &[u8]) -> Result<Entry> {
-    let mut facts = Facts::default();
+    let mut facts = PaxFields::default();
     for (key, value) in pax::parse(records)? {
         facts.take(key, value)?;
     }
@@ -106,7 +106,7 @@ pub(super) fn entry(header: &Header, records: &[u8]) -> Result<Entry> {
 }
 
 #[derive(Default)]
-struct Facts {
+struct PaxFields {
     path: Option<String>,
     modified: Option<Timestamp>,
     target: Option<String>,
@@ -115,7 +115,7 @@ struct Facts {
     tags: Vec<String>,
 }
 
-impl Facts {
+impl PaxFields {
     fn take(&mut self, key: &str, value: &[u8]) -> Result<()> {
         match key {
             "path" => self.path = Some(pax::text(value)?),
@@ -132,9 +132,9 @@ impl Facts {
     }
 }
 
-fn kind(header: &Header, facts: &mut Facts, path: &str) -> Result<EntryKind> {
+fn kind(header: &Header, facts: &mut PaxFields, path: &str) -> Result<EntryKind> {
     let size = size(header)?;
-    let target = |facts: &mut Facts| facts.target.take().ok_or_else(|| missing("linkpath"));
+    let target = |facts: &mut PaxFields| facts.target.take().ok_or_else(|| missing("linkpath"));
     match header.entry_type() {
         EntryType::Regular => {
             let etag = facts.etag.take().ok_or_else(|| missing(RECORD_CONTENT))?;

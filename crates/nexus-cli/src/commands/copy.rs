@@ -12,7 +12,7 @@ use crate::app::App;
 use crate::commands::names::{destination, is_directory};
 use crate::io::{io_error, standard_input};
 use crate::location::{Location, PastPath, RemotePath, join};
-use crate::report::{Voice, is_watched, voice, wrote};
+use crate::report::{Verbosity, is_watched, verbosity, wrote};
 use crate::shared_args::AtArgument;
 use crate::transfer::{Download, Summary, download, upload};
 
@@ -282,8 +282,8 @@ pub(crate) fn finish(app: &mut App, summary: &Summary) -> Result<()> {
     }
     app.out.show(
         || summary.json(),
-        |_| match voice() {
-            Voice::Quiet => String::new(),
+        |_| match verbosity() {
+            Verbosity::Quiet => String::new(),
             _ => summary.text(),
         },
     )

@@ -98,10 +98,10 @@ impl Diff {
 
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        self.path.settle(&client, At::latest()).await?;
+        self.path.resolve(&client, At::latest()).await?;
         let mut other = self.other();
         if let Some(other) = &mut other {
-            other.settle(&client, At::latest()).await?;
+            other.resolve(&client, At::latest()).await?;
         }
         let (old_path, new_path, points) = self.operands(other)?;
         let mut points = points.into_iter();

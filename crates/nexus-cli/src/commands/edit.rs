@@ -74,7 +74,7 @@ impl Edit {
         app.out
             .show_value(&edited, |style| style.diff(&edited.diff))?;
         if !app.out.is_json() {
-            edited.matches.iter().for_each(tell);
+            edited.matches.iter().for_each(report_match);
         }
         match edited.problem {
             None => Ok(()),
@@ -98,7 +98,7 @@ impl Edit {
 
 /// Prints the differences that an inexact match tolerated. If there was no match, prints the
 /// closest passage when it spans several lines, so that the user can quote it exactly.
-fn tell(found: &EditMatch) {
+fn report_match(found: &EditMatch) {
     if found.applied && !found.differences.is_empty() {
         let (edit, line) = (found.edit_index, found.line_start);
         note(&format!(

@@ -127,7 +127,7 @@ impl Jobs {
             Some(Action::Cancel { id }) => (client.call(ask!(CancelJob { id })).await?, false),
         };
         if wait {
-            job = at_rest(&client, job).await?;
+            job = wait_until_stopped(&client, job).await?;
             if job.state != JobState::Succeeded {
                 app.exit = Exit::Failure;
             }
@@ -136,7 +136,7 @@ impl Jobs {
     }
 }
 
-async fn at_rest(client: &Client, mut job: Job) -> Result<Job> {
+async fn wait_until_stopped(client: &Client, mut job: Job) -> Result<Job> {
     while matches!(job.state, JobState::Running | JobState::Pausing) {
         let (id, wait_ms) = (job.id, Some(WAIT_MS));
         job = client.call(ask!(GetJob { id, wait_ms })).await?;

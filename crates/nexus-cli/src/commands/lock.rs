@@ -60,7 +60,7 @@ enum Action {
 
 /// The options of the lease to acquire.
 #[derive(Args, Debug)]
-struct Wanted {
+struct LeaseOptions {
     /// Acquire a shared lock, which other shared holders can hold at the same time
     #[arg(long, conflicts_with = "permits")]
     shared: bool,
@@ -74,7 +74,7 @@ struct Wanted {
     durability: DurabilityArgument,
 }
 
-impl Wanted {
+impl LeaseOptions {
     fn options(&self, wait: Duration) -> AcquireOptions {
         AcquireOptions {
             mode: match self.permits {
@@ -94,7 +94,7 @@ struct Acquire {
     /// The resource to lock: a path, ino:NUMBER or name:NAME
     resource: String,
     #[command(flatten)]
-    wanted: Wanted,
+    wanted: LeaseOptions,
     /// How long to wait for the lock, up to 1h; waiters are served in order of arrival
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = points::length)]
     wait: Duration,

@@ -71,7 +71,7 @@ pub struct Mount {
     durability: DurabilityArgument,
     /// The scope of the locks that programs take with flock and fcntl
     #[arg(long, value_name = "AMONG", default_value = "zone")]
-    locks: Among,
+    locks: LockScope,
     /// How many seconds programs wait for a node that does not respond
     #[arg(
         long,
@@ -98,14 +98,14 @@ pub struct Mount {
 
 /// The scope of `flock` and `fcntl` locks.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Among {
+enum LockScope {
     /// Locks apply across all mounts of the zone
     Zone,
     /// Locks apply only within this mount, which is faster
     Mount,
 }
 
-impl Among {
+impl LockScope {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Zone => "zone",
@@ -192,13 +192,13 @@ impl Mount {
         let mut options = Options::default();
         options.read_only = self.read_only || self.at.is_some();
         options.locks = match self.locks {
-            Among::Zone => Locks::Zone,
-            Among::Mount => Locks::Mount,
+            LockScope::Zone => Locks::Zone,
+            LockScope::Mount => Locks::Mount,
         };
         options.request_deadline = Duration::from_secs(self.timeout) + SLACK;
         let start = nexus_fuse_engine::Mount::start_with_system_files;
         let mut mount = start(volume, Some(Arc::new(zone)), &self.directory, options).await?;
-        say_mounted(app, mount.directory())?;
+        print_mounted(app, mount.directory())?;
         notify::ready()?;
         tokio::select! {
             _ = signals.received() => {}
@@ -216,7 +216,7 @@ impl Mount {
 }
 
 /// Prints that the zone is mounted and flushes the output, because a parent process may be waiting.
-fn say_mounted(app: &mut App, directory: &Path) -> Result<()> {
+fn print_mounted(app: &mut App, directory: &Path) -> Result<()> {
     let url = app.url().to_owned();
     app.out.show(
         || json!({"mounted": directory.display().to_string(), "url": url}),

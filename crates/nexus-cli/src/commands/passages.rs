@@ -82,7 +82,7 @@ impl Search {
                     wait_ms: wait.milliseconds()
                 }))
                 .await?;
-            return app.out.show_value(&status, |_| told(&status));
+            return app.out.show_value(&status, |_| status_text(&status));
         }
         let has_more = self.words.len() > 1;
         // A single argument after a quoted question is always a path.
@@ -196,7 +196,7 @@ fn shown(hit: &Hit, style: Style) -> String {
     })
 }
 
-fn told(status: &SearchStatus) -> String {
+fn status_text(status: &SearchStatus) -> String {
     let model = status
         .model
         .as_ref()

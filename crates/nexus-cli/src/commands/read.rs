@@ -19,7 +19,8 @@ use crate::style::Style;
 #[derive(Args, Debug)]
 #[command(after_help = "\
 On a terminal, control characters are escaped; a pipe or a file receives the exact bytes. With
---json, each chunk of a file is printed as a line {\"path\", \"data\"}, where the data is text or base64.
+--json, each chunk of a file is printed as a line {\"path\", \"data\"}, where the data is text or
+base64.
 
 Examples:
   nexus cat /a.txt /b.txt
@@ -52,7 +53,7 @@ impl Cat {
         // `--as text` is parsed as the global `--as`, but here it names a format, not a principal.
         let is_form = app.on_behalf_of() == Some("text");
         if is_form {
-            app.act_for_nobody();
+            app.clear_on_behalf_of();
         }
         let as_text = self.text || is_form;
         if as_text && (self.range.is_some() || self.version.is_some()) {

@@ -168,7 +168,7 @@ enum Action {
         #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
         command: Vec<OsString>,
     },
-    /// List the checkpoints of a run; there is one after each command that changed something
+    /// List a run's points, the checkpoints created after each command that changed something
     Points { name: Option<String> },
     /// Return a run to an earlier or later checkpoint; 0 is the start of the run
     Back { name: String, point: usize },
@@ -324,7 +324,12 @@ impl Action {
             } => {
                 let mut run = runs.take(&name)?;
                 run.fork().inspect(|_| on_node::point_to_undo());
-                show::outcome(app, &name, &run.undo(skip_conflicts)?, show::Way::Undo)
+                show::outcome(
+                    app,
+                    &name,
+                    &run.undo(skip_conflicts)?,
+                    show::Direction::Undo,
+                )
             }
             Self::Drop { names, force } => {
                 for name in names {
@@ -336,7 +341,7 @@ impl Action {
             }
             Self::Shell { name, flags } => {
                 let shell = std::env::var_os("SHELL").unwrap_or_else(|| "sh".into());
-                enter::go_on(app, runs.take(&name)?, &runs, &flags, vec![shell]).await
+                enter::resume(app, runs.take(&name)?, &runs, &flags, vec![shell]).await
             }
             Self::Exec {
                 name,
@@ -377,7 +382,12 @@ async fn keep(
         }
     }
     show::warn_if_torn(run.may_be_torn());
-    show::outcome(app, name, &run.keep(changed, on_conflict)?, show::Way::Keep)
+    show::outcome(
+        app,
+        name,
+        &run.keep(changed, on_conflict)?,
+        show::Direction::Keep,
+    )
 }
 
 async fn drop_run(app: &mut App, runs: &Runs, name: &str, force: bool) -> Result<()> {

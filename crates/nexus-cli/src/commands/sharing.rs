@@ -43,7 +43,7 @@ pub struct Share {
 
 impl Share {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
-        app.act_for_nobody();
+        app.clear_on_behalf_of();
         let role = self
             .role
             .as_deref()

@@ -15,9 +15,10 @@ use crate::{format, json, points, report};
 #[command(after_help = "\
 This command runs one SELECT statement, and is for administrators. The result includes every change
 that was acknowledged before the query started.
- Times
-are in UTC: a week ago is datetime('now', '-7 days') on SQLite, now() - interval '7 days' on PostgreSQL.
-With --json, a result that contains times also has `rows_rfc3339`: the rows with times as RFC 3339.
+
+Times are in UTC. A week ago is datetime('now', '-7 days') on SQLite, and now() - interval '7 days'
+on PostgreSQL. With --json, a result that contains times also has the field `rows_rfc3339`, which
+repeats the rows with the times as RFC 3339.
 
 Examples:
   nexus sql --schema

@@ -214,7 +214,10 @@ fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
     let conflicts = report.conflicts.iter();
     let mut lines: Vec<String> = conflicts.map(|it| conflict_line(it, style)).collect();
     for text in &report.merged {
-        let odds = text.odds.iter().map(|odds| odds_line(&text.path, *odds));
+        let odds = text
+            .odds
+            .iter()
+            .map(|odds| line_conflict(&text.path, *odds));
         lines.extend(odds.map(|line| style.paint(Paint::Strong, &line)));
     }
     if !report.kept.is_empty() {
@@ -228,7 +231,7 @@ fn conflict_lines(report: &UndoReport, style: Style) -> Vec<String> {
     lines
 }
 
-fn odds_line(path: &str, lines: UndoLines) -> String {
+fn line_conflict(path: &str, lines: UndoLines) -> String {
     let (path, first) = (printable(path), lines.first);
     match lines.count {
         0 => format!("! {path}: others have deleted the changed lines before line {first}"),

@@ -197,7 +197,7 @@ impl Workflow {
                 return app.out.show_each(&[cancelled], headline);
             }
             Action::Retry { run } => {
-                return to_its_end(app, &client, client.call(ask!(RetryRun { id: run })).await?)
+                return wait_for_end(app, &client, client.call(ask!(RetryRun { id: run })).await?)
                     .await;
             }
             Action::Delete { runs } => return delete(app, &client, runs).await,
@@ -244,7 +244,7 @@ impl Run {
             .await?;
         match self.detach || at.is_some() {
             true => app.out.show_each(&[run], headline),
-            false => to_its_end(app, client, run).await,
+            false => wait_for_end(app, client, run).await,
         }
     }
 }
@@ -258,7 +258,7 @@ async fn delete(app: &mut App, client: &Client, runs: Vec<u64>) -> Result<()> {
     Ok(())
 }
 
-async fn to_its_end(app: &mut App, client: &Client, mut run: WorkflowRun) -> Result<()> {
+async fn wait_for_end(app: &mut App, client: &Client, mut run: WorkflowRun) -> Result<()> {
     while run.ended.is_none() {
         run = client
             .call(ask!(GetRun {

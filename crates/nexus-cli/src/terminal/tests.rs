@@ -4,7 +4,7 @@ use super::*;
 fn content_is_escaped_the_same_wherever_its_pieces_end() {
     let content = ["é\t€\r\n\r\u{202e}\u{9b}\x1b[1m".as_bytes(), b"\xff\xe2"].concat();
     for size in 1..=content.len() {
-        let mut pieces = Pieces::default();
+        let mut pieces = ChunkEscaper::default();
         let shown: String = content.chunks(size).map(|it| pieces.push(it)).collect();
         assert_eq!(
             shown + &pieces.finish(),

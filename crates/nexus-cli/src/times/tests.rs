@@ -9,7 +9,7 @@ fn berlin() -> TimeZone {
 }
 
 fn read(text: &str, of: Nearest) -> Option<String> {
-    let written = Written::read(text, NOW, &berlin(), of)?;
+    let written = ParsedTime::read(text, NOW, &berlin(), of)?;
     Some(shown(written.begin()?, berlin()))
 }
 
@@ -67,7 +67,7 @@ fn what_is_no_time_is_left_to_others() {
 fn a_time_that_is_shown_can_be_typed_back() {
     for zone in [TimeZone::UTC, berlin()] {
         let text = shown(NOW, zone);
-        let written = Written::read(&text, NOW, &berlin(), Nearest::Past).expect("it is a time");
+        let written = ParsedTime::read(&text, NOW, &berlin(), Nearest::Past).expect("it is a time");
         assert!(written.has_offset);
         assert!(
             written.begin() <= Some(NOW) && written.end() >= Some(NOW),
@@ -77,7 +77,7 @@ fn a_time_that_is_shown_can_be_typed_back() {
     assert_eq!(shown(NOW, TimeZone::UTC), "2026-12-22 19:15:03Z");
     let whole = exact(NOW, berlin());
     assert_eq!(whole, "2026-12-22T20:15:03.7+01:00");
-    let exact = Written::read("19:15:03.25Z", NOW, &berlin(), Nearest::Past);
+    let exact = ParsedTime::read("19:15:03.25Z", NOW, &berlin(), Nearest::Past);
     let exact = exact.expect("it is a time");
     assert_eq!(exact.begin(), exact.end());
 }

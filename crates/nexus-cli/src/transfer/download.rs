@@ -12,7 +12,7 @@ use nexus_client::{
 use tempfile::NamedTempFile;
 use tokio::io::AsyncWriteExt;
 
-use super::basics::{Summary, holds, pin};
+use super::common::{Summary, holds, pin};
 use super::disk::cannot_write;
 use super::progress::Progress;
 use super::tasks::{Tasks, blocking};
@@ -22,7 +22,7 @@ use crate::location::below;
 
 mod place;
 
-use place::{Links, give_way, is_there, make_directory, open_directory, set_attributes};
+use place::{Links, is_there, make_directory, open_directory, remove_existing, set_attributes};
 
 /// The number of files that are downloaded concurrently.
 const IN_FLIGHT: usize = 32;
@@ -124,7 +124,7 @@ impl DiskWriter {
                  as the node",
             )
         })?;
-        self.leave_for(&relative).await?;
+        self.close_directories_for(&relative).await?;
         if self.open.is_empty() {
             return Err(
                 Error::corrupt("the node listed an entry before the directory it is in")
@@ -187,7 +187,7 @@ impl DiskWriter {
         if fs::read_link(&place).is_ok_and(|there| there == Path::new(target)) {
             return Ok(());
         }
-        give_way(&place)?;
+        remove_existing(&place)?;
         symlink(target, &place).map_err(|error| cannot_write(&place, &error))?;
         self.tasks.count(Summary {
             links: 1,
@@ -196,7 +196,7 @@ impl DiskWriter {
         Ok(())
     }
 
-    async fn leave_for(&mut self, path: &str) -> Result<()> {
+    async fn close_directories_for(&mut self, path: &str) -> Result<()> {
         while let Some((directory, stat)) = self.open.pop() {
             if holds(&directory, path) {
                 self.open.push((directory, stat));
@@ -205,7 +205,7 @@ impl DiskWriter {
             self.left.push((directory, stat));
         }
         if self.left.len() + self.links.len() >= LEFT_MAX {
-            self.settle().await
+            self.flush_deferred().await
         } else {
             Ok(())
         }
@@ -214,10 +214,10 @@ impl DiskWriter {
     /// Waits for the downloads, creates the hard links, and then sets the attributes of
     /// directories. The attributes come last because creating an entry changes its directory's
     /// modification time.
-    async fn settle(&mut self) -> Result<()> {
+    async fn flush_deferred(&mut self) -> Result<()> {
         self.tasks.join_all().await?;
         for (first, place) in std::mem::take(&mut self.links) {
-            give_way(&place)?;
+            remove_existing(&place)?;
             fs::hard_link(&first, &place).map_err(|error| cannot_write(&place, &error))?;
             self.tasks.count(Summary {
                 links: 1,
@@ -237,7 +237,7 @@ impl DiskWriter {
         while let Some((directory, stat)) = self.open.pop() {
             self.left.push((directory, stat));
         }
-        self.settle().await?;
+        self.flush_deferred().await?;
         Ok(self.tasks.summary())
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use nexus_client::{At, Client, DirEntry, Error, FileKind, ListOptions, ReadOptions, Result, Stat};
 
-use super::basics::{SMALL_BYTES_MAX, pin};
+use super::common::{SMALL_BYTES_MAX, pin};
 use super::progress::Progress;
 use crate::archive::{Entry, EntryKind, Total, Writer};
 use crate::etag::hasher_like;
@@ -142,13 +142,17 @@ impl Named {
 }
 
 /// An archive entry, with its content if the file is small.
-struct Gathered {
+struct FetchedEntry {
     entry: Entry,
     path: String,
     content: Option<Bytes>,
 }
 
-async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> Result<Gathered> {
+async fn gather(
+    client: &Client,
+    at: &At,
+    named: Result<(Named, EntryKind)>,
+) -> Result<FetchedEntry> {
     let (Named { path, name, stat }, mut kind) = named?;
     let is_link = matches!(kind, EntryKind::Symlink { .. } | EntryKind::HardLink { .. });
     let (metadata, tags) = match is_link {
@@ -195,7 +199,7 @@ async fn gather(client: &Client, at: &At, named: Result<(Named, EntryKind)>) -> 
             .collect(),
         tags,
     };
-    Ok(Gathered {
+    Ok(FetchedEntry {
         entry,
         path,
         content,
@@ -206,10 +210,10 @@ async fn write<W: Write>(
     writer: &mut Writer<W>,
     client: &Client,
     at: &At,
-    gathered: Gathered,
+    gathered: FetchedEntry,
     progress: &Progress,
 ) -> Result<()> {
-    let Gathered {
+    let FetchedEntry {
         entry,
         path,
         content,

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use nexus_client::{Client, Error, Result};
 use tokio::sync::mpsc;
 
-use super::basics::{SMALL_BYTES_MAX, Summary};
+use super::common::{SMALL_BYTES_MAX, Summary};
 use super::prepare::{Attributes, Source};
 use super::progress::Progress;
-use super::tasks::{blocking, repeat_panic};
+use super::tasks::{blocking, resume_panic};
 use super::tree_writer::TreeWriter;
 use super::tree_writer::shared;
 use crate::archive::{Entry, EntryKind, Reader, verify};
@@ -43,7 +43,7 @@ pub(crate) async fn import(
     drop(pieces);
     let read = reading
         .await
-        .unwrap_or_else(|failure| repeat_panic(failure));
+        .unwrap_or_else(|failure| resume_panic(failure));
     written.and(read)?;
     let summary = writer.finish().await;
     progress.end();

@@ -10,7 +10,7 @@ use nexus_client::{
 };
 use tokio_util::io::ReaderStream;
 
-use super::basics::{SMALL_BYTES_MAX, Summary};
+use super::common::{SMALL_BYTES_MAX, Summary};
 use super::disk::{cannot_read, has_etag};
 use super::progress::Progress;
 use super::tasks::blocking;
@@ -89,7 +89,7 @@ pub(crate) enum Source {
 }
 
 /// A file to create on the node.
-pub(super) struct Planned {
+pub(super) struct PlannedFile {
     /// The absolute path on the node.
     pub(super) path: String,
     pub(super) size: u64,
@@ -101,7 +101,7 @@ pub(super) struct Planned {
     pub(super) there: Option<Stat>,
 }
 
-impl Planned {
+impl PlannedFile {
     fn options(&self) -> WriteOptions {
         WriteOptions {
             durability: Durability::Relaxed,
@@ -135,7 +135,7 @@ impl Planned {
 /// One step of a batch.
 pub(super) enum Step {
     Mkdir(String),
-    File(Box<Planned>),
+    File(Box<PlannedFile>),
 }
 
 /// Sends the new and changed entries of a batch in one commit, and then sets their attributes.
@@ -260,13 +260,13 @@ fn read_small(path: &Path) -> Result<Bytes> {
 /// Uploads one file as a stream, unless the node already has its content.
 pub(super) async fn send_large(
     client: Client,
-    file: Planned,
+    file: PlannedFile,
     progress: Progress,
 ) -> Result<Summary> {
     let (file, is_there) =
         blocking(move || file.is_there().map(|is_there| (file, is_there))).await?;
     let options = file.options();
-    let Planned {
+    let PlannedFile {
         path,
         size,
         attributes,

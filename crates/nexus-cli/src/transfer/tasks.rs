@@ -3,7 +3,7 @@
 use nexus_client::Result;
 use tokio::task::{JoinError, JoinSet};
 
-use super::basics::Summary;
+use super::common::Summary;
 
 /// Runs tasks concurrently and adds up their summaries.
 pub(super) struct Tasks {
@@ -53,7 +53,7 @@ impl Tasks {
     async fn join_next(&mut self) -> Result<()> {
         if let Some(done) = self.running.join_next().await {
             self.summary
-                .add(done.unwrap_or_else(|failure| repeat_panic(failure))?);
+                .add(done.unwrap_or_else(|failure| resume_panic(failure))?);
         }
         Ok(())
     }
@@ -62,10 +62,10 @@ impl Tasks {
 /// Runs a closure on the blocking thread pool.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|failure| repeat_panic(failure))
+    done.unwrap_or_else(|failure| resume_panic(failure))
 }
 
 /// Resumes the panic of a spawned task in the current task.
-pub(super) fn repeat_panic(failure: JoinError) -> ! {
+pub(super) fn resume_panic(failure: JoinError) -> ! {
     std::panic::resume_unwind(failure.into_panic())
 }

@@ -9,9 +9,9 @@ use nexus_client::{
     At, Client, DirEntry, Durability, Error, FileKind, Kind, ListOptions, RemoveOptions, Result,
 };
 
-use super::basics::{SMALL_BYTES_MAX, Summary, holds};
+use super::common::{SMALL_BYTES_MAX, Summary, holds};
 use super::origin;
-use super::prepare::{Attributes, Planned, Source, Step, send_batch, send_large};
+use super::prepare::{Attributes, PlannedFile, Source, Step, send_batch, send_large};
 use super::progress::Progress;
 use super::tasks::Tasks;
 use crate::location::{if_found, join};
@@ -81,8 +81,13 @@ impl TreeWriter {
 
     /// Creates a directory. Paths are relative to the top, and the top itself is the empty path.
     pub(crate) async fn directory(&mut self, path: &str, attributes: Attributes) -> Result<()> {
-        self.leave_for(path).await?;
-        let there = match path.is_empty() || self.room(path).await?.is_some_and(is_directory) {
+        self.close_directories_for(path).await?;
+        let there = match path.is_empty()
+            || self
+                .existing_unless_link(path)
+                .await?
+                .is_some_and(is_directory)
+        {
             true => self.list(path).await?,
             false => None,
         };
@@ -105,8 +110,8 @@ impl TreeWriter {
         attributes: Attributes,
         source: Source,
     ) -> Result<()> {
-        self.leave_for(path).await?;
-        let there = self.room(path).await?;
+        self.close_directories_for(path).await?;
+        let there = self.existing_unless_link(path).await?;
         let there = there.filter(|entry| entry.kind == FileKind::File);
         let there = there.and_then(|entry| entry.stat);
         let origin = match (&source, &self.archive) {
@@ -116,7 +121,7 @@ impl TreeWriter {
         };
         let path = join(&self.top, path);
         let streamed = matches!(source, Source::Stream(_)) || size > SMALL_BYTES_MAX;
-        let planned = Planned {
+        let planned = PlannedFile {
             path,
             size,
             attributes,
@@ -133,8 +138,11 @@ impl TreeWriter {
 
     /// Returns whether the node already has a file with this size and etag at `path`.
     pub(crate) async fn has_file(&mut self, path: &str, size: u64, etag: &str) -> Result<bool> {
-        self.leave_for(path).await?;
-        let there = self.room(path).await?.and_then(|entry| entry.stat);
+        self.close_directories_for(path).await?;
+        let there = self
+            .existing_unless_link(path)
+            .await?
+            .and_then(|entry| entry.stat);
         Ok(there.is_some_and(|stat| stat.size == size && stat.etag.as_deref() == Some(etag)))
     }
 
@@ -152,28 +160,28 @@ impl TreeWriter {
             ..Summary::default()
         });
         self.left.push((join(&self.top, path), attributes));
-        self.settle_if_much().await
+        self.flush_deferred_if_full().await
     }
 
     /// Creates a symbolic link.
     pub(crate) async fn symlink(&mut self, path: &str, target: String) -> Result<()> {
-        self.leave_for(path).await?;
+        self.close_directories_for(path).await?;
         self.links.push(Link::Symbolic {
             target,
             path: join(&self.top, path),
         });
-        self.settle_if_much().await
+        self.flush_deferred_if_full().await
     }
 
     /// Creates a hard link to a file that was added earlier.
     pub(crate) async fn hard_link(&mut self, path: &str, existing: &str) -> Result<()> {
-        self.leave_for(path).await?;
+        self.close_directories_for(path).await?;
         let existing = join(&self.top, existing);
         self.links.push(Link::Hard {
             existing,
             path: join(&self.top, path),
         });
-        self.settle_if_much().await
+        self.flush_deferred_if_full().await
     }
 
     /// Counts an entry that the node cannot store.
@@ -192,7 +200,7 @@ impl TreeWriter {
         {
             self.left.push((join(&self.top, &path), attributes));
         }
-        self.settle().await?;
+        self.flush_deferred().await?;
         self.client.sync().await?;
         Ok(self.tasks.summary())
     }
@@ -203,7 +211,7 @@ impl TreeWriter {
     }
 
     /// Closes the open directories that are not ancestors of `path`.
-    async fn leave_for(&mut self, path: &str) -> Result<()> {
+    async fn close_directories_for(&mut self, path: &str) -> Result<()> {
         while let Some(last) = self.open.pop() {
             if holds(&last.path, path) {
                 self.open.push(last);
@@ -212,13 +220,13 @@ impl TreeWriter {
             self.left
                 .push((join(&self.top, &last.path), last.attributes));
         }
-        self.settle_if_much().await
+        self.flush_deferred_if_full().await
     }
 
     /// Returns the existing entry at `path`, but removes it instead if it is a symbolic link,
     /// because writes through the link could leave the tree. The top may be a link, because the
     /// user chose that path.
-    async fn room(&mut self, path: &str) -> Result<Option<DirEntry>> {
+    async fn existing_unless_link(&mut self, path: &str) -> Result<Option<DirEntry>> {
         let there = self.there(path).await?;
         let is_link = |entry: &DirEntry| entry.kind == FileKind::Symlink;
         if path.is_empty() || !there.as_ref().is_some_and(is_link) {
@@ -293,16 +301,16 @@ impl TreeWriter {
             .await
     }
 
-    async fn settle_if_much(&mut self) -> Result<()> {
+    async fn flush_deferred_if_full(&mut self) -> Result<()> {
         match self.links.len() + self.left.len() >= LATER_MAX {
-            true => self.settle().await,
+            true => self.flush_deferred().await,
             false => Ok(()),
         }
     }
 
     /// Waits for the files, creates the links, and then sets the deferred attributes. The
     /// attributes come last because creating an entry changes its directory's modification time.
-    async fn settle(&mut self) -> Result<()> {
+    async fn flush_deferred(&mut self) -> Result<()> {
         self.send().await?;
         self.tasks.join_all().await?;
         let (client, top) = (&self.client, self.top.as_str());
@@ -325,7 +333,7 @@ impl Link {
     /// Creates the link, replacing an existing file or link.
     async fn make(&self, client: &Client, top: &str) -> Result<()> {
         if let Self::Hard { existing, .. } = self {
-            check_way(client, top, existing).await?;
+            check_ancestors(client, top, existing).await?;
         }
         match self.try_make(client).await {
             Err(error) if error.kind() == Kind::AlreadyExists => {
@@ -375,7 +383,7 @@ impl Link {
 
 /// Checks that every ancestor of a hard link's target below the top is a real directory. Through a
 /// symbolic link, the target could be any file on the node.
-async fn check_way(client: &Client, top: &str, existing: &str) -> Result<()> {
+async fn check_ancestors(client: &Client, top: &str, existing: &str) -> Result<()> {
     let mut rest = existing;
     while let Some((directory, _)) = rest.rsplit_once('/')
         && directory.len() > top.len()

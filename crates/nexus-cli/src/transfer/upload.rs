@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use nexus_client::{Client, Result};
 use tokio::sync::mpsc;
 
-use super::basics::Summary;
+use super::common::Summary;
 use super::disk::{DiskEntry, DiskKind, Next, walk};
 use super::prepare::{Attributes, Source};
 use super::progress::Progress;
-use super::tasks::{blocking, repeat_panic};
+use super::tasks::{blocking, resume_panic};
 use super::tree_writer::TreeWriter;
 use crate::report::warn;
 
@@ -34,7 +34,7 @@ pub(crate) async fn upload(client: Client, from: &Path, to: &str, watch: bool) -
     }
     walking
         .await
-        .unwrap_or_else(|failure| repeat_panic(failure))?;
+        .unwrap_or_else(|failure| resume_panic(failure))?;
     let summary = writer.finish().await;
     progress.end();
     summary

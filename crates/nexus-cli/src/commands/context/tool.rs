@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
 const WITHIN: Duration = Duration::from_secs(60);
-const SAID_BYTES_MAX: u64 = 4 << 20;
+const OUTPUT_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -49,7 +49,7 @@ impl Tool {
             .take()
             .zip(server.stdout.take())
             .expect("both are pipes");
-        let mut lines = BufReader::new(output.take(SAID_BYTES_MAX)).lines();
+        let mut lines = BufReader::new(output.take(OUTPUT_BYTES_MAX)).lines();
         let client = json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "nexus", "version": env!("CARGO_PKG_VERSION")}});
         let messages = [
             json!({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": client}),

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::Wanted;
+use super::LeaseOptions;
 use crate::app::App;
 use crate::io::io_error;
 use crate::points;
@@ -34,7 +34,7 @@ pub(super) struct Run {
     /// The resource to lock: a path, ino:NUMBER or name:NAME
     resource: String,
     #[command(flatten)]
-    wanted: Wanted,
+    wanted: LeaseOptions,
     /// How long to wait for the lock, up to 1h; waiters are served in order of arrival
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = points::length)]
     wait: Duration,

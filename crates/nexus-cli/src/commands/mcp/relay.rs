@@ -21,9 +21,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::Out;
 use super::message::{Message, VERSION};
 
-mod answer;
+mod response;
 
-use answer::Answer;
+use response::NodeResponse;
 
 const SESSION: HeaderName = HeaderName::from_static("mcp-session-id");
 const READY: &[u8] = br#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#;
@@ -40,7 +40,7 @@ pub(super) struct Relay {
     beginning: tokio::sync::Mutex<()>,
     out: Arc<Out>,
     /// Stops the task that forwards notifications when it is dropped.
-    telling: Mutex<Option<DropGuard>>,
+    forwarder: Mutex<Option<DropGuard>>,
 }
 
 /// The state of an MCP connection. Protocol versions from 2026-07-28 on are stateless.
@@ -75,14 +75,14 @@ impl Relay {
             session: Mutex::default(),
             beginning: tokio::sync::Mutex::default(),
             out,
-            telling: Mutex::default(),
+            forwarder: Mutex::default(),
         })
     }
 
     /// Sends a message to the node, and prints each message of the response as it arrives.
     pub(super) async fn send(self: &Arc<Self>, message: &Message) -> Result<()> {
         if let Some((_, true)) = message.subscribes() {
-            self.tell().await?;
+            self.forward_notifications().await?;
         }
         let mut answer = self.post(&message.line, message.headers()).await?;
         while let Some(mut told) = answer.next().await? {
@@ -91,7 +91,7 @@ impl Relay {
                 told["id"] = id.clone();
             }
             if message.is_hello() {
-                self.has_begun(&message.line, answer.headers(), &told);
+                self.record_initialisation(&message.line, answer.headers(), &told);
             }
             if let (Some(_), Some((uri, begins))) = (told.get("result"), message.subscribes()) {
                 let subscribed = &mut self.session.lock().subscribed;
@@ -112,26 +112,26 @@ impl Relay {
 
     /// Closes the MCP connection, because a node keeps only a limited number of them.
     pub(super) async fn end(&self) -> Result<()> {
-        drop(self.telling.lock().take());
+        drop(self.forwarder.lock().take());
         let session = self.session.lock().headers.clone();
         if session.contains_key(&SESSION) {
             // Ignore errors: a node that has stopped no longer has the connection.
-            _ = self.ask(Method::DELETE, Bytes::new(), session).await;
+            _ = self.send_http(Method::DELETE, Bytes::new(), session).await;
         }
         Ok(())
     }
 
     /// Starts a task that prints the node's notifications, unless that task is already running.
-    async fn tell(self: &Arc<Self>) -> Result<()> {
+    async fn forward_notifications(self: &Arc<Self>) -> Result<()> {
         let has_session = self.session.lock().headers.contains_key(&SESSION);
-        if !has_session || self.telling.lock().is_some() {
+        if !has_session || self.forwarder.lock().is_some() {
             return Ok(());
         }
-        let mut told = self.told().await?;
+        let mut told = self.open_notifications().await?;
         let ended = CancellationToken::new();
-        *self.telling.lock() = Some(ended.clone().drop_guard());
+        *self.forwarder.lock() = Some(ended.clone().drop_guard());
         let relay = Arc::clone(self);
-        let telling = async move {
+        let forwarder = async move {
             loop {
                 while let Ok(Some(message)) = told.next().await {
                     if relay.out.print(&message).await.is_err() {
@@ -139,54 +139,61 @@ impl Relay {
                     }
                 }
                 tokio::time::sleep(PAUSE).await;
-                if let Ok(again) = relay.told().await {
+                if let Ok(again) = relay.open_notifications().await {
                     told = again;
                 }
             }
         };
-        tokio::spawn(async move { ended.run_until_cancelled(telling).await });
+        tokio::spawn(async move { ended.run_until_cancelled(forwarder).await });
         Ok(())
     }
 
-    async fn told(&self) -> Result<Answer> {
-        self.asked_again(Method::GET, &Bytes::new(), HeaderMap::new())
+    async fn open_notifications(&self) -> Result<NodeResponse> {
+        self.send_in_session(Method::GET, &Bytes::new(), HeaderMap::new())
             .await
     }
 
-    async fn post(&self, message: &Bytes, headers: HeaderMap) -> Result<Answer> {
-        self.asked_again(Method::POST, message, headers).await
+    async fn post(&self, message: &Bytes, headers: HeaderMap) -> Result<NodeResponse> {
+        self.send_in_session(Method::POST, message, headers).await
     }
 
     /// Sends a request on the MCP connection. If the node no longer knows the connection, for
     /// example after a restart, initialises a new one and retries.
-    async fn asked_again(&self, method: Method, body: &Bytes, own: HeaderMap) -> Result<Answer> {
+    async fn send_in_session(
+        &self,
+        method: Method,
+        body: &Bytes,
+        own: HeaderMap,
+    ) -> Result<NodeResponse> {
         let session = self.session.lock().clone();
         let mut headers = session.headers.clone();
         headers.extend(own.clone());
-        let answer = self.ask(method.clone(), body.clone(), headers).await?;
+        let answer = self
+            .send_http(method.clone(), body.clone(), headers)
+            .await?;
         let Some(hello) = session.hello else {
             return Ok(answer);
         };
         if answer.status() != StatusCode::NOT_FOUND {
             return Ok(answer);
         }
-        self.begin_again(&hello, session.headers.get(&SESSION))
+        self.reinitialise(&hello, session.headers.get(&SESSION))
             .await?;
         let mut headers = self.session.lock().headers.clone();
         headers.extend(own);
-        self.ask(method, body.clone(), headers).await
+        self.send_http(method, body.clone(), headers).await
     }
 
-    async fn begin_again(&self, hello: &Bytes, forgotten: Option<&HeaderValue>) -> Result<()> {
+    async fn reinitialise(&self, hello: &Bytes, forgotten: Option<&HeaderValue>) -> Result<()> {
         let _one = self.beginning.lock().await;
         if self.session.lock().headers.get(&SESSION) != forgotten {
             return Ok(());
         }
         let mut answer = self
-            .ask(Method::POST, hello.clone(), HeaderMap::new())
+            .send_http(Method::POST, hello.clone(), HeaderMap::new())
             .await?;
         while let Some(told) = answer.next().await? {
-            self.has_begun(hello, answer.headers(), &told);
+            self.record_initialisation(hello, answer.headers(), &told);
         }
         let Session {
             headers,
@@ -195,13 +202,15 @@ impl Relay {
         } = self.session.lock().clone();
         let messages = [Bytes::from_static(READY)].into_iter();
         for message in messages.chain(subscribed.into_values()) {
-            let mut answer = self.ask(Method::POST, message, headers.clone()).await?;
+            let mut answer = self
+                .send_http(Method::POST, message, headers.clone())
+                .await?;
             while answer.next().await?.is_some() {}
         }
         Ok(())
     }
 
-    fn has_begun(&self, hello: &Bytes, headers: &HeaderMap, answer: &Value) {
+    fn record_initialisation(&self, hello: &Bytes, headers: &HeaderMap, answer: &Value) {
         let Some(version) = answer["result"]["protocolVersion"].as_str() else {
             return;
         };
@@ -221,7 +230,12 @@ impl Relay {
         session.headers = kept;
     }
 
-    async fn ask(&self, method: Method, body: Bytes, headers: HeaderMap) -> Result<Answer> {
+    async fn send_http(
+        &self,
+        method: Method,
+        body: Bytes,
+        headers: HeaderMap,
+    ) -> Result<NodeResponse> {
         let request = Request::builder()
             .method(method)
             .uri(&self.url)
@@ -236,7 +250,7 @@ impl Relay {
         request.headers_mut().extend(self.headers.clone());
         request.headers_mut().extend(headers);
         let answer = self.client.request(request).await;
-        answer.map(Answer::new).map_err(|error| {
+        answer.map(NodeResponse::new).map_err(|error| {
             let causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
             let problem = causes
                 .last()

@@ -27,7 +27,7 @@ pub(super) async fn start(app: &mut App, directory: &Path) -> Result<()> {
     // Read the key first. Its file may be an inherited descriptor, as in
     // `--key-file <(pass nexus)`.
     let key = app.api_key()?;
-    close_what_was_given()
+    close_inherited_descriptors()
         .map_err(|error| io_error("could not close inherited file descriptors", &error))?;
     let log = LogFile::open(directory)?;
     let program = env::current_exe()
@@ -78,7 +78,7 @@ async fn first_line(child: &mut Child) -> Result<Option<String>> {
 
 /// Closes all inherited descriptors except the three standard streams. Another process may be
 /// waiting for one of them, such as a pipe or a lock, to be closed.
-fn close_what_was_given() -> std::io::Result<()> {
+fn close_inherited_descriptors() -> std::io::Result<()> {
     let mut given = Vec::new();
     for entry in fs::read_dir("/proc/self/fdinfo")? {
         let entry = entry?;

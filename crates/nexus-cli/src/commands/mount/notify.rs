@@ -11,16 +11,16 @@ use crate::io::io_error;
 
 /// Reports that the zone is mounted.
 pub(super) fn ready() -> Result<()> {
-    tell(b"READY=1")
+    notify(b"READY=1")
 }
 
 /// Reports that the zone is being unmounted.
 pub(super) fn stopping() -> Result<()> {
-    tell(b"STOPPING=1")
+    notify(b"STOPPING=1")
 }
 
 /// Sends a state to the service manager. Does nothing if `NOTIFY_SOCKET` is not set.
-fn tell(state: &[u8]) -> Result<()> {
+fn notify(state: &[u8]) -> Result<()> {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else {
         return Ok(());
     };

@@ -35,7 +35,7 @@ pub(super) async fn begin(
     if summary.lines.is_empty() && !is_named {
         drop_run(app, runs, &name, false).await?;
     }
-    tell(app, flags, &summary, Some(took), show::Advice::Given)
+    print_summary(app, flags, &summary, Some(took), show::Advice::Given)
 }
 
 pub(super) async fn exec(
@@ -49,7 +49,7 @@ pub(super) async fn exec(
         true => session(app, runs.take(name)?, runs, flags, command).await?,
         false => first(app, runs.begin(name, &here()?, None)?, runs, flags, command).await?,
     };
-    tell(
+    print_summary(
         app,
         flags,
         &ended.summary,
@@ -58,7 +58,7 @@ pub(super) async fn exec(
     )
 }
 
-pub(super) async fn go_on(
+pub(super) async fn resume(
     app: &mut App,
     run: Run,
     runs: &Runs,
@@ -70,7 +70,7 @@ pub(super) async fn go_on(
     if let Some(fork) = run.fork() {
         on_node::add_changes(app, &mut summary, fork, fork.revision).await?;
     }
-    tell(app, flags, &summary, None, show::Advice::Given)
+    print_summary(app, flags, &summary, None, show::Advice::Given)
 }
 
 /// Runs the first command of a new run. If the command cannot be started, the run is dropped.
@@ -121,12 +121,12 @@ pub(super) fn exec_inside(app: &mut App, flags: &Flags, command: &[OsString]) ->
     let failed = |error| io_error("could not start the command", &error).with("program", &words[0]);
     app.exit = status.map_err(failed)?.into();
     match Request::Mark(label).ask_own_run()? {
-        Reply::Summary(summary) => tell(app, flags, &summary, None, show::Advice::None),
+        Reply::Summary(summary) => print_summary(app, flags, &summary, None, show::Advice::None),
         other => show::reply(app, &other),
     }
 }
 
-fn tell(
+fn print_summary(
     app: &mut App,
     flags: &Flags,
     summary: &Summary,

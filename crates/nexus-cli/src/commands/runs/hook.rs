@@ -18,7 +18,7 @@ use crate::style::Style;
 const EVENT_BYTES_MAX: u64 = 64 << 20;
 
 /// Paths in which the agents' programs constantly write their own state. They are not reported.
-const THEIR_OWN: [&str; 5] = [
+const AGENT_STATE_PATHS: [&str; 5] = [
     "~/.claude",
     "~/.codex",
     "~/.copilot",
@@ -41,9 +41,11 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
     let Some(Reply::Summary(mut summary)) = reply else {
         return Ok(());
     };
-    summary
-        .lines
-        .retain(|line| !THEIR_OWN.iter().any(|own| line.path.starts_with(own)));
+    summary.lines.retain(|line| {
+        !AGENT_STATE_PATHS
+            .iter()
+            .any(|own| line.path.starts_with(own))
+    });
     if summary.lines.is_empty() {
         return Ok(());
     }

@@ -26,7 +26,7 @@ pub(super) enum Advice {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Way {
+pub(super) enum Direction {
     Keep,
     Undo,
 }
@@ -232,7 +232,7 @@ pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
         })
 }
 
-pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) -> Result<()> {
+pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Direction) -> Result<()> {
     if !outcome.applied {
         app.exit = Exit::Conflict;
     }
@@ -255,22 +255,22 @@ pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Way) ->
             }
             let files = count(outcome.files, "file");
             text.push(match (way, outcome.applied) {
-                (Way::Keep, true) if outcome.files == 0 => {
+                (Direction::Keep, true) if outcome.files == 0 => {
                     format!("{name} has no changes left to keep")
                 }
-                (Way::Keep, true) => format!(
+                (Direction::Keep, true) => format!(
                     "kept {files} of {name}   undo it: nexus run undo {name}   drop the run: \
                  nexus run drop {name}"
                 ),
-                (Way::Keep, false) => {
+                (Direction::Keep, false) => {
                     "nothing was kept: --skip-conflicts keeps the other changes (a repository's \
                  .git is kept whole or not at all), and --force uses the run's files"
                         .to_owned()
                 }
-                (Way::Undo, true) => {
+                (Direction::Undo, true) => {
                     format!("reverted {files}; the changes are staged in {name} again")
                 }
-                (Way::Undo, false) => {
+                (Direction::Undo, false) => {
                     "nothing was reverted: --skip-conflicts reverts the other files".to_owned()
                 }
             });

@@ -15,7 +15,7 @@ const GATHERED_BYTES_MAX: usize = 8 << 20;
 
 /// The queue of changes that have not been passed to the command yet.
 #[derive(Default)]
-pub(super) struct Gathered {
+pub(super) struct ChangeQueue {
     events: VecDeque<Event>,
     bytes: usize,
 }
@@ -38,7 +38,7 @@ pub(super) struct Batch {
     pub(super) until: FeedPosition,
 }
 
-impl Gathered {
+impl ChangeQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.events.is_empty()
     }

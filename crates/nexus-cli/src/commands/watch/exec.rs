@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::SignalKind;
 use tokio::time::{Instant, sleep_until};
 
-use super::batch::{Batch, Gathered};
+use super::batch::{Batch, ChangeQueue};
 use crate::app::App;
 use crate::commands::mount::signals::Signals;
 use crate::exit::Exit;
@@ -51,7 +51,7 @@ pub(super) struct Source<'a> {
 }
 
 /// The reason why the watch ends.
-enum Over {
+enum StopReason {
     TimeIsUp,
     Signalled(SignalKind),
     Feed(Option<Error>),
@@ -64,22 +64,22 @@ impl Exec {
 
     /// Runs the command once per batch. Changes that arrive while it runs form the next batch.
     pub(super) async fn run(&self, app: &mut App, command: &str, source: Source<'_>) -> Result<()> {
-        let mut watch = Watching {
+        let mut watch = Watcher {
             source,
-            gathered: Gathered::default(),
+            gathered: ChangeQueue::default(),
             over: None,
             signals: Signals::new()?,
         };
         let mut runs = 0;
         while watch.source.most.is_none_or(|most| runs < most) {
             if let Some(over) = watch.gather(self.debounce).await {
-                return over.told(app, watch.source.most.is_some());
+                return over.finish(app, watch.source.most.is_some());
             }
             let batch = watch.gathered.take();
             let status = watch.execute(command, &batch).await?;
             runs += 1;
             app.exit = status.into();
-            if !matches!(watch.over, Some(Over::Signalled(_))) {
+            if !matches!(watch.over, Some(StopReason::Signalled(_))) {
                 show(app, &batch, status)?;
             }
             if !watch.handled(&batch, status).await? {
@@ -90,8 +90,8 @@ impl Exec {
     }
 }
 
-impl Over {
-    fn told(self, app: &mut App, in_vain: bool) -> Result<()> {
+impl StopReason {
+    fn finish(self, app: &mut App, in_vain: bool) -> Result<()> {
         match self {
             Self::TimeIsUp if in_vain => app.exit = Exit::Failure,
             Self::TimeIsUp | Self::Feed(None) => {}
@@ -102,18 +102,18 @@ impl Over {
     }
 }
 
-struct Watching<'a> {
+struct Watcher<'a> {
     source: Source<'a>,
-    gathered: Gathered,
+    gathered: ChangeQueue,
     /// The reason to stop, if one arose while changes were still queued.
-    over: Option<Over>,
+    over: Option<StopReason>,
     signals: Signals,
 }
 
-impl Watching<'_> {
+impl Watcher<'_> {
     /// Waits for changes, and then until none has arrived for `silence`. Returns `None` when a
     /// batch is ready, and otherwise the reason to stop.
-    async fn gather(&mut self, silence: Duration) -> Option<Over> {
+    async fn gather(&mut self, silence: Duration) -> Option<StopReason> {
         let mut latest = None;
         loop {
             let quiet = Instant::now() + silence;
@@ -123,7 +123,7 @@ impl Watching<'_> {
             };
             match &self.over {
                 // Changes that have already arrived are still passed to the command.
-                Some(Over::Feed(_) | Over::TimeIsUp) if ready.is_some() => return None,
+                Some(StopReason::Feed(_) | StopReason::TimeIsUp) if ready.is_some() => return None,
                 Some(_) => return self.over.take(),
                 None if self.gathered.is_full() => return None,
                 None => {}
@@ -131,8 +131,8 @@ impl Watching<'_> {
             tokio::select! {
                 record = self.source.records.next() => self.add(record),
                 () = at(ready) => return None,
-                signal = self.signals.received() => self.over = Some(Over::Signalled(signal)),
-                () = at(self.source.until) => self.over = Some(Over::TimeIsUp),
+                signal = self.signals.received() => self.over = Some(StopReason::Signalled(signal)),
+                () = at(self.source.until) => self.over = Some(StopReason::TimeIsUp),
             }
         }
     }
@@ -140,8 +140,8 @@ impl Watching<'_> {
     fn add(&mut self, record: Option<Result<Record>>) {
         match record {
             Some(Ok(record)) => self.gathered.add(&record, self.source.zone),
-            Some(Err(error)) => self.over = Some(Over::Feed(Some(error))),
-            None => self.over = Some(Over::Feed(None)),
+            Some(Err(error)) => self.over = Some(StopReason::Feed(Some(error))),
+            None => self.over = Some(StopReason::Feed(None)),
         }
     }
 
@@ -169,7 +169,7 @@ impl Watching<'_> {
                     if self.over.is_none() && !self.gathered.is_full() => self.add(record),
                 signal = self.signals.received() => {
                     pass_on(group, signal);
-                    self.over = Some(Over::Signalled(signal));
+                    self.over = Some(StopReason::Signalled(signal));
                 }
             }
         }

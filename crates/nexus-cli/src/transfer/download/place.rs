@@ -33,7 +33,7 @@ pub(super) fn make_directory(place: &Path, links: Links) -> Result<bool> {
         return Ok(false);
     }
     if links == Links::Refuse {
-        give_way(place)?;
+        remove_existing(place)?;
     }
     fs::create_dir(place)
         .map(|()| true)
@@ -71,7 +71,7 @@ pub(super) fn is_there(place: &Path, stat: &Stat) -> Result<bool> {
 }
 
 /// Removes a file or a link if it exists. Fails for a directory.
-pub(super) fn give_way(place: &Path) -> Result<()> {
+pub(super) fn remove_existing(place: &Path) -> Result<()> {
     match fs::remove_file(place) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         done => done.map_err(|error| cannot_write(place, &error)),

@@ -39,7 +39,7 @@ fn record(revision: u64, changes: Vec<Change>) -> Record {
 
 #[test]
 fn a_batch_has_each_path_once_and_every_change() {
-    let mut gathered = Gathered::default();
+    let mut gathered = ChangeQueue::default();
     gathered.add(
         &record(7, vec![change(0, "/a", None), change(1, "/b", Some("/a"))]),
         "root",
@@ -57,7 +57,7 @@ fn a_batch_has_each_path_once_and_every_change() {
 fn what_does_not_fit_is_the_next_batch() {
     let path = |i| format!("/{i:04}{}", "x".repeat(1_000));
     let changes = (0..100).map(|i| change(i, &path(i), None)).collect();
-    let mut gathered = Gathered::default();
+    let mut gathered = ChangeQueue::default();
     gathered.add(&record(7, changes), "root");
     let first = gathered.take();
     assert_eq!(first.paths.len(), 65);

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// An HTTP response that holds one JSON message or a stream of server-sent events. Each message can
 /// be read as soon as it arrives.
-pub(super) struct Answer {
+pub(super) struct NodeResponse {
     parts: Parts,
     body: Incoming,
     /// For an event stream, the bytes that have been received but not yet parsed.
@@ -20,7 +20,7 @@ pub(super) struct Answer {
     is_taken: bool,
 }
 
-impl Answer {
+impl NodeResponse {
     pub(super) fn new(answer: Response<Incoming>) -> Self {
         let (parts, body) = answer.into_parts();
         Self {
