@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::mcp::Program;
 use crate::sharing::{ok, refused};
-use crate::tour::path_with_binaries;
+use crate::tour::{path_with_binaries, read_page, shell_blocks};
 
 const LOOPBACK: (&str, &str) = ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1");
 
@@ -73,17 +73,14 @@ pub(crate) fn until(cli: &Cli, line: &str, is_so: impl Fn(&str) -> bool) -> Stri
 }
 
 #[test]
-fn a_pdf_in_the_inbox_is_parsed_tagged_moved_remembered_and_told_as_the_readme_says() {
+fn the_workflow_in_the_tour_files_a_pdf_and_calls_the_webhook() {
     let (home, receiver) = (Home::new(), Receiver::start());
     let node = home.start_with(&[LOOPBACK]);
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let readme = std::fs::read_to_string(checkout.join("README.md")).unwrap();
-    let typed = readme
-        .split("```")
-        .find(|block| block.contains("workflow enable"))
-        .unwrap();
-    let typed = typed
-        .trim_start_matches("bash")
+    let typed = shell_blocks(&read_page("docs/getting-started/tour.md"))
+        .into_iter()
+        .find(|block| block.contains("workflows enable"))
+        .unwrap()
         .replace("https://example.com/hook", &receiver.url);
     let mut bash = Command::new("bash");
     bash.args(["-euc", &typed])

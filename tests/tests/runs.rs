@@ -14,6 +14,7 @@ mod model;
 mod on_node;
 mod other_names;
 mod points;
+mod readme;
 mod rules;
 mod trouble;
 mod wholes;
