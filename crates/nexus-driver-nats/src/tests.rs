@@ -64,8 +64,11 @@ async fn a_topic_fails_while_the_server_is_down_and_works_when_it_is_back() {
     let topic = connect(&url).await.unwrap();
     topic.publish(messages(0..2)).await.unwrap();
     server.stop();
-    assert_unavailable(&topic.publish(messages(2..4)).await.unwrap_err(), "runs");
-    assert_unavailable(&connect(&url).await.err().unwrap(), "cannot be reached");
+    assert_unavailable(
+        &topic.publish(messages(2..4)).await.unwrap_err(),
+        "is running",
+    );
+    assert_unavailable(&connect(&url).await.err().unwrap(), "cannot connect");
     server.restart();
     topic.publish(messages(0..4)).await.unwrap();
     assert_eq!(ids(&server).await, [0, 1, 2, 3]);
@@ -76,7 +79,7 @@ async fn a_server_that_never_answers_is_given_up() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("nats://{PASSWORD}@{}/a", listener.local_addr().unwrap());
     tokio::time::pause();
-    assert_unavailable(&connect(&url).await.err().unwrap(), "runs");
+    assert_unavailable(&connect(&url).await.err().unwrap(), "is running");
 }
 
 #[tokio::test]

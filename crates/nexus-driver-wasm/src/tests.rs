@@ -206,7 +206,7 @@ async fn what_is_not_of_the_world_is_refused_when_it_is_loaded() {
     let engine = Engine::new().unwrap();
     for bytes in ["", "hello", "\0asm\x01\0\0\0", "(module)", "(component)"] {
         let loaded = engine.load(bytes.into()).await;
-        assert_fails(loaded, Kind::InvalidArgument, "no plugin");
+        assert_fails(loaded, Kind::InvalidArgument, "invalid plugin");
     }
     // An empty component in binary is read, and lacks only the exports.
     let binary = engine.load("\0asm\x0d\0\x01\0".into()).await;

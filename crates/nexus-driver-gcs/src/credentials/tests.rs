@@ -63,11 +63,11 @@ fn a_file_that_leads_to_a_metadata_server_is_refused() {
     for source in sources {
         let workload = json!({ "type": "external_account", "credential_source": source });
         let error = refusal(&file(&folder, &workload.to_string()));
-        assert!(error.message().contains("asks a server"), "{error}");
+        assert!(error.message().contains("fetches its token"), "{error}");
         let behind =
             json!({ "type": "impersonated_service_account", "source_credentials": workload });
         let error = refusal(&file(&folder, &behind.to_string()));
-        assert!(error.message().contains("asks a server"), "{error}");
+        assert!(error.message().contains("fetches its token"), "{error}");
     }
 }
 

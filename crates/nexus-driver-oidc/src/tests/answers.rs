@@ -76,7 +76,7 @@ async fn the_userinfo_is_asked_when_needed_and_has_to_be_of_the_same_person() {
 #[tokio::test]
 async fn the_providers_name_may_differ_by_a_last_slash_only() {
     let provider = Scripted::start().await;
-    for (end, words) in [("other", "another name"), ("{tenantid}/v2.0", "one tenant")] {
+    for (end, words) in [("other", "name differs"), ("{tenantid}/v2.0", "one tenant")] {
         provider.call_itself(&format!("{}/{end}", provider.issuer));
         unavailable(provider.verify_key(1).await, words);
         provider.clock.pass(PAUSE);
@@ -119,7 +119,11 @@ async fn a_broken_answer_is_neither_followed_nor_quoted() {
             json!({ "error": CLIENT_SECRET }),
             "status: 500",
         ),
-        ("200 OK", json!(CLIENT_SECRET), "not the JSON"),
+        (
+            "200 OK",
+            json!(CLIENT_SECRET),
+            "not valid OpenID Connect JSON",
+        ),
         ("200 OK", json!("a".repeat(ANSWER_MAX)), "too long"),
     ] {
         provider.answer("/token", head, body);
@@ -132,5 +136,5 @@ async fn a_broken_answer_is_neither_followed_nor_quoted() {
 async fn a_silent_provider_is_not_waited_for() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let driver = driver(config(&format!("http://{}", silent.local_addr().unwrap())));
-    unavailable(driver.redeem(&attempt(), "code").await, "in time");
+    unavailable(driver.redeem(&attempt(), "code").await, "timed out");
 }

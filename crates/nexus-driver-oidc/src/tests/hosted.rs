@@ -44,9 +44,14 @@ async fn an_issuer_without_sign_in_still_verifies_tokens() {
             json!({ "sub": subject, "nonce": null, "jti": "example-id", "nbf": NOW - 600 });
         assert_eq!(provider.verify(claims).await.unwrap().subject, subject);
         let refused = provider.driver.sign_in_address(&attempt()).await;
-        assert!(refused.unwrap_err().message().contains("no sign-in"));
+        assert!(
+            refused
+                .unwrap_err()
+                .message()
+                .contains("not support browser sign-in")
+        );
         let redeemed = provider.redeem(json!({})).await;
-        fails(redeemed, Kind::Unsupported, "no sign-in");
+        fails(redeemed, Kind::Unsupported, "not support browser sign-in");
     }
 }
 
@@ -55,7 +60,7 @@ async fn an_unprotected_endpoint_is_refused_at_sign_in() {
     let plain = "ftp://localhost/auth";
     let endpoints = json!({ "authorization_endpoint": plain, "token_endpoint": plain });
     let provider = workload_issuer(endpoints).await;
-    unavailable(provider.redeem(json!({})).await, "no plain https address");
+    unavailable(provider.redeem(json!({})).await, "not a plain https URL");
 }
 
 #[tokio::test]

@@ -54,12 +54,12 @@ async fn keys_outlast_the_provider_for_a_time_and_it_is_found_when_it_is_back() 
     provider.verify_key(1).await.unwrap();
     provider.go_away();
     provider.clock.pass(FRESH);
-    unavailable(provider.verify_key(2).await, "cannot be reached");
+    unavailable(provider.verify_key(2).await, "cannot reach");
     provider.verify_key(1).await.unwrap();
 
     provider.clock.pass(AGE_MAX - FRESH);
     for _ in 0..5 {
-        unavailable(provider.verify_key(1).await, "cannot be reached");
+        unavailable(provider.verify_key(1).await, "cannot reach");
     }
     assert_eq!(provider.asked(DISCOVERY), 3);
 

@@ -40,10 +40,7 @@ async fn a_profile_does_not_reach_a_metadata_service() {
             .build();
         let refused = profile.provide_credentials().await.unwrap_err();
         let refused = DisplayErrorContext(&refused).to_string();
-        assert!(
-            refused.contains("`metadata_service` has to allow"),
-            "{refused}"
-        );
+        assert!(refused.contains("enable `metadata_service`"), "{refused}");
         assert_eq!(*network.0.lock(), [] as [String; 0]);
     }
 }

@@ -47,7 +47,11 @@ async fn a_wrong_setting_is_told_at_once() {
     );
     let mut missing = right.clone();
     missing.bucket = "no-bucket".into();
-    says(&refusal(missing).await, Kind::NotFound, "no such bucket");
+    says(
+        &refusal(missing).await,
+        Kind::NotFound,
+        "bucket does not exist",
+    );
     open(right).await.unwrap();
     assert!(
         server.backend.keys().await.is_empty(),
@@ -117,7 +121,7 @@ async fn a_password_in_an_address_is_not_printed() {
 async fn settings_without_a_meaning_are_refused() {
     let config = S3Config::new("b").keys("a", "b");
     for (wrong, what) in [
-        (S3Config::new(""), "name of a bucket"),
+        (S3Config::new(""), "bucket name is empty"),
         (S3Config::new("bucket/folder"), "as the prefix"),
         (config.clone().part_bytes(1 << 20), "part_bytes"),
         (config.clone().parts_at_once(0), "parts_at_once"),

@@ -158,7 +158,7 @@ async fn everything_works_through_pgbouncer_in_session_mode() {
     assert_eq!(bytes(&rows, "a").await.unwrap(), "1");
 
     let unknown = ZoneDatabase::probe(&(uri + "_missing")).await.unwrap_err();
-    assert!(!unknown.message().contains("does not answer"), "{unknown}");
+    assert!(!unknown.message().contains("not responding"), "{unknown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -76,7 +76,7 @@ async fn what_is_wrong_with_the_database_is_told() {
     refused(
         store(&server, "reader", "reader"),
         Kind::PermissionDenied,
-        "may not make",
+        "cannot create or write",
     )
     .await;
     refused(

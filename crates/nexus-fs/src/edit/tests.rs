@@ -5,7 +5,7 @@ use proptest::prelude::{any, prop_assert, prop_assert_eq, prop_assume, proptest}
 use super::Strategy::{self, Exact, Fuzzy, Whitespace};
 
 mod diffs;
-mod fuzzy;
+mod likeness;
 mod line_ends;
 
 fn edit(old: &str, new: &str) -> Edit {

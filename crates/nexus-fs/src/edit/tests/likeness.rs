@@ -297,7 +297,7 @@ fn a_refusal_says_how_to_quote_rightly() {
     let found = check_refused("say(\"a\", 2)", &[typeset], 0.85, "`2` where `1` is quoted");
     assert_eq!(found.differences.len(), 1);
     let left_out = edit("fn f(a: u8) {\n    // ... existing code ...\n}", "x");
-    check_refused(text, &[left_out], 0.85, "an ellipsis stands for no lines");
+    check_refused(text, &[left_out], 0.85, "an ellipsis cannot stand in");
     let accent = edit("caf\u{e9} au lait", "x");
     check_refused(
         "cafe\u{301} au lait",
@@ -372,10 +372,10 @@ proptest! {
         let (mut text, mut quoted) = (String::new(), Vec::new());
         for line in lines {
             for (form, blank, is_changed) in line {
-                let (written, other, tolerated_differences) = FORMS[form];
+                let (written, other, forgiven) = FORMS[form];
                 text.extend([written, blank.as_str()]);
                 let other = if is_changed { other } else { written };
-                quoted.push((other, " ", tolerated_differences || !is_changed));
+                quoted.push((other, " ", forgiven || !is_changed));
             }
             text.push('\n');
             quoted.last_mut().expect("a line has a word").1 = "\n";
@@ -395,7 +395,7 @@ proptest! {
             prop_assert_eq!(left, bare(&text));
         } else if left_out == (0, 0) && !bare(&old).contains(['"', '\'']) {
             // Between quotes a blank counts.
-            prop_assert!(quoted.iter().any(|(_, _, tolerated_differences)| !tolerated_differences), "{:?} in {:?}", old, text);
+            prop_assert!(quoted.iter().any(|(_, _, forgiven)| !forgiven), "{:?} in {:?}", old, text);
         }
     }
 }

@@ -339,5 +339,5 @@ async fn one_whose_place_is_gone_is_told_so() {
     let removed = world.stores.metastore.commit(rows).await.unwrap();
     assert!(matches!(removed, Commit::Applied(_)));
     let error = refused(asked.await.unwrap(), Kind::Conflict);
-    assert!(error.message().contains("place in the queue"), "{error}");
+    assert!(error.message().contains("lost its place"), "{error}");
 }

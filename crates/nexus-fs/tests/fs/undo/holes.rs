@@ -144,7 +144,10 @@ async fn what_has_been_collected_is_skipped_and_cannot_be_forced() {
         keep_versions(&world.others, "/g", 2).await;
         let error = refused(world.others.undo(of("ours")).await, Kind::Conflict);
         assert_eq!(error.fact("path"), Some("/g"));
-        assert!(error.to_string().contains("collected"), "{error}");
+        assert!(
+            error.to_string().contains("removed from history"),
+            "{error}"
+        );
         assert_eq!(everything(&world.others).await, done);
         let report = undo_with(&world, on_conflict).await;
         assert_eq!(report.conflicts, [collected("/g")]);
@@ -324,7 +327,10 @@ async fn what_has_been_collected_of_a_deleted_tree_stays_away() {
     for _ in 0..2 {
         let error = refused(world.others.undo(operation(by)).await, Kind::Conflict);
         assert_eq!(error.fact("path"), Some("/d/e/tmp"));
-        assert!(error.to_string().contains("collected"), "{error}");
+        assert!(
+            error.to_string().contains("removed from history"),
+            "{error}"
+        );
     }
     let report = world.undo_skipping().await;
     assert_eq!(report.conflicts, [collected("/d/e/tmp")]);
