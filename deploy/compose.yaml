@@ -1,4 +1,4 @@
-# The servers of single.toml, which says how to start them. Only this machine reaches them.
+# The servers that single.toml uses; that file explains how to start them. Their ports are published on loopback only.
 name: nexus
 
 services:
@@ -30,7 +30,7 @@ services:
     ports: ["127.0.0.1:8333:8333"]
     volumes: ["s3:/data"]
     healthcheck:
-      # Makes the bucket, too.
+      # The health check also creates the bucket.
       test: "printf 's3.bucket.create -name nexus\\ns3.bucket.list\\n' | weed shell -master=127.0.0.1:9333 | grep -q 'nexus.*size'"
       interval: 10s
       retries: 12

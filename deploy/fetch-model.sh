@@ -1,8 +1,8 @@
 #!/bin/sh
-# Fetches a model for the setting `search.embedder` into a folder, and checks it against its hashes.
+# Downloads an embedding model for the setting `search.embedder` into a folder, and verifies its SHA-256 hashes.
 #
-#   minilm     all-MiniLM-L6-v2 in int8, 23 MB, Apache-2.0, from Hugging Face; takes a node with `driver-onnx`
-#   wordllama  a static model, 18 MB, MIT, derived from the token vectors of Llama; from its makers' package, by pip
+#   minilm     all-MiniLM-L6-v2 in int8, 23 MB, Apache-2.0, from Hugging Face; requires a node built with `driver-onnx`
+#   wordllama  a static model, 18 MB, MIT, derived from the token vectors of Llama; pip downloads its authors' package
 set -eu
 [ $# = 2 ] || { echo "usage: $0 minilm|wordllama FOLDER" >&2; exit 2; }
 
@@ -12,7 +12,7 @@ minilm() {
 }
 
 wordllama() {
-  # Nothing of the package is run, and its files are the same for every platform.
+  # No code from the package is run. The model files are the same on every platform.
   "${PYTHON:-python3}" -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: \
     --platform manylinux2014_x86_64 --python-version 3.11 wordllama==0.4.0.post1
   "${PYTHON:-python3}" -m zipfile -e wordllama-*.whl .
@@ -25,7 +25,7 @@ case $1 in
 da0e79933b9ed51798a3ae27893d3c5fa4a201126cef75586296df9b4d2c62a0  tokenizer.json' ;;
   wordllama) hashes='64b47a2dc493cb8e85944076601189739852d7b64e0e1eedcb1937a251cd9fd5  model.safetensors
 93248f2a9ec36c7b35f700a033d5f36228aae48db61aee31007fa49062cdeb68  tokenizer.json' ;;
-  *) echo "there is no model $1; name minilm or wordllama" >&2; exit 2 ;;
+  *) echo "unknown model $1; expected minilm or wordllama" >&2; exit 2 ;;
 esac
 
 mkdir -p "$2" && cd "$2"

@@ -1,4 +1,4 @@
-# Alerts for Prometheus: see docs/operations/monitoring.md. The thresholds are a beginning; fit them to your load.
+# Prometheus alerting rules. See docs/operations/monitoring.md. Adjust the thresholds to your workload.
 groups:
   - name: nexus
     rules:
@@ -9,8 +9,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The node does not answer ({{ $labels.instance }})"
-          description: "Look whether it runs, and at the end of its log."
+          summary: "The node is not responding ({{ $labels.instance }})"
+          description: "Check that the node is running, and read the end of its log."
       - alert: NexusRequestsFail
         expr: >-
           sum by (instance) (rate(nexus_requests_total{outcome=~"unavailable|corrupt|internal"}[5m]))
@@ -19,8 +19,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "More than 5% of requests fail through no fault of their callers ({{ $labels.instance }})"
-          description: "Its log says why, as \"request failed\"."
+          summary: "More than 5% of requests are failing with server errors ({{ $labels.instance }})"
+          description: "Search the node's log for \"request failed\" to find the cause."
       - alert: NexusDamageFound
         expr: >-
           sum by (instance) (
@@ -30,7 +30,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A request has met damaged data ({{ $labels.instance }})"
+          summary: "A request encountered corrupt data ({{ $labels.instance }})"
           description: "Run `nexus verify`, and check the disk."
       - alert: NexusFilesAreSlow
         expr: >-
@@ -41,16 +41,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One read in a hundred takes more than a second ({{ $labels.instance }})"
-          description: "Its log names them, as \"slow operation\"."
+          summary: "The 99th percentile of read latency is above one second ({{ $labels.instance }})"
+          description: "Search the node's log for \"slow operation\" to find the slow requests."
       - alert: NexusCommitsQueueUp
         expr: >-
           min_over_time(nexus_metastore_waiting[5m]) > 100
         labels:
           severity: warning
         annotations:
-          summary: "Transactions wait for the disk all the time ({{ $labels.instance }})"
-          description: "Check the disk of the data folder, and who writes so much."
+          summary: "More than 100 transactions have been queued for the disk for 5 minutes ({{ $labels.instance }})"
+          description: "Check the disk that holds the data folder, and look for clients that write heavily."
       - alert: NexusSqlIsBehind
         expr: >-
           nexus_records_lag_milliseconds > 300000
@@ -58,24 +58,24 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The tables for SQL are more than five minutes behind ({{ $labels.instance }})"
-          description: "`nexus records status` says why."
+          summary: "The SQL tables are more than five minutes behind ({{ $labels.instance }})"
+          description: "Run `nexus records status` to find the cause."
       - alert: NexusDeliveriesPileUp
         expr: >-
           min_over_time(nexus_automation_deliveries_pending[15m]) > 1000
         labels:
           severity: warning
         annotations:
-          summary: "More than 1,000 deliveries have been waiting for 15 minutes ({{ $labels.instance }})"
-          description: "Check whether their receivers answer."
+          summary: "More than 1,000 event deliveries have been pending for 15 minutes ({{ $labels.instance }})"
+          description: "Check that the receiving endpoints are responding."
       - alert: NexusDeliveriesAreGivenUp
         expr: >-
           increase(nexus_automation_deliveries_dead_total[15m]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "Deliveries were given up ({{ $labels.instance }})"
-          description: "Mend their receiver, and send them again."
+          summary: "Event deliveries failed permanently ({{ $labels.instance }})"
+          description: "Fix the receiving endpoint, and then resend the failed deliveries."
       - alert: NexusWorkflowRunsFail
         expr: >-
           increase(nexus_automation_runs_failed_total[30m])
@@ -84,16 +84,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "More than a fifth of the runs of workflows fail ({{ $labels.instance }})"
-          description: "Look at the step at which they do."
+          summary: "More than 20% of workflow executions are failing ({{ $labels.instance }})"
+          description: "Use `nexus workflows executions` to find the failed executions, and check which step fails."
       - alert: NexusWorkflowRunsPileUp
         expr: >-
           min_over_time(nexus_automation_runs_open[30m]) > 1000
         labels:
           severity: warning
         annotations:
-          summary: "More than 1,000 runs of workflows have been open for 30 minutes ({{ $labels.instance }})"
-          description: "Look at what they wait for."
+          summary: "More than 1,000 workflow executions have been unfinished for 30 minutes ({{ $labels.instance }})"
+          description: "Use `nexus workflows executions` to find the unfinished executions, and check what they are waiting for."
       - alert: NexusHooksFail
         expr: >-
           rate(nexus_automation_hooks_failed_total[5m]) > 0
@@ -101,5 +101,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Hooks keep failing ({{ $labels.instance }})"
-          description: "The log of the node names them."
+          summary: "Hooks have been failing for 10 minutes ({{ $labels.instance }})"
+          description: "The node's log identifies the failing hooks."

@@ -1,4 +1,4 @@
-# What Prometheus needs to watch a node: see docs/operations/monitoring.md.
+# Prometheus configuration for monitoring a node. See docs/operations/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -7,10 +7,10 @@ rule_files:
   - alerts.yml
 
 scrape_configs:
-  # The alerts and the dashboard go by this name. /metrics takes no key.
+  # The alerts and the dashboard depend on this job name. /metrics requires no API key.
   - job_name: nexus
     static_configs:
-      # Every member of a cluster answers with the figures of its leader: name one address for all.
+      # Every member of a cluster returns the leader's metrics, so list one address for the whole cluster.
       - targets: ["127.0.0.1:2026"]
     # With TLS:
     # scheme: https
