@@ -349,7 +349,8 @@ impl Inodes {
         Ok(ask!(self.read, request)?.data)
     }
 
-    /// Applies up to 1,024 pieces, with at most 2 MiB in total, to an open file in order.
+    /// Applies up to 1,024 pieces to an open file in order. The encoded request, including the
+    /// data of all pieces, must not exceed 4 MiB.
     /// `sequence` numbers the writes of a handle from 1. Repeating a number applies only what the
     /// earlier call left undone.
     ///
