@@ -1,4 +1,5 @@
-//! The contract suites on Azurite, Microsoft's server for tests, and what only this store promises.
+//! Runs the store contract suites and the Azure-specific tests against Azurite, Microsoft's storage
+//! emulator.
 
 use std::sync::Arc;
 use std::time::Duration;

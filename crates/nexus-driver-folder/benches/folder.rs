@@ -1,6 +1,8 @@
-//! Puts, reads and lists beside what a program does without the driver, in turns.
+//! Benchmarks the folder driver's puts, reads and listings, alternating with direct filesystem
+//! calls as the baseline.
 //!
-//! `cargo bench -p nexus-driver-folder [-- FOLDER]`; the folder decides which disk is measured.
+//! Run `cargo bench -p nexus-driver-folder [-- FOLDER]`. The disk that holds the folder is
+//! measured.
 #![expect(clippy::print_stdout, reason = "a benchmark reports to a person")]
 
 use std::fs::{self, File};

@@ -1,4 +1,4 @@
-//! The contract suite, and what only a folder promises.
+//! Runs the external store contract suite and the tests specific to the folder driver.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The contract suites, over a server that speaks Google's protocol, and what only this store promises.
+//! Runs the store contract suites and the GCS-specific tests against a fake Google Cloud Storage
+//! server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ async fn fresh() -> (Arc<GcsStore>, Fake) {
     (Arc::new(store.unwrap()), fake)
 }
 
-/// A store behind a link that fails when the test says so.
+/// Returns a store behind a network link into which the test can inject faults.
 async fn behind_a_link() -> (Arc<GcsStore>, FaultyLink) {
     let link = Fake::start().await.behind_a_link().await;
     let store = GcsStore::open(config(link.address()).deadline(Duration::from_secs(8))).await;

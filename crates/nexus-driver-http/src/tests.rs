@@ -1,4 +1,5 @@
-//! Every request here is for a server that its test has started on loopback.
+//! Tests the outbound HTTP client. Every request goes to a loopback server that the test has
+//! started.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! Durable puts and warm reads beside what the file system does by itself, in turns.
+//! Benchmarks durable puts and cached reads, alternating with direct filesystem calls as the
+//! baseline.
 //!
-//! `cargo bench -p nexus-driver-local [-- FOLDER]`; the folder decides which disk is measured.
+//! Run `cargo bench -p nexus-driver-local [-- FOLDER]`. The disk that holds the folder is measured.
 #![expect(clippy::print_stdout, reason = "a benchmark reports to a person")]
 
 use std::fs::{self, File};
@@ -22,7 +23,7 @@ use tokio::runtime::Runtime;
 const SECONDS: u64 = 3;
 const ROUNDS: usize = 3;
 
-/// What one measurement came to.
+/// The result of one measurement.
 struct Measured {
     per_second: f64,
     p50: Duration,
@@ -34,8 +35,8 @@ fn main() {
         .skip(1)
         .find(|argument| !argument.starts_with('-'));
     let folder = folder.map_or_else(std::env::temp_dir, PathBuf::from);
-    // One folder for all, removed at the end: a file system that discards what is removed is busy
-    // with that for a while.
+    // All rounds share one folder, which is removed at the end, because a filesystem that discards
+    // freed blocks stays busy for a while after a removal.
     let folder = TempDir::new_in(folder).expect("the folder can be written");
     let folder = folder.path();
     let runtime = Runtime::new().expect("a runtime starts");

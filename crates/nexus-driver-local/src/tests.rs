@@ -1,4 +1,4 @@
-//! The contract suite, and what only this store promises.
+//! Runs the object store contract suite and the tests specific to the local store.
 
 use std::sync::Arc;
 

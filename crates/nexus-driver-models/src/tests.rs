@@ -1,4 +1,5 @@
-//! The real models are tried through the node, in `tests/tests/knowledge/models.rs`.
+//! Tests the model driver with a tiny embedding model. Real models are tested through the node, in
+//! `tests/tests/knowledge/models.rs`.
 
 use nexus_kernel::Result;
 use safetensors::Dtype;
@@ -7,7 +8,7 @@ use serde_json::json;
 
 use super::*;
 
-/// A static model of the words `cat` and `dog`, with these rows.
+/// Embeds `text` with a static model of the words `cat` and `dog`, whose table has the given shape.
 async fn embedded(shape: &[usize], text: &str) -> Result<Vec<f32>> {
     let folder = tempfile::tempdir().unwrap();
     let model = json!({"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "max_input_chars_per_word": 100, "vocab": {"[UNK]": 0, "cat": 1, "dog": 2}});
@@ -31,7 +32,7 @@ async fn embedded(shape: &[usize], text: &str) -> Result<Vec<f32>> {
     let mut vectors = in_folder(folder.path())?
         .embed(vec![text.to_owned(); 2])
         .await?;
-    // The second is of words that are remembered.
+    // The second text is embedded from cached words.
     assert_eq!(vectors[0], vectors[1]);
     Ok(vectors.remove(0))
 }

@@ -1,4 +1,5 @@
-//! Against a real provider, and against a scripted one for what that would never answer.
+//! Tests the OIDC driver against a real provider, and against a scripted provider for responses
+//! that a real one would never send.
 
 mod answers;
 mod hosted;

@@ -1,4 +1,4 @@
-//! Whole replicas in one process, on a network and disks that fail as they are told.
+//! Tests complete replicas in one process, on a simulated network and disks with injected faults.
 
 mod checks;
 mod contracts;

@@ -1,7 +1,8 @@
-//! Commits and reads, beside what redb alone costs.
+//! Benchmarks commits and reads, with plain redb as the baseline.
 //!
-//! `cargo bench -p nexus-driver-redb`. A commit writes four small rows, as creating a
-//! file does: inode, dentry, the parent's time, a stamped record.
+//! Run `cargo bench -p nexus-driver-redb`. Each commit writes four small rows, as creating a file
+//! does: the inode, the dentry, the parent's modification time and a record stamped with the
+//! revision.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use redb::{Database, TableDefinition};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-/// Commits of each writer in one round.
+/// The number of commits by each writer in one round.
 const ROUND: usize = 50;
 
 fn main() {

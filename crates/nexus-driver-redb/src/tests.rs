@@ -16,7 +16,7 @@ use super::{RedbConfig, RedbMetastore};
 
 metastore_contract!(RedbMetastore::open(&in_folder(&folder())).unwrap());
 
-/// Every few commits fill a memtable, so that one is nearly always on its way into the file.
+/// A memtable fills every few commits, so one is almost always being written to the file.
 mod with_small_memtables {
     use super::*;
 

@@ -11,14 +11,14 @@ mod outages;
 
 cache_store_contract!(fresh().await);
 
-/// An empty store, and its server.
+/// Returns an empty store and its server.
 async fn fresh() -> (Arc<dyn CacheStore>, RedisServer) {
     let server = RedisServer::start(&[]);
     (open(&server.uri()).await, server)
 }
 
 async fn open(uri: &str) -> Arc<RedisCacheStore> {
-    // Tests run beside others on busy machines.
+    // The deadline is long because tests run in parallel on busy machines.
     let config = RedisConfig::new(uri).deadline(Duration::from_secs(10));
     let store = RedisCacheStore::open(&config).await;
     store.expect("the address is one")

@@ -1,4 +1,4 @@
-//! What the contract promises, on each database.
+//! Tests the record store contract on each supported database.
 
 use std::time::Duration;
 

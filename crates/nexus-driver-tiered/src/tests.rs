@@ -37,11 +37,11 @@ fn config(acknowledge: Acknowledge) -> TieredConfig {
     }
 }
 
-/// What stays when the store goes.
+/// The underlying stores, which outlive the tiered store.
 struct Parts {
     near: Arc<MemoryObjectStore>,
     far: Arc<MemoryObjectStore>,
-    /// The way to it.
+    /// The connection to the remote store, with fault injection.
     way: Arc<FaultyObjectStore>,
     rows: Arc<MemoryMetastore>,
 }

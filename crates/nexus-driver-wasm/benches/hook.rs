@@ -1,6 +1,6 @@
-//! One call of a hook that allows, with its new instance. The target is 50 µs.
+//! Benchmarks one call of a hook that allows the operation, including the creation of its instance.
 //!
-//! `cargo bench -p nexus-driver-wasm --features engine`.
+//! Run `cargo bench -p nexus-driver-wasm --features engine`.
 
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use crate::Engine;
 use crate::config::{ANSWER_BYTES_MAX, CALLS_MAX, CALLS_OF_ONE_PLUGIN_MAX};
 
 const GUARD: &str = include_str!("../samples/guard.wat");
-/// What the sample does on the content `trap`.
+/// The instruction that the sample plugin executes when the content is `trap`.
 const TRAP: &str = "(unreachable)";
 const MAIN: &str = "(func $answer";
 
@@ -29,7 +29,7 @@ impl PluginFiles for Files {
     }
 }
 
-/// The sample, with some of its text replaced.
+/// Loads the sample plugin with the given text replacements.
 async fn changed(engine: &Engine, changes: &[(&str, &str)]) -> Result<Arc<dyn Plugin>> {
     let mut text = GUARD.to_owned();
     for (old, new) in changes {

@@ -1,7 +1,7 @@
-//! What a mount asks for: files opened, read and written by inode.
+//! Benchmarks the calls that a mount makes: opening, reading and writing files by inode.
 //!
-//! `cargo bench -p nexus-fs`. In memory it is the filesystem's own cost; in a folder, with that
-//! of the stores. Everything is relaxed, as it is in a mount.
+//! Run `cargo bench -p nexus-fs`. The in-memory variant measures the filesystem layer alone, and
+//! the folder variant includes the stores. All writes use relaxed durability, as in a mount.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 const MIB: usize = 1 << 20;
-/// What the kernel asks for at a time.
+/// The size of one request from the operating system's kernel.
 const REQUEST: usize = MIB;
 const LARGE: u64 = 256 << 20;
 

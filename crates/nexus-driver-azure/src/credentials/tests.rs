@@ -13,7 +13,8 @@ fn found(variables: &[(&str, &str)]) -> String {
     }
 }
 
-/// The usual credentials are a service principal or who has logged in, and never the machine's identity.
+/// The default credentials are a service principal or the Azure CLI login, never a managed
+/// identity.
 #[test]
 fn the_usual_credentials_ask_no_metadata_server() {
     assert!(found(&[]).contains("AzureCliCredential"));

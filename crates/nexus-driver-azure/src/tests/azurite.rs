@@ -1,4 +1,4 @@
-//! Azurite, which `cargo xtask setup` installs, on a free port of this machine.
+//! Starts the Azurite emulator on a free local port. `cargo xtask setup` installs it.
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -14,10 +14,10 @@ use crate::container::mark;
 use crate::shared_key::SharedKey;
 
 pub(super) const ACCOUNT: &str = "tests";
-/// `a key of tests`
+/// The Base64 encoding of `a key of tests`.
 pub(super) const KEY: &str = "YSBrZXkgb2YgdGVzdHM=";
 
-/// Ends when the last test lets go of it.
+/// A running emulator, which stops when the last test drops it.
 pub(super) struct Azurite {
     pub(super) address: SocketAddr,
     process: Child,
@@ -26,7 +26,8 @@ pub(super) struct Azurite {
 static SHARED: Mutex<Weak<Azurite>> = Mutex::const_new(Weak::new());
 
 impl Azurite {
-    /// It takes seconds to start, so the tests of one process share it.
+    /// Returns the emulator that all tests in this process share, because it takes seconds to
+    /// start.
     pub(super) async fn shared() -> Arc<Self> {
         let mut shared = SHARED.lock().await;
         if let Some(server) = shared.upgrade() {

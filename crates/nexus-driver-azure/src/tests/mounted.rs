@@ -1,4 +1,4 @@
-//! What other programs do in a mounted container: leases, and markers of folders.
+//! Tests an attached container in which other programs hold leases or create folder markers.
 
 use nexus_kernel::Kind;
 use nexus_store_api::{Changed, Condition, ExternalStore, ListRequest};
@@ -8,8 +8,8 @@ use nexus_testkit::object_store::body;
 use super::*;
 use crate::container::Container;
 
-/// A leased or protected blob is neither changed nor removed, and the error says why. An empty folder is
-/// the marker that blobfuse writes.
+/// A leased or protected blob cannot be changed or removed, and the error gives the reason. An
+/// empty folder is stored as the marker blob that blobfuse writes.
 #[tokio::test]
 async fn leases_refusals_and_markers_are_understood() {
     let server = Azurite::shared().await;
@@ -39,7 +39,7 @@ async fn a_leased_blob_is_reported_as_leased(server: &Azurite) {
     assert_eq!(removed.unwrap(), Changed::Made(true));
 }
 
-/// Any other 412 for a blob that has not changed ends the request, too.
+/// Any other 412 response for an unchanged blob also fails the request.
 async fn a_refusal_of_an_unchanged_blob_is_an_error(server: &Azurite) {
     let link = FaultyLink::to(server.address).await;
     let config = config(link.address(), &server.new_container().await);

@@ -1,4 +1,4 @@
-//! What holds while connections break and the service refuses.
+//! Tests the Azure driver with broken connections and rejected requests.
 
 use nexus_kernel::{Kind, PutOutcome};
 use nexus_testkit::faults::{Fault, FaultyLink};
@@ -9,7 +9,7 @@ use nexus_testkit::slow_line::{DEADLINE, SlowLine};
 
 use super::*;
 
-/// Every way in which an exchange can fail at once.
+/// Every fault that makes a request fail immediately.
 const ALL: [Fault; 6] = [
     Fault::Refused {
         status: 503,
@@ -22,7 +22,7 @@ const ALL: [Fault; 6] = [
     Fault::Twice,
 ];
 
-/// Long enough for two blocks, the last of them short.
+/// A size that needs two blocks, the second of them partial.
 const LARGE: usize = (8 << 20) + 12_345;
 
 async fn behind_a_link(server: &Azurite) -> (Store, FaultyLink) {
@@ -32,8 +32,8 @@ async fn behind_a_link(server: &Azurite) -> (Store, FaultyLink) {
     (Arc::new(store.unwrap()), link)
 }
 
-/// A change is made once however its requests fail, no reader gets a mixture of two objects, and a
-/// transfer may take longer than the deadline as long as bytes move.
+/// A change is applied once however its requests fail, no reader gets a mixture of two objects, and
+/// a transfer may outlast the deadline as long as it makes progress.
 #[tokio::test]
 async fn broken_and_slow_connections_do_no_harm() {
     let server = Azurite::shared().await;
@@ -42,8 +42,8 @@ async fn broken_and_slow_connections_do_no_harm() {
     Box::pin(a_slow_line_carries_everything(&server)).await;
 }
 
-/// Whoever creates, copies or deletes an object is told so, however the requests for it fail, and reads
-/// what was stored.
+/// Creating, copying or deleting an object reports the correct outcome however the requests fail,
+/// and a later read returns what was stored.
 async fn a_change_is_made_once_however_its_requests_fail(server: &Azurite) {
     let (store, link) = behind_a_link(server).await;
     for fault in ALL {

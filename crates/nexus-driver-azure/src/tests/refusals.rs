@@ -1,4 +1,4 @@
-//! What people are told when it can't work.
+//! Tests the errors that the Azure driver returns when a store cannot be opened.
 
 use nexus_kernel::{Error, Kind};
 use tokio::net::TcpListener;
@@ -12,7 +12,8 @@ async fn refused(config: AzureConfig) -> Error {
         .expect("it can't be opened")
 }
 
-/// A missing container and refused credentials are told as such, with the store and what to do.
+/// The errors for a missing container and for rejected credentials name the problem, the store and
+/// the remedy.
 #[tokio::test]
 async fn a_missing_container_and_a_wrong_key_are_told() {
     let server = Azurite::shared().await;
@@ -37,7 +38,8 @@ async fn a_missing_container_and_a_wrong_key_are_told() {
     }
 }
 
-/// A server that can't be reached is told in time, without the signature that is in the address.
+/// An unreachable server causes an error within the deadline, and the error omits the signature in
+/// the URL.
 #[tokio::test]
 async fn an_absent_server_is_told_without_the_signature() {
     let unused = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Access by what an address has after its `?`.
+//! Tests access with a shared access signature (SAS), which is the query string of a signed URL.
 
 use azure_core::hmac::hmac_sha256;
 use azure_core::http::Url;
@@ -9,7 +9,7 @@ use nexus_testkit::object_store::{
 
 use super::*;
 
-/// A shared access signature of the account with these permissions:
+/// Returns an account SAS with the given permissions. See
 /// <https://learn.microsoft.com/rest/api/storageservices/create-account-sas>.
 fn signature(permissions: &str) -> AzureCredentials {
     const END: &str = "2099-01-01T00:00:00Z";
@@ -41,7 +41,7 @@ fn signature(permissions: &str) -> AzureCredentials {
     AzureCredentials::Signature(url.query().unwrap().to_owned())
 }
 
-/// Whoever has a signed address needs nothing else, and may do only what the signature permits.
+/// A signed URL needs no other credentials, and allows only what its signature permits.
 #[tokio::test]
 async fn a_signature_gives_what_it_permits() {
     let server = Azurite::shared().await;

@@ -1,4 +1,4 @@
-//! Lists of folders that others change, and of large ones.
+//! Tests listings of large folders, and of folders that other programs are changing.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -39,8 +39,8 @@ async fn the_longest_keys_are_listed_and_longer_ones_left_out() {
     assert_eq!(keys(&list(&store, "", true).await), [longest]);
 }
 
-/// A list that is read page by page shows every file that was there all the time exactly once, whatever else
-/// comes and goes.
+/// A paginated listing returns each file that existed throughout exactly once, even while other
+/// files are created and deleted.
 #[tokio::test]
 async fn a_page_goes_on_where_the_last_ended_though_others_change_the_folder() {
     let (store, folder) = fresh().await;

@@ -1,11 +1,11 @@
-//! What is not served, and that nothing leads out of the folder.
+//! Tests which entries the folder driver refuses to serve, and that no path escapes the folder.
 
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;
 
 use super::*;
 
-/// No key and no symbolic link leads out of a mounted folder.
+/// Neither a key nor a symbolic link can escape an attached folder.
 #[tokio::test]
 async fn nothing_leads_out_of_the_folder() {
     let outer = TempDir::new().unwrap();

@@ -1,4 +1,4 @@
-//! What a put leaves as it was, and how it gets along with others.
+//! Tests which file attributes a put preserves, and how puts interact with other writers.
 
 use std::io::{Seek, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -36,7 +36,7 @@ async fn a_replaced_file_keeps_its_attributes() {
     assert_eq!(value[..length.unwrap_or(0)], note[..length.unwrap_or(0)]);
 }
 
-/// A program that runs as its owner does not do so with another content.
+/// Replacing the content of a setuid program clears its setuid bit.
 #[tokio::test]
 async fn a_new_content_does_not_run_as_the_owner() {
     let (store, folder) = fresh().await;

@@ -18,7 +18,8 @@ fn refusal(credentials: &GcsCredentials) -> Error {
     find(credentials, no_variable).expect_err("they are refused")
 }
 
-/// Without a file of credentials nobody is asked for any, the metadata server least of all.
+/// Without a credentials file, the driver requests no credentials from anywhere, including the
+/// metadata server.
 #[test]
 fn without_a_file_there_are_no_credentials() {
     let empty = TempDir::new().unwrap();
@@ -35,7 +36,8 @@ fn without_a_file_there_are_no_credentials() {
     }
 }
 
-/// The usual credentials are those of Google's own tools, and the variable comes first.
+/// The default credentials are found where Google's own tools look. The environment variable takes
+/// precedence.
 #[test]
 fn the_usual_file_is_where_google_has_it() {
     let home = TempDir::new().unwrap();

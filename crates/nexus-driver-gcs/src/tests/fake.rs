@@ -1,5 +1,6 @@
-//! A server of the tests that speaks as much of Google's protocol as the driver does: objects with
-//! generations and preconditions, bodies over HTTP, everything else over gRPC, on one port.
+//! A fake Google Cloud Storage server that implements the part of the protocol that the driver
+//! uses. Objects have generations and preconditions. One port serves object data over HTTP and
+//! everything else over gRPC.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -26,7 +27,7 @@ use objects::Objects;
 
 pub(super) const BUCKET: &str = "bucket-of-tests";
 
-/// A running server; it ends with the runtime of the test.
+/// A running server, which stops when the test's runtime does.
 #[derive(Clone)]
 pub(super) struct Fake {
     pub(super) address: SocketAddr,
@@ -37,9 +38,10 @@ pub(super) struct Fake {
 pub(super) struct State {
     objects: Mutex<Objects>,
     sessions: Mutex<HashMap<String, data::Session>>,
-    /// Where clients find it. Google's client leaves the port out of what it calls it.
+    /// The address that clients connect to. Google's client omits the port from the host name that
+    /// it sends.
     reached_at: Mutex<Option<SocketAddr>>,
-    /// The only token that opens the bucket, if it is closed.
+    /// If set, the only token that grants access to the bucket.
     token: Mutex<Option<&'static str>>,
 }
 

@@ -1,4 +1,4 @@
-//! What holds while connections break and the server refuses.
+//! Tests the GCS driver with broken connections and rejected requests.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::{Fake, behind_a_link, config};
 use crate::GcsStore;
 
-/// Every way in which an exchange can fail at once.
+/// Every fault that makes a request fail immediately.
 const ALL: [Fault; 6] = [
     Fault::Refused {
         status: 503,
@@ -27,7 +27,7 @@ const ALL: [Fault; 6] = [
     Fault::Twice,
 ];
 
-/// Long enough for four pieces, the last of them short.
+/// A size that needs four chunks, the last of them partial.
 const LARGE: usize = (25 << 20) + 12_345;
 
 async fn in_trouble() -> (Arc<GcsStore>, FaultyLink) {

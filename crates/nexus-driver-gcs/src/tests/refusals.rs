@@ -1,4 +1,4 @@
-//! What people are told when it can't work.
+//! Tests the errors that the GCS driver returns when a store cannot be used.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ async fn refused(config: GcsConfig) -> Error {
         .expect("it can't be opened")
 }
 
-/// A missing bucket is told by its name, with what to do.
+/// The error for a missing bucket names the bucket and the remedy.
 #[tokio::test]
 async fn a_missing_bucket_is_named() {
     let fake = Fake::start().await;
@@ -32,7 +32,7 @@ async fn a_missing_bucket_is_named() {
     assert!(error.message().contains("create it"), "{error}");
 }
 
-/// Refused credentials are told as such, and the credentials themselves never.
+/// The error for rejected credentials names the problem, but never contains the credentials.
 #[tokio::test]
 async fn refused_credentials_are_told() {
     let fake = Fake::start().await;

@@ -1,4 +1,5 @@
-//! Only decisions are tested here: no name is looked up, and no address is connected to.
+//! Tests the rules that decide which hosts are allowed. These tests resolve no names and open no
+//! connections.
 
 use nexus_kernel::Kind;
 use url::Url;

@@ -1,4 +1,5 @@
-//! What happens between a call and the journal, which is driven here without its thread.
+//! Tests the path from a call to the write-ahead log. The tests drive the log writer directly,
+//! without its thread.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ fn commit_what_waits(store: &LocalObjectStore, journal: &mut WalWriter) {
     }
 }
 
-/// Contents leave some of the disk free, and deletions may take it.
+/// Puts must leave a reserve of free disk space, which deletions may use.
 #[tokio::test]
 async fn a_nearly_full_disk_takes_deletions_and_no_contents() {
     const RESERVE: u64 = 1 << 20;

@@ -1,7 +1,7 @@
-//! Power loss, at every moment and again and again.
+//! Tests repeated power loss at arbitrary moments.
 //!
-//! The journal and the checkpoint run here without their threads, on a disk that forgets what was
-//! not synced, so that a seed replays exactly.
+//! The write-ahead log and the checkpoint run without their threads, so a seed reproduces a failure
+//! exactly. The simulated disk loses data that was not synced.
 
 use std::sync::Arc;
 
@@ -27,9 +27,9 @@ mod troubled;
 use model::{Model, State};
 
 const KEYS: [&str; 6] = ["a", "a/b", "b/00/k1", "b/00/k2", "b/ff/k3", "c"];
-/// Room that contents leave, where the disk has so little.
+/// The free space that puts must leave, in tests with a nearly full disk.
 const RESERVE: u64 = 1 << 20;
-/// Blobs above this are staged.
+/// Larger blobs are staged in files instead of being written to the write-ahead log.
 const JOURNALED_BYTES_MAX: usize = 1500;
 
 fn config() -> LocalConfig {
@@ -37,7 +37,7 @@ fn config() -> LocalConfig {
         journal_blob_bytes_max: JOURNALED_BYTES_MAX,
         relaxed_journal_blob_bytes_max: JOURNALED_BYTES_MAX,
         segment_bytes: 6000,
-        // Nothing waits where there is only one thread.
+        // With only one thread, nothing may block.
         segments_resting_max: 0,
         segments_behind_max: 1000,
         ..LocalConfig::new("")

@@ -1,4 +1,4 @@
-//! What is there after the store was closed, or just stopped.
+//! Tests what the store contains when it is reopened after a clean close or a crash.
 
 use std::fs;
 use std::io::Read;
@@ -20,7 +20,7 @@ fn reopen(dir: &TempDir) -> Arc<LocalObjectStore> {
     Arc::new(open(small(dir)))
 }
 
-/// Leaves `from` as it is, as if the machine had stopped, and opens a copy of it.
+/// Copies the folder `from` in its current state, to simulate a crash.
 fn copy_of(from: &TempDir) -> TempDir {
     let to = TempDir::new().unwrap();
     copy_dir(from.path(), to.path());

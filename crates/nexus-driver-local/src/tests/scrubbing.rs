@@ -1,4 +1,4 @@
-//! Scrubbing: no file of the journal keeps a deleted blob.
+//! Tests that scrubbing removes a deleted blob from every file of the write-ahead log.
 
 use std::fs;
 
@@ -20,7 +20,7 @@ async fn a_deleted_blob_leaves_spare_and_reused_segments() {
         read.filter(|bytes| String::from_utf8_lossy(bytes).contains("rosebud"))
             .count()
     };
-    // Two segments get it. Then one is a spare, and the other is in use again.
+    // Write the blob to two segments. Afterwards one is a spare and the other has been reused.
     for name in ["a", "b"] {
         let content = body("rosebud".repeat(1_000));
         store.put(&key(name), content, options).await.unwrap();

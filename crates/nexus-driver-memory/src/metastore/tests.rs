@@ -27,7 +27,7 @@ fn faulty(seed: u64, faults: Faults) -> (FaultyMetastore, Store) {
     (FaultyMetastore::new(inner.clone(), seed, faults), inner)
 }
 
-/// Commits until there is an answer, always under the same id.
+/// Retries a commit with the same transaction id until it returns a result.
 async fn commit_with_retries(store: &FaultyMetastore, txn: Txn) -> Commit {
     loop {
         if let Ok(commit) = store.commit(txn.clone()).await {

@@ -1,4 +1,4 @@
-//! What providers answer that are peculiar, or broken.
+//! Tests unusual and malformed responses from an identity provider.
 
 use nexus_service_api::IdentityProvider;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Discovery documents and tokens in the shapes that hosted providers publish.
+//! Tests discovery documents and tokens in the formats that hosted identity providers use.
 
 use nexus_service_api::IdentityProvider;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ const ANN: &str = "00uid4BxXw6I6TV4m0g3";
 const EVE: &str = "00ujmkLgagxeRrAg20g3";
 const CLIENT: &str = "0oa1b2c3d4E5f6G7h8i9";
 
-/// A provider with the discovery document of GitHub Actions, and these changes to it.
+/// Returns a provider that serves the discovery document of GitHub Actions with `changes` applied.
 async fn workload_issuer(changes: Value) -> Scripted {
     let provider = Scripted::start().await;
     let document = json!({

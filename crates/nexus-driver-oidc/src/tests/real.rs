@@ -1,4 +1,4 @@
-//! Against npm's `oidc-provider`.
+//! Tests the driver against a real identity provider, the npm package `oidc-provider`.
 
 use nexus_service_api::IdentityProvider;
 use nexus_testkit::oidc_server::{OidcServer, PUBLIC_CLIENTS};
@@ -22,7 +22,7 @@ async fn sign_in(server: &OidcServer, driver: &OidcProvider, login: &str) -> Res
     driver.redeem(&attempt(), &code).await
 }
 
-// One test, because the provider takes seconds to start.
+// These cases share one test because the provider takes seconds to start.
 #[tokio::test]
 async fn codes_and_tokens_of_a_real_provider_are_checked() {
     let server = OidcServer::start_taking("client_secret_basic");

@@ -1,4 +1,4 @@
-//! Keys that come and go, and a provider that does.
+//! Tests signing key rotation and outages of the identity provider.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A provider that answers what a test tells it to, and a driver for it.
+//! A fake identity provider whose responses the test sets, with a driver connected to it.
 
 use std::collections::HashMap;
 
@@ -10,13 +10,13 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// Where the clock begins, in seconds.
+/// The clock's initial time, in seconds.
 pub(super) const NOW: i64 = 1_800_000_000;
 pub(super) const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 #[derive(Default)]
 struct Script {
-    /// By path. At any other the provider hangs up.
+    /// The responses by URL path. For any other path, the provider closes the connection.
     answers: HashMap<&'static str, String>,
     asked: Vec<String>,
 }
@@ -29,7 +29,7 @@ pub(super) struct Scripted {
 }
 
 impl Scripted {
-    /// Publishes the key 1.
+    /// Starts a provider that publishes signing key 1.
     pub(super) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let issuer = format!("http://{}", listener.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! Nodes that have come to differ.
+//! Tests the consistency checks that find members whose data has diverged.
 
 use std::time::Duration;
 

@@ -1,10 +1,11 @@
-//! The kernel's contracts, of the leader of one node and of three; of the root zone and of another.
+//! Runs the kernel's store contract suites on the leader of a one-member and a three-member
+//! cluster, covering the root zone and one other zone.
 
 use super::world::{Chance, World};
 use crate::{Leadership, ROOT};
 
-/// The nodes share one thread until the test's runtime ends. So when that is held up, none of them runs ahead and calls an
-/// election.
+/// Starts a cluster and returns the leader of `zone`. The members share one thread until the test's
+/// runtime ends, so if that thread stalls, no member runs ahead and starts an election.
 async fn leader_of(voters: u64, zone: &'static str) -> Leadership {
     let (found, leader) = tokio::sync::oneshot::channel();
     let (running, ended) = tokio::sync::oneshot::channel::<()>();

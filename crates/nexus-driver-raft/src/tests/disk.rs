@@ -1,4 +1,4 @@
-//! Stores in memory that remember what was done to them, and how much of it was flushed.
+//! Simulated in-memory stores that record every change and track which changes have been flushed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use parking_lot::Mutex;
 use super::world::Chance;
 use crate::{Disk, ZoneDisk};
 
-/// What all stores of a disk have in common.
+/// The state that all stores on one simulated disk share.
 #[derive(Clone)]
 pub(super) struct Drive {
     pub(super) chance: Chance,
-    /// Its next flush fails.
+    /// If set, the next flush fails.
     pub(super) fails: Arc<AtomicBool>,
-    /// It says that it has flushed, and has not.
+    /// If set, a flush reports success without making anything durable.
     pub(super) lies: bool,
-    /// Its flushes never end.
+    /// If set, flushes never finish.
     pub(super) hangs: Arc<AtomicBool>,
 }
 

@@ -1,4 +1,4 @@
-//! Entries that are larger than a transaction of the log's store.
+//! Tests Raft log entries that are too large for one transaction of the underlying store.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! Followers that read, leases, and contents that are on all nodes.
+//! Tests follower reads, leases, and the replication of file contents to all members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::world::World;
 use crate::state::read_blob;
 use crate::{ROOT, ZoneDisk};
 
-/// Follows all but a put of `stop`.
+/// A commit observer that accepts every commit except one that starts with a put of `stop`.
 #[derive(Default)]
 struct Told(Arc<Mutex<Vec<Option<Revision>>>>);
 

@@ -1,4 +1,5 @@
-//! Clients at work while everything fails, in one thread and simulated time. `NEXUS_SIM_SEEDS=FIRST..END` chooses the runs.
+//! A deterministic simulation in which clients use a cluster while faults are injected. It uses one
+//! thread and simulated time. `NEXUS_SIM_SEEDS=FIRST..END` selects the seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,21 +21,21 @@ use super::world::{Chance, Weather, World};
 use crate::state::read_blob;
 use crate::{Leadership, ROOT, ZoneDisk};
 
-/// The last comes when the cluster has all its nodes.
+/// The last zone is created after all members have joined.
 const ZONES: [&str; 3] = [ROOT, "early", "late"];
-/// Of each zone.
+/// The number of clients for each zone.
 const CLIENTS: usize = 2;
 const FAULTS: usize = 14;
-/// Some twenty entries, so that nodes often need a snapshot.
+/// The Raft log keeps about twenty entries, so that members often need a snapshot.
 const KEPT_BYTES: usize = 4096;
 
-/// What the clients of a zone were told.
+/// The results that a zone's clients have observed.
 #[derive(Debug, Default, PartialEq)]
 struct History {
     leaders: BTreeMap<u64, u64>,
     acknowledged: BTreeMap<Bytes, Revision>,
     refused: BTreeSet<Bytes>,
-    /// The newest revision that anybody has seen.
+    /// The newest revision that any client has seen.
     seen: Revision,
     snapshots: u64,
     reads_of_followers: u64,
@@ -42,7 +43,7 @@ struct History {
 
 type Shared = Arc<Mutex<History>>;
 
-/// Each client has a blob, which its row names while it is there.
+/// Runs one client. Each client has a blob, and its row refers to the blob while the blob exists.
 async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
     let mut unknown = None;
     for step in 0.. {

@@ -1,4 +1,4 @@
-//! Disks that do worse than lose their power.
+//! Tests disk faults other than power loss, such as a flush that hangs.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +21,7 @@ pub(super) async fn three() -> Arc<World> {
     world
 }
 
-/// So much that the log lets its beginning go.
+/// Commits enough entries for the start of the Raft log to be truncated.
 pub(super) async fn fill_the_log(world: &World, zone: &str) {
     for _ in 0..100 {
         write(&world.leader_of(zone).await.metastore(), [put("a", "1")]).await;

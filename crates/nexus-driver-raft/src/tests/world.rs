@@ -1,4 +1,4 @@
-//! Nodes, and the network between them. All that is left to chance comes from one seed.
+//! The simulated members and the network between them. All randomness comes from one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,7 +34,7 @@ impl Chance {
         )
     }
 
-    /// Nothing takes time, for tests whose clock is the real one.
+    /// Returns a source without simulated delays, for tests that use the real clock.
     pub(super) fn without_delays() -> Self {
         Self(Self::new(0).0, None)
     }

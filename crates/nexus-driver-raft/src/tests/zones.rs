@@ -1,4 +1,4 @@
-//! Zones beside the root zone.
+//! Tests the replication of zones other than the root zone.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

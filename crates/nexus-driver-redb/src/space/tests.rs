@@ -9,7 +9,7 @@ use crate::layout::ROWS;
 const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 64 * MIB;
 
-/// A database that had `rows` rows of a KiB, and has none.
+/// Returns a database in which `rows` rows of 1 KiB were written and then deleted.
 fn emptied(rows: u32) -> (Database, RedbConfig, TempDir) {
     let folder = TempDir::new().unwrap();
     let config = RedbConfig {

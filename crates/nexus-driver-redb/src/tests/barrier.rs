@@ -1,4 +1,5 @@
-//! What becomes durable waits for the barrier, whatever makes it durable.
+//! Tests that no commit becomes durable before the barrier has made its file contents durable,
+//! whatever triggers the flush.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ use tokio::sync::{Notify, oneshot};
 use super::power_loss::Running;
 use crate::{RedbConfig, RedbMetastore};
 
-/// The power goes at any moment, and no commit is there whose content is not. The barrier
-/// fails now and then.
+/// After power loss at any moment, every surviving commit still has its content. The barrier fails
+/// at random.
 #[test]
 fn nothing_becomes_durable_before_its_barrier() {
     let survived = (0..300).map(live_until_the_power_goes).sum::<u64>();

@@ -1,4 +1,4 @@
-//! A file that is no longer what was written.
+//! Tests how the metastore handles a corrupted file.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -12,27 +12,27 @@ use rand::{Rng, SeedableRng};
 use super::{folder, in_folder};
 use crate::{RedbConfig, RedbMetastore};
 
-/// For a file that was closed and one that was not, of which redb checks all: each seed is a damage of its
-/// own. More of them look further.
+/// The number of seeds for a cleanly closed file and for an unclosed file, which redb checks in
+/// full. Each seed causes different damage; raise the numbers for more coverage.
 const DAMAGES: [(bool, u64); 2] = [(true, 160), (false, 40)];
 
 const PAGE: usize = 4096;
 
 #[derive(Debug)]
 enum Damage {
-    /// Some bytes are others.
+    /// Some bytes are changed.
     Flipped(Vec<usize>),
-    /// Pages hold nothing.
+    /// Some pages are filled with zeros.
     Zeroed(std::ops::Range<usize>),
-    /// The end is missing.
+    /// The file is truncated.
     Cut(usize),
-    /// A page holds what another should.
+    /// One page is overwritten with the contents of another.
     Misplaced { from: usize, to: usize },
 }
 
 impl Damage {
     fn draw(random: &mut StdRng, length: usize) -> Self {
-        // Most of the file is free pages; what counts lies at its beginning.
+        // Most of the file is free pages. The pages in use are at the start.
         let used = length.min(80 * PAGE);
         let page = |random: &mut StdRng| random.random_range(0..used / PAGE) * PAGE;
         match random.random_range(0..8) {

@@ -1,4 +1,4 @@
-//! A disk that stops answering.
+//! Tests the metastore on a disk whose I/O starts to fail.
 
 use nexus_kernel::{Durability, Freshness, Kind, Metastore, Outcome, Revision, Txn};
 use nexus_testkit::metastore::support::{
@@ -14,7 +14,7 @@ fn config() -> RedbConfig {
     RedbConfig::new("")
 }
 
-/// A commit whose flush failed is told as unknown, to everyone in its group, and the store stops.
+/// When a flush fails, every commit in its group reports an unknown outcome, and the store stops.
 #[tokio::test]
 async fn after_a_failed_write_the_outcome_is_unknown_and_the_store_stops() {
     let disk = SimulatedDisk::new(1);

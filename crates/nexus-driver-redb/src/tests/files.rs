@@ -1,4 +1,4 @@
-//! The file: who may open it, what it may hold, how it is closed.
+//! Tests opening, locking and closing the metastore file, and which file contents are accepted.
 
 use std::fs;
 use std::sync::Arc;

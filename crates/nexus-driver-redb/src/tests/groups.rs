@@ -1,4 +1,5 @@
-//! Group commit: who is committed together, when it is flushed, what is counted.
+//! Tests group commit: which transactions share a group, when a group is flushed, and the
+//! statistics.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! Random changes and reads beside the reference store, through the public interface: with
-//! the committer's thread, so that memtables are sealed and written at any moment.
+//! Compares random changes and reads with the in-memory reference store, through the public
+//! interface. The committer thread is running, so memtables are sealed and written at arbitrary
+//! moments.
 
 use std::time::Duration;
 

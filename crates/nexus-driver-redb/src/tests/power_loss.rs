@@ -1,12 +1,12 @@
-//! The power goes at any write, resize or sync: while groups are committed, while the file
-//! is closed, while a restart recovers, while the file is first created. Or a sync fails, and the
-//! store is opened again on the same machine, which shows what was lost. After each
-//! restart the store must hold exactly the first R transactions, and at least every
-//! acknowledged `Sync` one.
+//! Simulates power loss at any write, resize or sync: during a group commit, while the file is
+//! closed or first created, and during recovery. It also simulates a failed sync after which the
+//! store is reopened without a reboot, so that the page cache still shows the lost data. After each
+//! restart, the store must hold exactly a prefix of the transactions, including every acknowledged
+//! `Sync` transaction.
 //!
-//! While it runs, every read must answer what the model does, whatever is in memory, on its way
-//! into the file, or there. The committer is driven without its thread, so that a seed replays
-//! exactly.
+//! While the store is running, every read must agree with the model, whether the data is in memory,
+//! being flushed or in the file. The committer runs without its thread, so a seed reproduces a
+//! failure exactly.
 
 mod running;
 
@@ -29,20 +29,21 @@ pub(super) use self::running::Running;
 use crate::config::RedbConfig;
 use crate::open;
 
-/// Crashes of one simulated machine.
+/// The number of times that each simulated machine crashes.
 const CRASHES: u64 = 20;
 
 const RELAXED_COMMITS_MAX: u64 = 20;
 
-/// From memtables that hold nothing to one that is never full.
+/// The memtable sizes range from zero to a size that is never reached.
 const MEMTABLE_BYTES_MAX: [usize; 4] = [0, 1000, 20_000, 8 << 20];
 
-/// What went wrong; none of it may.
+/// A description of a violated guarantee.
 type Violation = String;
 
-/// An acknowledged `sync` commit survives power loss, also one during recovery. A revision that was
-/// seen is never given to another commit, though a crash took its own back; it counts as reached,
-/// so a cursor or a token that names it goes on. A store that was closed leaves none out.
+/// An acknowledged `sync` commit survives power loss, including power loss during recovery. A
+/// revision that was observed is never reused, even if a crash lost its commit. That revision
+/// counts as reached, so a cursor or token that refers to it stays valid. A cleanly closed store
+/// skips no revisions.
 #[test]
 fn no_acknowledged_commit_is_lost_to_a_power_loss() {
     for seed in 0..nexus_testkit::widened(60) {

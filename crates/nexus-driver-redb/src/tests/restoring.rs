@@ -1,4 +1,4 @@
-//! Restores and snapshots of a file: across closing, and across the loss of power.
+//! Tests metastore restores and snapshots across a close and across power loss.
 
 use bytes::Bytes;
 use nexus_kernel::{Entry, Freshness, Kind, Metastore, RestoreStep, Result, Revision, Scan, Value};
@@ -35,7 +35,7 @@ fn rows_of(n: u64) -> RestoreStep {
     }
 }
 
-/// How many batches are stored.
+/// Returns a progress note that records how many batches are stored.
 fn note(stored: u64) -> Bytes {
     Bytes::copy_from_slice(&stored.to_be_bytes())
 }

@@ -1,4 +1,4 @@
-//! Scrubbing: deleted values leave the file, and nothing else does.
+//! Tests that scrubbing removes deleted values from the file and keeps everything else.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! Those who want everything durable hold up nobody but themselves.
+//! Tests that callers waiting for a sync do not block other callers.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

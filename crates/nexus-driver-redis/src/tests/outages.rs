@@ -1,4 +1,4 @@
-//! Servers that are away, slow, empty, full or read-only.
+//! Tests the cache store with a Redis server that is down, slow, empty, full or read-only.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use crate::{RedisCacheStore, RedisConfig};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Waits until the store takes what it is given.
+/// Waits until the store accepts writes.
 async fn remembers(store: &RedisCacheStore) {
     let look = async {
         while !store.set("back", "yes".into(), HOUR).await {
@@ -39,8 +39,8 @@ async fn stats_when(store: &RedisCacheStore, holds: impl Fn(&RedisStats) -> bool
     looked.expect("the store notices")
 }
 
-/// A server that was killed costs its callers no time, is counted, and is used again once it is
-/// back, empty.
+/// While the server is down, calls return immediately and the outage is counted. The store
+/// reconnects when the server restarts, empty.
 #[tokio::test]
 async fn a_killed_server_is_forgotten_at_once_and_found_again() {
     let server = RedisServer::start(&[]);

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// Stands for every connection, opens none, and keeps what was to be asked.
+/// An HTTP connector that records each requested URL and never opens a connection.
 #[derive(Clone, Debug, Default)]
 struct NoNetwork(Arc<Mutex<Vec<String>>>);
 
@@ -23,7 +23,8 @@ impl HttpConnector for NoNetwork {
     }
 }
 
-/// No metadata service is asked for credentials unless that was allowed, also when a profile wants it.
+/// The driver requests credentials from a metadata service only if its configuration allows that,
+/// even when a profile specifies one.
 #[tokio::test]
 async fn a_profile_does_not_reach_a_metadata_service() {
     for source in ["Ec2InstanceMetadata", "EcsContainer"] {

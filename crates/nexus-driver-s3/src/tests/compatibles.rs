@@ -1,4 +1,4 @@
-//! Servers and buckets that differ from a plain bucket of Amazon's.
+//! Tests S3-compatible servers and buckets that behave differently from a default Amazon S3 bucket.
 
 use nexus_kernel::{Kind, Outcome, Result};
 use nexus_store_api::{Changed, Condition, ExternalStore};
@@ -20,7 +20,8 @@ async fn mount(config: S3Config) -> Result<S3Bucket> {
     Ok(bucket)
 }
 
-/// Creates, replaces and removes an object, at once and in parts. A stale etag changes nothing.
+/// Creates, replaces and removes an object, with single and multipart uploads, and checks that a
+/// stale etag changes nothing.
 async fn edit(bucket: &S3Bucket) {
     let (mut current, mut stale) = (Condition::Absent, Condition::Etag("\"0\"".into()));
     for length in [10, 2500, 20] {

@@ -1,4 +1,4 @@
-//! The same on a server that somebody else wrote, which keeps objects as files.
+//! Runs the contract suite against a third-party S3 server that stores objects as files.
 
 use s3s::auth::SimpleAuth;
 use s3s::service::S3ServiceBuilder;
@@ -10,8 +10,9 @@ use tokio::task::AbortHandle;
 use super::*;
 use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET, serve};
 
-// Without the clauses that folders can't keep (a name that is also a folder, segments of more than 255
-// bytes) and those on concurrent writers: this server looks first and then writes.
+// This omits the cases that a folder cannot support (a name that is also a folder, and segments
+// longer than 255 bytes). It also omits concurrent writers, because this server does not check a
+// condition and write atomically.
 object_store_contract! { files().await =>
     putting::a_blob_comes_back_as_it_was_put,
     putting::an_empty_body_makes_an_empty_blob,

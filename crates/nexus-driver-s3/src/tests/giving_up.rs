@@ -1,4 +1,4 @@
-//! What a put leaves that was given up, by its caller or by the store.
+//! Tests what remains of an upload that the caller or the server abandons.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ async fn until_no_upload_is_left(server: &Server) {
     }
 }
 
-/// A put that fails or is dropped leaves no parts in the bucket that somebody pays for.
+/// A failed or dropped put leaves no billable multipart data in the bucket.
 #[tokio::test]
 async fn no_parts_stay_of_a_put_that_was_given_up() {
     let (store, server) = blobs(|config| config.part_bytes = 1000).await;
@@ -36,7 +36,8 @@ async fn no_parts_stay_of_a_put_that_was_given_up() {
     assert!(server.backend.keys().await.is_empty());
 }
 
-/// Of two who create a large blob at once, the one whose upload the store ends is told of the other.
+/// When two writers create the same large blob, the writer whose upload the server aborts learns
+/// that the other one won.
 #[tokio::test]
 async fn an_upload_that_the_store_ends_has_lost_to_another() {
     let (store, server) = blobs(|config| config.part_bytes = 1000).await;

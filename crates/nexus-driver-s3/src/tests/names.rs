@@ -1,4 +1,4 @@
-//! Which names a bucket holds.
+//! Tests which object keys a bucket accepts.
 
 use nexus_store_api::{Condition, ExternalStore, ListRequest};
 use nexus_testkit::external_store::keys::odd_keys;
@@ -12,7 +12,7 @@ async fn below(server: &Server, prefix: &str) -> Arc<dyn ExternalStore> {
     Arc::new(bucket.unwrap())
 }
 
-/// A bucket holds every key that S3 can, also those that no path can have.
+/// A bucket accepts every valid S3 key, including keys that are not valid paths.
 #[tokio::test]
 async fn every_odd_key_is_an_object() {
     let server = Server::start().await;
@@ -26,7 +26,7 @@ async fn every_odd_key_is_an_object() {
     assert_eq!(keys(&list(&all, "", true).await), odd);
 }
 
-/// A bucket that is mounted below a prefix neither shows nor changes anything outside of it.
+/// A bucket that is attached with a prefix neither shows nor changes objects outside that prefix.
 #[tokio::test]
 async fn no_key_reaches_outside_the_prefix() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! What a network does to a store.
+//! Tests the S3 driver with network faults.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ const fn refused(status: u16) -> Fault {
     }
 }
 
-/// A store behind a link that is whole while it is opened.
+/// Returns a store behind a faulty link. No faults are injected while the store is being opened.
 async fn behind_a_link(part_bytes: usize) -> (S3Store, FaultyLink, Server) {
     let server = Server::start().await;
     let link = FaultyLink::to(server.address).await;

@@ -1,4 +1,4 @@
-//! What a store that can't be used says before it is used.
+//! Tests the errors that the S3 driver returns when a store cannot be opened.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};
@@ -13,7 +13,8 @@ use super::*;
 use crate::Encryption;
 use nexus_test_s3::{ACCESS_KEY, SECRET};
 
-/// The error of opening a store, which names the store and tells no secret, not even to the log.
+/// Returns the error from opening a store, after checking that it names the store and reveals no
+/// secret, even in the form that is logged.
 async fn refusal(config: S3Config) -> Error {
     let address = format!("s3://{}", config.bucket);
     let error = open(config).await.err().expect("the store is refused");
@@ -30,7 +31,8 @@ fn says(error: &Error, kind: Kind, what: &str) {
     assert!(error.to_string().contains(what), "{error}");
 }
 
-/// A store that can't work says at the start what is wrong with it, and what to do.
+/// A misconfigured store fails when it is opened, with an error that gives the problem and the
+/// remedy.
 #[tokio::test]
 async fn a_wrong_setting_is_told_at_once() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! Profiles that get their credentials from a program or from SSO.
+//! Tests AWS profiles that get their credentials from a program or from SSO.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ async fn open_with_profile(server: &Server, profile: &str) -> Result<S3Store> {
     open(config).await
 }
 
-/// A `credential_process` is run once, and named when it fails.
+/// A `credential_process` is run once, and the error mentions it if it fails.
 #[tokio::test]
 async fn a_profile_runs_its_credential_process() {
     if !is_apart("a_profile_runs_its_credential_process", &[]) {
@@ -36,7 +36,8 @@ async fn a_profile_runs_its_credential_process() {
     assert_eq!(fs::read_to_string("runs").unwrap(), "run\nrun\n");
 }
 
-/// The token that `aws sso login` leaves is exchanged for credentials. Without one, the error says to log in.
+/// The token that `aws sso login` caches is exchanged for credentials. Without a token, the error
+/// advises logging in.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_profile_uses_its_sso_session() {
     let portal = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,5 @@
-//! What objects of a mounted bucket have beside their bytes.
+//! Tests the properties of objects in an attached bucket, such as headers, tags, storage class and
+//! encryption.
 
 use aws_sdk_s3::operation::head_object::HeadObjectOutput;
 use aws_sdk_s3::operation::put_object::builders::PutObjectFluentBuilder;
@@ -11,7 +12,7 @@ use nexus_testkit::object_store::{OVERWRITE, body, key, pattern};
 use super::*;
 use crate::Encryption;
 
-/// Empty, at once, and in parts.
+/// The sizes of an empty object, a single upload and a multipart upload.
 const LENGTHS: [usize; 3] = [0, 10, 2500];
 
 async fn mounted() -> (S3Bucket, Server) {
@@ -24,7 +25,7 @@ async fn mounted() -> (S3Bucket, Server) {
     (store, server)
 }
 
-/// How another program stores an object.
+/// Builds a put request as another program might, with many properties set.
 fn theirs(store: &S3Bucket, key: &str) -> PutObjectFluentBuilder {
     let put = store.bucket.s3.put_object().bucket(BUCKET).key(key);
     put.content_type("text/x-theirs")

@@ -1,4 +1,4 @@
-//! Credentials that are replaced while a store is open.
+//! Tests the rotation of credentials while a store is open.
 
 use std::process::Command;
 
@@ -9,10 +9,11 @@ use nexus_testkit::object_store::body;
 use super::*;
 
 const FILE: &str = "credentials";
-/// Set in the process whose surroundings the test has made.
+/// The environment variable that is set in the isolated child process.
 const IS_APART: &str = "NEXUS_TEST_IS_APART";
 
-/// Whether this process has an empty home and environment. If not, runs `test` in one that has.
+/// Returns whether this is the isolated process, which has an empty home folder and environment. If
+/// it is not, first runs `test` in such a process.
 pub(super) fn is_apart(test: &str, variables: &[(&str, &str)]) -> bool {
     if std::env::var_os(IS_APART).is_some() {
         return true;
@@ -32,7 +33,7 @@ pub(super) fn is_apart(test: &str, variables: &[(&str, &str)]) -> bool {
     false
 }
 
-/// A file of credentials is read again when the store refuses those that it had.
+/// The credentials file is read again when the server rejects the current credentials.
 #[tokio::test]
 async fn rotated_credentials_are_used_at_once() {
     let file = [("AWS_SHARED_CREDENTIALS_FILE", FILE)];

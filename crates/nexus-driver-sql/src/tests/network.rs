@@ -1,4 +1,4 @@
-//! PostgreSQL behind slow lines, load balancers and poolers.
+//! Tests PostgreSQL behind slow links, load balancers and connection poolers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +19,15 @@ use tokio_util::sync::CancellationToken;
 use super::contract;
 use crate::{PostgresConfig, SqlRecordStore, ZoneDatabase};
 
-/// A relay to the server that can be slow, and can drop connections without telling either side.
+/// A TCP proxy that can add latency and drop connections without notifying either side.
 struct Relay {
     uri: String,
-    /// Cancelling one makes its connection swallow all bytes.
+    /// Cancelling a token makes its connection discard all data.
     connections: Arc<Mutex<Vec<CancellationToken>>>,
 }
 
 impl Relay {
-    /// Each byte to the server takes `delay`.
+    /// Starts a proxy that delays data sent to the server by `delay`.
     async fn start(server: &PostgresServer, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay = Self {

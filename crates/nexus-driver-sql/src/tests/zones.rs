@@ -1,4 +1,5 @@
-//! The kernel's contracts on a real server, and nodes that take turns.
+//! Runs the kernel's store contract suites on a real PostgreSQL server, and tests nodes that take
+//! over the database from one another.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 
 use crate::ZoneDatabase;
 
-/// One for each test, since a database ends with the runtime that has taken it.
+/// Each test has its own database, because a database handle stops working when the runtime that
+/// opened it ends.
 type Shared = Mutex<Weak<(ZoneDatabase, PostgresServer)>>;
 
 async fn take(server: &PostgresServer) -> Option<ZoneDatabase> {
@@ -28,7 +30,7 @@ async fn new_zone(
         Some(running) => running,
         None => {
             let server = PostgresServer::start();
-            // The contracts commit thousands of times, and no clause takes the server's power.
+            // The contract suites commit thousands of times, and none of them simulates power loss.
             server.psql("boss", "ALTER SYSTEM SET fsync = off");
             server.psql("boss", "SELECT pg_reload_conf()");
             Arc::new((take(&server).await.unwrap(), server))

@@ -13,7 +13,7 @@ fn memory() -> Arc<dyn ObjectStore> {
     Arc::new(MemoryObjectStore::new(Arc::new(SystemClock)))
 }
 
-/// Contents move to another store while they are read, written and removed.
+/// Blobs move to another store while they are being read, written and removed.
 #[tokio::test]
 async fn blobs_move_while_they_are_in_use() {
     let (from, to) = (memory(), memory());
@@ -38,7 +38,7 @@ async fn blobs_move_while_they_are_in_use() {
     assert_eq!(names(&store, "").await.len(), 180);
 }
 
-/// What the new store garbles stays in the old one.
+/// A blob that the new store corrupts stays in the old store.
 #[tokio::test(start_paused = true)]
 async fn a_store_that_fails_takes_nothing_away() {
     let (from, inner) = (memory(), memory());

@@ -1,4 +1,4 @@
-//! Uploads that take long.
+//! Tests slow uploads to the remote store.
 
 use std::fs::File;
 use std::ops::Range;
@@ -12,13 +12,14 @@ use tokio::sync::Semaphore;
 
 use super::*;
 
-/// A far store that has taken the packs it was sent, and shows them only later, whoever still waits for that.
+/// A remote store that accepts packs but makes them visible only later, even if the caller has
+/// stopped waiting.
 struct Late {
     inner: Arc<MemoryObjectStore>,
-    /// Puts that may end.
+    /// One permit for each put that may finish.
     ends: Arc<Semaphore>,
     begun: Semaphore,
-    /// For how many seconds a put reports progress.
+    /// The number of seconds for which a put reports progress.
     moves_for: u32,
 }
 

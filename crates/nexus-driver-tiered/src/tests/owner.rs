@@ -1,4 +1,5 @@
-//! Copies of a node's disk, and nodes that take a far store over.
+//! Tests the ownership of a remote store, when a node's disk is copied and when another node takes
+//! over.
 
 use nexus_kernel::{Commit, Error, Freshness, KeyRange, Metastore, Op, Scan, Txn};
 
@@ -16,7 +17,7 @@ fn adopting() -> TieredConfig {
 }
 
 impl Parts {
-    /// Another machine with the same far store.
+    /// Returns the stores of another machine that uses the same remote store.
     fn elsewhere(&self) -> Self {
         Self {
             far: self.far.clone(),
@@ -25,7 +26,7 @@ impl Parts {
         }
     }
 
-    /// The same, with a copy of the index.
+    /// Like `elsewhere`, but with a copy of the index.
     async fn copy(&self) -> Self {
         let copy = self.elsewhere();
         let range = KeyRange {

@@ -30,7 +30,7 @@ fn near(line: u64, old: &str, new: &str) -> Edit {
     }
 }
 
-/// The text after the edits, with how each was found and where.
+/// Checks the edited text, and the strategy and position of each match.
 #[track_caller]
 fn check(text: &str, edits: &[Edit], expected: &str, found: &[(Strategy, u64, u64, usize)]) {
     let attempt = apply(text, edits, 0.8).unwrap();

@@ -17,8 +17,7 @@ fn diff(old: impl Into<Bytes>, new: impl Into<Bytes>, mode: DiffMode) -> FileDif
     diff
 }
 
-/// Words that changed are told apart from those around them, and make both texts when put together
-/// again.
+/// A word diff separates changed words from their context, and both texts can be rebuilt from it.
 #[test]
 fn words_that_changed_are_told_apart_from_those_around_them() {
     let old = "let total = count + 1;\nsame\n";

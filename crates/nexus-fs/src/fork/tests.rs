@@ -1,4 +1,4 @@
-//! Records of parts, of this format and the last.
+//! Tests reading the records of a fork's parts in the current and the previous format.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ fn whole() -> PartRecord {
     }
 }
 
-/// A fork is the same whether each of its parts has all that there is to know of it, or the first.
+/// A fork reads the same whether every part stores the full record or only the first part does.
 #[tokio::test]
 async fn parts_are_read_as_they_were_written_once_and_are_now() {
     for further in [whole(), PartRecord::further(5)] {

@@ -17,8 +17,8 @@ mod globs;
 mod greps;
 mod rules;
 
-/// Hides paths that contain `secret`, and does not let those that contain `sealed` be read. Lets
-/// everything be written.
+/// An authorizer that hides paths containing `secret`, denies reads of paths containing `sealed`,
+/// and allows all writes.
 struct Guard;
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! A whole zone as an archive, and back.
+//! Tests exporting a whole zone to an archive and importing it again.
 
 mod companions;
 mod damaged;

@@ -1,4 +1,4 @@
-//! Whole-file writes from a copy that is no longer the newest.
+//! Tests whole-file writes that are based on an outdated version of the file.
 
 use nexus_fs::{At, Etag, MoveOptions, Session, WriteOptions};
 use nexus_kernel::Kind;
@@ -22,7 +22,7 @@ async fn write(files: &Session, text: &str, base: Etag) -> nexus_kernel::Result<
     written.await.map(|written| written.merged)
 }
 
-/// A write that is based on an earlier content keeps the lines that others have written since.
+/// A write that is based on earlier content keeps the lines that others have written since.
 #[tokio::test]
 async fn a_stale_copy_is_merged_with_what_others_wrote() {
     let (_zone, files) = fresh().await;
@@ -32,7 +32,7 @@ async fn a_stale_copy_is_merged_with_what_others_wrote() {
     assert_eq!(text(&files).await, "A\nb\nc\nd\nE\n");
 }
 
-/// An editor that saves by putting a new file in place of the old one is somebody else's change like any.
+/// A file that an editor saved by renaming a new file over it is merged like any other change.
 #[tokio::test]
 async fn a_file_that_was_replaced_is_merged_too() {
     let (_zone, files) = fresh().await;

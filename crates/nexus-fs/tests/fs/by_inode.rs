@@ -18,7 +18,7 @@ async fn make(files: &Session, parent: Ino, name: &str, kind: NewKind) -> Result
     files.make_at(parent, name, new, NOW).await
 }
 
-/// What is made by the inode of its directory belongs to whom it should from the start.
+/// An entry that is created through its parent's inode has the requested owner from the start.
 #[tokio::test]
 async fn names_are_made_with_their_owner() {
     let (_zone, files) = fresh().await;

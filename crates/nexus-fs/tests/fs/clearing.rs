@@ -1,4 +1,4 @@
-//! Clearing deleted trees away when not all goes well.
+//! Tests purging deleted trees when failures occur.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::support::{memory_stores, open, put};
 
-/// A directory with one file, which another name outside keeps.
+/// Creates a directory with one file, which has a second hard link, `kept`, outside the directory.
 async fn tree(files: &Session, dir: &str, kept: &str) {
     let file = format!("{dir}/x");
     put(files, &file, "1").await;
@@ -29,7 +29,7 @@ async fn remove(files: &Session, dir: &str) {
     files.remove(dir, recursive).await.unwrap();
 }
 
-/// Waits until the tree that held the other name of `kept` has been cleared away.
+/// Waits until the tree that held the other link to `kept` has been purged.
 async fn cleared(files: &Session, kept: &str) {
     let cleared = async {
         while files.stat(kept, At::Latest).await.unwrap().links > 1 {
@@ -39,7 +39,7 @@ async fn cleared(files: &Session, kept: &str) {
     timeout(Duration::from_secs(30), cleared).await.unwrap();
 }
 
-/// A deleted tree that cannot be cleared away does not keep the others.
+/// A deleted tree that cannot be purged does not block the purging of other trees.
 #[tokio::test]
 async fn a_damaged_tree_does_not_keep_others_from_being_cleared_away() {
     let stores = memory_stores();

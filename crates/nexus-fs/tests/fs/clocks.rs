@@ -1,4 +1,4 @@
-//! What a clock that was ahead, and was set back, does to times and ages.
+//! Tests timestamps and ages when the clock runs ahead and is then set back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -14,14 +14,14 @@ use crate::support::{memory_stores, open_with, put, text_at};
 const MINUTE: i64 = 60 * 1_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
 
-/// A clock that goes with the runtime's time, and may be wrong.
+/// A clock that follows the runtime's time, with an adjustable offset.
 struct Wrong {
     begun: Instant,
     ahead: AtomicI64,
 }
 
 impl Wrong {
-    /// How long ago it all began.
+    /// Returns the nanoseconds since the clock was created.
     fn passed(&self) -> i64 {
         i64::try_from(self.begun.elapsed().as_nanos()).unwrap()
     }
@@ -33,7 +33,8 @@ impl Clock for Wrong {
     }
 }
 
-/// A zone with a file that says when it was written, in minutes since the beginning.
+/// A zone with a file whose content is the time at which it was written, in minutes since the
+/// start.
 struct World {
     stores: Stores,
     clock: Arc<Wrong>,

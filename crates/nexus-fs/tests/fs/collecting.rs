@@ -1,4 +1,4 @@
-//! Collecting garbage while others write.
+//! Tests garbage collection with concurrent writers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,13 @@ use tokio::sync::Semaphore;
 
 use crate::support::{memory_stores, open};
 
-/// Removes only when told to, and then even if nobody waits for it any more.
+/// An object store that delays each deletion until the test allows it, and then deletes even if the
+/// caller has stopped waiting.
 struct LateRemoval {
     inner: Arc<dyn ObjectStore>,
-    /// One permit for each removal that was asked for.
+    /// One permit for each deletion that was requested.
     asked: Semaphore,
-    /// One permit for each removal that may happen.
+    /// One permit for each deletion that may proceed.
     allowed: Arc<Semaphore>,
 }
 
@@ -40,7 +41,7 @@ impl Layer for LateRemoval {
     }
 }
 
-/// Larger than one chunk.
+/// Returns content that is larger than one chunk.
 fn content() -> Bytes {
     Bytes::from(vec![7; 12 << 20])
 }

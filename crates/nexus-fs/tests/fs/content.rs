@@ -6,7 +6,7 @@ use nexus_service_api::Context;
 
 use crate::support::{fresh, memory_stores, open};
 
-/// Bytes that look random and are the same every time.
+/// Returns deterministic pseudo-random bytes.
 fn noise(seed: u64, length: usize) -> Bytes {
     let mut bytes = vec![0; length];
     blake3::Hasher::new()

@@ -1,4 +1,4 @@
-//! What operations cost the store, however much there is.
+//! Tests that the store work that an operation causes stays bounded as the amount of data grows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,8 +16,8 @@ use nexus_testkit::metastore::{Call, WatchedMetastore, Watcher};
 
 use crate::support::{memory_stores, open, open_with, put, text};
 
-/// Counts the calls of a store, the rows that its scans answer, the bytes of the largest page, and
-/// how often it is asked to flush; the store has limits of its own.
+/// Counts a store's calls, scanned rows and flushes, and records the size of its largest page. It
+/// also overrides the store's limits.
 pub(crate) struct Counter {
     limits: Limits,
     called: AtomicUsize,

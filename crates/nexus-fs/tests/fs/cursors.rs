@@ -1,4 +1,4 @@
-//! Durable names for how far consumers of the change feed have come.
+//! Tests cursors, the durable named positions of change feed consumers.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use nexus_service_api::{Action, Authorizer, Context, Principal, PrincipalKind, T
 
 use crate::support::{fresh, memory_stores, open, put};
 
-/// Who is not the system may do everything but administer.
+/// An authorizer that allows everything except administration, which only the system may do.
 struct NoAdmins;
 
 #[async_trait]

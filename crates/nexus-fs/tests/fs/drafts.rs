@@ -1,4 +1,4 @@
-//! What is written to open files and waits in memory.
+//! Tests drafts, the data that has been written to open files and is still buffered in memory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -14,12 +14,12 @@ use tokio::sync::Semaphore;
 
 use crate::support::{memory_stores, open, open_with, put, text};
 
-/// Stores only as often as it is told to.
+/// An object store that delays each put until the test allows it.
 struct SlowPuts {
     inner: Arc<dyn ObjectStore>,
-    /// One permit for each put that was asked for.
+    /// One permit for each put that was requested.
     asked: Semaphore,
-    /// One permit for each put that may happen.
+    /// One permit for each put that may proceed.
     allowed: Semaphore,
 }
 
@@ -36,7 +36,7 @@ impl Layer for SlowPuts {
     }
 }
 
-/// Stands until it is set.
+/// A clock that changes only when the test sets it.
 #[derive(Default)]
 struct HandSetClock(AtomicI64);
 

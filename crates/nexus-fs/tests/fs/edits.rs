@@ -19,7 +19,7 @@ async fn write(files: &Session, bytes: &'static [u8]) {
     written.unwrap();
 }
 
-/// What one agent set is never overwritten by the edit of another who quotes what was there before.
+/// An edit that quotes outdated text never overwrites another agent's change to that text.
 #[tokio::test]
 async fn a_stale_edit_is_refused() {
     let (_zone, files) = fresh().await;

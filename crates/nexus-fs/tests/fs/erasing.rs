@@ -1,4 +1,4 @@
-//! A file that is erased has held nothing, wherever and whenever one looks.
+//! Tests that an erased file's content cannot be found at any path or at any point in history.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ async fn mv(files: &Session, from: &str, to: &str) {
         .unwrap();
 }
 
-/// How many rows have the secret, and how many blobs there are.
+/// Returns the number of rows that contain the secret, and the number of blobs.
 async fn stored(stores: &Stores) -> (usize, usize) {
     let all = KeyRange {
         start: "".into(),

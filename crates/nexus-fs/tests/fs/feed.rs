@@ -1,4 +1,4 @@
-//! The change feed: all of it, once, in order, to everybody.
+//! Tests that the change feed delivers every change to every consumer, once and in order.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Locks of programs that use mounts, as a mount takes them.
+//! Tests the file locks that a mount takes on behalf of programs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +25,8 @@ async fn open(files: &Session) -> Handle {
     files.open_handle(ino, OpenMode::Read).await.unwrap()
 }
 
-/// Who takes a lock that another mount had knows up to where the zone may have changed under it.
+/// Taking a lock that another mount held returns a revision that covers the changes made under that
+/// lock.
 #[tokio::test]
 async fn who_takes_a_lock_learns_how_far_others_have_come() {
     let (_zone, files) = fresh().await;

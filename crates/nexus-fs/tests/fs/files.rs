@@ -11,7 +11,7 @@ fn options(precondition: Precondition) -> WriteOptions {
     }
 }
 
-/// A write is there for every read that begins after it returned.
+/// A write is visible to every read that starts after the write has returned.
 #[tokio::test]
 async fn a_write_is_read_back() {
     let (_zone, files) = fresh().await;
@@ -28,7 +28,7 @@ async fn a_write_is_read_back() {
     );
 }
 
-/// Each write makes the next version under the same inode, with a new etag and revision.
+/// Each write creates the next version under the same inode, with a new etag and revision.
 #[tokio::test]
 async fn a_write_makes_a_version() {
     let (_zone, files) = fresh().await;

@@ -6,7 +6,7 @@ use nexus_kernel::Kind;
 use crate::rights::confined;
 use crate::support::{put, text};
 
-/// Who forks must be allowed to read the directory and to make the fork.
+/// Forking requires permission to read the source directory and to create the fork.
 #[tokio::test]
 async fn forks_stay_within_what_the_caller_may_do() {
     let (_zone, system, user) = confined().await;
@@ -32,7 +32,8 @@ async fn forks_stay_within_what_the_caller_may_do() {
     assert_eq!(text(&user, "/team/a/x").await, "2");
 }
 
-/// A merge into what is out of sight is refused, and the refusal does not tell where that is.
+/// A merge into a directory that the caller cannot see is rejected, and the error does not reveal
+/// its path.
 #[tokio::test]
 async fn a_merge_does_not_reach_out_of_sight() {
     let (_zone, system, user) = confined().await;

@@ -1,5 +1,5 @@
-//! Forks of directories. That a fork is as a copy in every respect is for the model to show
-//! (`a_zone_with_forks_agrees_with_the_model`).
+//! Tests forks of directories. The model test `a_zone_with_forks_agrees_with_the_model` checks that
+//! a fork behaves like a copy in every respect.
 
 use bytes::Bytes;
 use nexus_fs::{

@@ -5,7 +5,8 @@ use nexus_service_api::Context;
 
 use crate::support::{fresh, memory_stores, open, put, text};
 
-/// What one handle writes every handle of the file reads at once, and everybody after a flush.
+/// A write through one handle is visible to the file's other handles immediately, and to all
+/// readers after a flush.
 #[tokio::test]
 async fn handles_share_what_is_written() {
     let (_zone, files) = fresh().await;
@@ -30,7 +31,7 @@ async fn handles_share_what_is_written() {
     writer.close().await.unwrap();
 }
 
-/// A handle follows its file through renames; what it writes lands in the file, not the name.
+/// A handle follows its file through renames, so writes go to the file and not to its old path.
 #[tokio::test]
 async fn handles_follow_the_inode() {
     let (_zone, files) = fresh().await;

@@ -1,5 +1,5 @@
-//! Changes by others between the moment a change has looked where its path leads and the moment
-//! it is made.
+//! Tests concurrent changes that happen after an operation has resolved its path and before it
+//! commits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,11 +17,12 @@ use tokio::task::JoinHandle;
 
 use crate::support::{memory_stores, put, text, tree};
 
-/// Holds back one change where it asks whether it may: its path is resolved by then.
+/// An authorizer that pauses one operation at its permission check, when its path is already
+/// resolved.
 #[derive(Default)]
 pub(crate) struct Gate {
     holds: AtomicBool,
-    /// Only who asks for this is held back, if it is given.
+    /// If set, only a check of this action is paused.
     only: Option<Action>,
     reached: Notify,
     opened: Notify,
@@ -35,7 +36,7 @@ impl Gate {
         }
     }
 
-    /// Begins a change, and comes back when it is held.
+    /// Starts a change and returns once the change is paused.
     pub(crate) async fn begin<T: Send + 'static>(
         &self,
         change: impl Future<Output = T> + Send + 'static,

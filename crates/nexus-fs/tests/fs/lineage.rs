@@ -1,4 +1,4 @@
-//! Where contents come from, and what came of them.
+//! Tests lineage: which files a content was derived from, and which were derived from it.
 
 use nexus_fs::edit::Edit;
 use nexus_fs::{
@@ -38,7 +38,8 @@ async fn lineage(files: &Session, path: &str) -> Lineage {
     files.lineage(path, LineageQuery::default()).await.unwrap()
 }
 
-/// A step as a line: its depth, and what came from what, with the paths of then and of now.
+/// Formats a lineage step as one line: its depth, source and result, with their original and
+/// current paths.
 fn line(entry: &LineageEntry) -> String {
     let file = |file: &nexus_fs::LineageFile| {
         let then = file.path.as_deref().unwrap_or("?");

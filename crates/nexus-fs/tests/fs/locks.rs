@@ -1,5 +1,5 @@
-//! Locks. Time in these tests is tokio's, which stands still while anything can go on and leaps
-//! to the next timer when nothing can.
+//! Tests locks. The tests use tokio's paused time, which stands still while any task can run and
+//! otherwise jumps to the next timer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ mod model;
 mod on_disk;
 mod queue;
 
-/// Tells tokio's time.
+/// A clock that returns tokio's time.
 struct TokioClock(Instant);
 
 impl Clock for TokioClock {
@@ -34,7 +34,8 @@ impl Clock for TokioClock {
     }
 }
 
-/// Rights and prefixes as keys have them: also that what is above a prefix may be stat-ed.
+/// An authorizer that applies rights and prefixes as API keys do, including permission to stat the
+/// ancestors of a prefix.
 struct Keys;
 
 #[async_trait]

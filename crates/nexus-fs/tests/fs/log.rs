@@ -1,4 +1,4 @@
-//! Reading the operation log: every filter, and pages both ways.
+//! Tests reading the operation log, with every filter and with pagination in both directions.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ fn revisions(records: &[Record]) -> Vec<Revision> {
     records.iter().map(|record| record.revision).collect()
 }
 
-/// The index of runs answers what a look through all of the log would.
+/// The session index returns the same records as a scan of the whole log.
 #[tokio::test]
 async fn a_run_is_found_among_others_in_order() {
     let (zone, files) = fresh().await;

@@ -1,4 +1,4 @@
-//! Commits whose record takes several rows of the store, and whoever reads them.
+//! Tests commits whose log record spans several metastore rows, and the readers of such records.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::support::{memory_stores, open, put};
 
 const FILES: usize = 200;
 
-/// A zone whose values are so short that a record of [`FILES`] changes takes many.
+/// A zone whose value size limit is so small that a record of [`FILES`] changes needs many rows.
 struct World {
     stores: Stores,
     _zone: Zone,
     files: Session,
-    /// Before the commit of many changes.
+    /// The revision before the large commit.
     before: Revision,
-    /// That commit.
+    /// The revision of the large commit.
     long: Revision,
 }
 

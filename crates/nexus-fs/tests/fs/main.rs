@@ -1,5 +1,5 @@
-//! What the filesystem promises, over real drivers. Each test's doc comment is a sentence
-//! of `docs/concepts/semantics.md`.
+//! Tests the filesystem's guarantees on real drivers. `docs/concepts/semantics.md` describes those
+//! guarantees.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod archive;

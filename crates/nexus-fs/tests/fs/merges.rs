@@ -1,4 +1,4 @@
-//! Merging forks.
+//! Tests merging forks.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ mod random;
 
 use Do::{Link, Mkdir, Mode, Remove, Rename, Tag, Write};
 
-/// Something that one side does, by path below its directory.
+/// An action on one side of a merge. Its paths are relative to that side's directory.
 #[derive(Clone, Copy, Debug)]
 enum Do {
     Write(&'static str, &'static str),

@@ -1,5 +1,6 @@
-//! Random changes to `nexus-fs` and to the reference model must give the same answers, tree and
-//! history. `nexus-test-model` runs the same comparison on S3, on a cluster and under power loss.
+//! Applies random changes to `nexus-fs` and to the reference model, which must produce the same
+//! results, tree and history. `nexus-test-model` runs the same comparison on S3, on a cluster and
+//! under power loss.
 
 mod retention;
 
@@ -38,8 +39,8 @@ fn a_zone_that_is_reopened_and_collected_agrees_with_the_model() {
     }
 }
 
-/// A fork is as a copy of everything below a directory, whatever changes on either side, in
-/// forks of forks, across their borders and in the past.
+/// A fork behaves like a copy of everything below a directory. This holds for changes on either
+/// side, forks of forks, operations that cross a fork's boundary, and reads of history.
 #[test]
 fn a_zone_with_forks_agrees_with_the_model() {
     let mix = Mix {

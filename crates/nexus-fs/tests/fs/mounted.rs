@@ -1,4 +1,4 @@
-//! Buckets of others, mounted in their own layout.
+//! Tests attached stores: external buckets that appear in the tree with their own layout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +21,10 @@ mod broken_off;
 mod directories;
 mod markers;
 
-/// The address of a bucket that is not there.
+/// The URL of a bucket that does not exist.
 const MISSING: &str = "bucket:missing";
 
-/// One bucket, whatever the address.
+/// Opens the same bucket for every URL except `MISSING`.
 struct OneBucket(Arc<dyn ExternalStore>);
 
 #[async_trait]

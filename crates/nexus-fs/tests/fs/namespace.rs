@@ -36,7 +36,7 @@ async fn rename_moves_a_tree() {
     assert_eq!(paths, ["/z", "/z/b", "/z/b/c", "/z/d"]);
 }
 
-/// With an etag a removal happens only if the file still has it; a directory has none.
+/// A removal with an etag succeeds only if the file still has that etag. A directory has no etag.
 #[tokio::test]
 async fn remove_checks_the_etag() {
     let (_zone, files) = fresh().await;

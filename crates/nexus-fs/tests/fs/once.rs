@@ -1,4 +1,5 @@
-//! Changes that are asked for more than once.
+//! Tests idempotency: a change that is requested repeatedly with the same idempotency key is
+//! applied once.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ fn shown(answer: Result<impl Debug>) -> String {
     format!("{:?}", answer.unwrap())
 }
 
-/// Each would fail, or do something else, were it made a second time.
+/// Applies one of the test changes. Each would fail or have a different effect if it were applied
+/// twice.
 async fn change(files: &Session, number: usize) -> String {
     let files = files.once(&format!("key-{number}"), b"");
     let (usual, moving) = (WriteOptions::default(), MoveOptions::default());

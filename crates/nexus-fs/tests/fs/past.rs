@@ -1,4 +1,4 @@
-//! A past state by its inodes.
+//! Tests reading a past state of a zone by inode.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -30,7 +30,7 @@ async fn now(files: &Session) -> PastZone {
     files.as_of(At::Latest).await.unwrap()
 }
 
-/// What a past state shows by inode is what it shows by path, whatever has come since.
+/// A past state reads the same by inode as by path, regardless of later changes.
 #[tokio::test]
 async fn a_past_state_is_as_it_was() {
     let (_zone, files) = fresh().await;

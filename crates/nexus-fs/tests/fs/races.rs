@@ -1,4 +1,5 @@
-//! What others see while a commit is on its way back, and when its answer is lost.
+//! Tests what other callers see while the response to a commit is delayed, and when the response is
+//! lost.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,12 +22,12 @@ use tokio::task::JoinHandle;
 
 use crate::support::{memory_stores, open, put, text, text_at, tree};
 
-/// Can keep the next commit of a store back, or the answer to it.
+/// Pauses a store's next commit, or the response to that commit.
 #[derive(Default)]
 struct Holds {
     holds_commit: AtomicBool,
     holds: AtomicBool,
-    /// How the key begins of which the next read is kept back, once it has been read.
+    /// If set, the response to the next read of a row key with this prefix is paused.
     holds_read: Mutex<Option<&'static str>>,
     applied: Notify,
     released: Notify,

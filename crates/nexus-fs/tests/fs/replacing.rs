@@ -1,4 +1,4 @@
-//! Files that take the place of others by a rename, as most programs save.
+//! Tests files that replace other files by a rename, which is how most programs save.
 
 use bytes::Bytes;
 use nexus_fs::{
@@ -22,7 +22,7 @@ async fn replace(files: &Session, from: &str, to: &str) {
     files.rename(from, to, options).await.unwrap();
 }
 
-/// The numbers and contents of all versions, the newest first.
+/// Returns the number and content of every version, newest first.
 async fn history(files: &Session, path: &str) -> Vec<(u64, String)> {
     let mut all = Vec::new();
     for version in files.versions(path, 1_000, None).await.unwrap() {

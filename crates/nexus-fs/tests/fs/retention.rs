@@ -1,4 +1,5 @@
-//! Retention: what goes of history, what stays, and what who reads there is told.
+//! Tests retention: which history is removed, which is kept, and the error for reading removed
+//! history.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -26,7 +27,7 @@ mod together;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// A clock that is set by hand.
+/// A clock that the test sets.
 struct Hand(AtomicI64);
 
 impl Clock for Hand {

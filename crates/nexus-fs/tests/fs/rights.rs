@@ -1,4 +1,4 @@
-//! What a caller confined to one subtree may do, learn and leave behind.
+//! Tests what a caller that is confined to one subtree can do, learn and leave behind.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use nexus_service_api::{
 
 use crate::support::{fresh, memory_stores, put, text};
 
-/// A user may do anything at and below `/team`, and see what leads there.
+/// An authorizer that lets a user do anything at and below `/team`, and stat the root directory.
 struct Team;
 
 const TEAM: &str = "/team";

@@ -1,4 +1,4 @@
-//! Rows that services keep in the zone.
+//! Tests the rows that services store in a zone.
 
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, Expect, RowChange, Service};

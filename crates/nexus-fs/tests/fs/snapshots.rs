@@ -1,4 +1,5 @@
-//! Snapshots: what is in them, how they are found, changed and deleted, and who may.
+//! Tests snapshots: their contents, how they are found, changed and deleted, and the permissions
+//! that they require.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,8 +29,7 @@ async fn names(files: &Session, query: SnapshotQuery) -> Vec<String> {
     page.snapshots.into_iter().map(|found| found.name).collect()
 }
 
-/// A snapshot shows what was there when it was made, whatever happens after, and to whatever part
-/// of the tree.
+/// A snapshot shows the state at its creation, regardless of later changes to any part of the tree.
 #[tokio::test]
 async fn a_snapshot_keeps_what_was_there() {
     let (_zone, files) = fresh().await;

@@ -1,4 +1,4 @@
-//! Files that outgrow memory while they are written.
+//! Tests open files whose unflushed writes exceed the memory limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ use rand::{Rng, RngCore, SeedableRng};
 
 use crate::support::{memory_stores, open_with};
 
-/// Everything a thousand times smaller than it is.
+/// Returns a configuration with much smaller size limits than the defaults.
 fn small() -> ZoneConfig {
     ZoneConfig {
         inline_bytes_max: 200,
@@ -35,7 +35,8 @@ fn small() -> ZoneConfig {
     }
 }
 
-/// Counts the bytes that are put and read, and the flushes that somebody waits for.
+/// An object store that counts the bytes written, the bytes read and the flushes that a caller
+/// waits for.
 struct Counting {
     inner: Arc<dyn ObjectStore>,
     put: AtomicU64,

@@ -1,4 +1,4 @@
-//! Zones to test on.
+//! Helpers that create zones for tests.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) async fn open_with(stores: &Stores, config: ZoneConfig) -> Zone {
         .unwrap()
 }
 
-/// A clock that stands still.
+/// A clock that always returns the same time.
 pub(crate) struct FixedClock(pub i64);
 
 impl Clock for FixedClock {
@@ -35,7 +35,8 @@ impl Clock for FixedClock {
     }
 }
 
-/// A session of the system on an empty zone in memory. The zone comes along to stay open.
+/// Returns an empty in-memory zone and a system `Session` on it. The caller must hold the zone to
+/// keep it open.
 pub(crate) async fn fresh() -> (Zone, Session) {
     let zone = open(&memory_stores()).await;
     let session = zone.session(Context::system());

@@ -1,5 +1,5 @@
-//! How trees differ, for callers who may not see all of them, and over large ones. That the
-//! log, a walk and two listings tell the same is proved beside the code.
+//! Tests tree diffs of large trees, and for callers who can see only part of a tree. The unit tests
+//! in `src/diff_tree` check that the log, a tree walk and two listings give the same diff.
 
 use nexus_fs::{At, DiffTreeOptions, MoveOptions, RemoveOptions, Session, TreeChange, TreeDiff};
 use nexus_kernel::{Kind, Revision};
@@ -25,8 +25,8 @@ fn lines(diff: &TreeDiff) -> Vec<String> {
     diff.changes.iter().map(line).collect()
 }
 
-/// A caller learns of what moved out of its sight that it went, of what moved into it that it
-/// came, and of the rest nothing.
+/// An entry that moved out of the caller's visible paths appears as removed, and one that moved in
+/// appears as added. Other hidden entries do not appear.
 #[tokio::test]
 async fn a_diff_shows_what_the_caller_may_see() {
     let (_zone, system, user) = confined().await;

@@ -1,5 +1,4 @@
-//! Undo and restore, over real drivers. Each test's doc comment is a sentence of
-//! `docs/concepts/semantics.md`.
+//! Tests undo and restore on real drivers. `docs/concepts/semantics.md` describes their guarantees.
 
 mod agents;
 mod bound;

@@ -1,4 +1,4 @@
-//! Contents that come over several calls.
+//! Tests uploads, which receive a file's content over several calls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{memory_stores, open_with};
 
-/// Goes with the runtime's time.
+/// A clock that follows the runtime's time.
 struct RuntimeClock(Instant);
 
 impl Clock for RuntimeClock {
@@ -21,7 +21,7 @@ impl Clock for RuntimeClock {
     }
 }
 
-/// An upload that nobody goes on with is gone after a day, and takes no room any more.
+/// An abandoned upload is deleted after a day, which frees its storage.
 #[tokio::test(start_paused = true)]
 async fn an_upload_that_is_given_up_is_gone_after_a_day() {
     let stores = memory_stores();

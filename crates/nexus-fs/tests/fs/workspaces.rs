@@ -1,4 +1,4 @@
-//! Directories that are registered, and lists of forks.
+//! Tests registering directories as workspaces, and listing forks.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn called(name: &str) -> NewWorkspace {
     }
 }
 
-/// A registration follows the directory where it moves, and ends when it is told to.
+/// A registration follows its directory through renames, until the workspace is unregistered.
 #[tokio::test]
 async fn a_workspace_is_registered_by_directory() {
     let (_zone, files) = fresh().await;
@@ -40,7 +40,7 @@ async fn a_workspace_is_registered_by_directory() {
     assert_eq!(gone.unwrap_err().kind(), Kind::NotFound);
 }
 
-/// A registration and its end are in the log, with the name of the workspace.
+/// Registering and unregistering are logged with the workspace's name.
 #[tokio::test]
 async fn workspaces_are_logged() {
     let (_zone, files) = fresh().await;

@@ -3,12 +3,12 @@ use proptest::prelude::*;
 use super::*;
 use crate::etag::HashAlgorithm;
 
-/// Names as `path::check_name` lets them pass, alike enough to be prefixes of one another.
+/// Generates names that `path::check_name` accepts and that are often prefixes of one another.
 fn name() -> impl Strategy<Value = String> {
     prop_oneof!["[a\u{1}\u{ff}]{1,4}", "[^/\\x00]{1,12}"]
 }
 
-/// Numbers, the first and last ones often.
+/// Generates numbers, favouring the smallest and largest values.
 fn number() -> impl Strategy<Value = u64> {
     prop_oneof![
         0..3_u64,
@@ -17,7 +17,7 @@ fn number() -> impl Strategy<Value = u64> {
     ]
 }
 
-/// A stamped key, as the metastore makes it from a prefix and a revision.
+/// Builds a stamped key from a prefix and a revision, as the metastore does.
 fn stamped(prefix: &[u8], revision: u64) -> Bytes {
     [prefix, &revision.to_be_bytes()].concat().into()
 }

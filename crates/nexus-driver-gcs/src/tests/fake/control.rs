@@ -1,6 +1,6 @@
-//! The gRPC half of the service. Messages and numbers are those of `google/storage/v2/storage.proto`
-//! (<https://github.com/googleapis/googleapis>), as far as the driver uses them; the client has them all
-//! in `src/generated/protos/storage/google.storage.v2.rs`.
+//! The gRPC part of the fake server. It defines the messages and fields of
+//! `google/storage/v2/storage.proto` (<https://github.com/googleapis/googleapis>) that the driver
+//! uses. Google's client has the full set in `src/generated/protos/storage/google.storage.v2.rs`.
 
 use std::collections::HashMap;
 use std::future::ready;

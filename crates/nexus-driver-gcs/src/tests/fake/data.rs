@@ -1,5 +1,5 @@
-//! The HTTP half of the service: bodies, as
-//! <https://cloud.google.com/storage/docs/json_api/v1/objects/insert> and `objects/get` describe them.
+//! The HTTP part of the fake server: uploads and downloads, as described in
+//! <https://cloud.google.com/storage/docs/json_api/v1/objects/insert> and `objects/get`.
 
 use std::collections::HashMap;
 
@@ -15,15 +15,15 @@ use tonic::body::Body;
 use super::objects::{Object, Refused};
 use super::{BUCKET, State, plain, whole};
 
-/// A session takes multiples of this, until its last piece.
+/// Every chunk of a resumable upload except the last is a multiple of this size.
 const QUANTUM: usize = 256 << 10;
 
-/// An upload piece by piece.
+/// A resumable upload.
 pub(super) struct Session {
     name: String,
     expected: Option<i64>,
     bytes: BytesMut,
-    /// What came of it, once it is whole.
+    /// The stored object, once the upload is complete.
     stored: Option<Object>,
 }
 

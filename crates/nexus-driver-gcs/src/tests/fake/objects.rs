@@ -1,15 +1,15 @@
-//! The objects of the bucket, and what changes them.
+//! The fake server's objects and the operations that change them.
 
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 
-/// By name, in the order in which they are listed.
+/// The bucket's objects, keyed by name in listing order.
 #[derive(Default)]
 pub(super) struct Objects {
     all: BTreeMap<String, Object>,
     changes: i64,
-    /// The name of an object that no change may touch.
+    /// The name of an object that is protected from all changes.
     pub(super) protected: Option<String>,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Object {
     pub(super) metadata: HashMap<String, String>,
 }
 
-/// Why nothing was done.
+/// The reason that a request was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
     Missing,
@@ -33,7 +33,7 @@ impl Object {
         crc32c::crc32c(&self.bytes)
     }
 
-    /// When it was made, in seconds: one change a second.
+    /// Returns the creation time in seconds. The fake clock advances by one second for each change.
     pub(super) fn created(&self) -> i64 {
         1_700_000_000 + self.generation
     }

@@ -1,11 +1,11 @@
-//! What the store owes.
+//! A model of the states that the store may have after power loss.
 
 use super::KEYS;
 
-/// What a key may be: nothing, or the blob of a seed and a length.
+/// The state of a key: either absent, or a blob generated from a seed and a length.
 pub(super) type State = Option<(u8, usize)>;
 
-/// For each key the states it may have after power loss, the newest last.
+/// The states that each key may have after power loss, oldest first.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     keys: Vec<Owed>,
@@ -13,9 +13,9 @@ pub(super) struct Model {
 
 #[derive(Clone, Debug)]
 struct Owed {
-    /// The last promised state and all that came after it.
+    /// The last state that was confirmed as durable, and all later states.
     states: Vec<State>,
-    /// A change whose outcome is unknown; it may show at any time.
+    /// Changes with an unknown outcome, which may become visible at any time.
     maybe: Vec<State>,
 }
 
@@ -39,7 +39,7 @@ impl Model {
             .expect("there is always a state")
     }
 
-    /// Whether a running store may say that the key has a blob, or none.
+    /// Returns whether a running store may report `exists` for the key.
     pub(super) fn may_exist(&self, at: usize, exists: bool) -> bool {
         let maybe = self.keys[at].maybe.iter();
         self.now(at).is_some() == exists || maybe.copied().any(|state| state.is_some() == exists)

@@ -1,4 +1,4 @@
-//! Disks that are full or fail, without power loss.
+//! Tests full and failing disks, without power loss.
 
 use super::*;
 use crate::record::HEADER_BYTES;
@@ -41,7 +41,7 @@ fn put_relaxed(machine: &mut Machine, at: usize, size: usize) {
     }]);
 }
 
-/// A full disk refuses puts and keeps what is there.
+/// A full disk rejects puts and keeps the existing blobs.
 #[test]
 fn a_full_disk_refuses_puts_and_keeps_what_is_there() {
     let mut machine = machine();

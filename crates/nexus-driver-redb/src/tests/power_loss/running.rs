@@ -1,4 +1,5 @@
-//! The store while the simulated machine runs: the committer without its thread.
+//! An open store on the simulated machine. The test drives the committer directly, without its
+//! thread.
 
 use std::sync::Arc;
 
@@ -20,10 +21,10 @@ use crate::layout::{FACTS, REVISION_FACT};
 use crate::open;
 use crate::queue::{Closed, Queue, Request};
 
-/// How a store ended.
+/// The state in which a store stopped.
 pub(crate) struct End {
     pub(crate) all_is_durable: bool,
-    /// Whether the next one may believe what the machine has in memory of the disk.
+    /// Whether the store closed cleanly, so that the next start can trust the page cache.
     pub(crate) was_closed: bool,
 }
 
@@ -32,11 +33,11 @@ pub(crate) struct Running {
     queue: Arc<Queue>,
     view: Shared,
     barrier: Arc<Barrier>,
-    /// Begun and not written yet.
+    /// A flush that has started but is not yet written.
     flush: Option<Flush>,
-    /// What the file holds.
+    /// The last revision that the file holds.
     pub(crate) survived: Revision,
-    /// Where the store goes on.
+    /// The revision from which the store continues.
     pub(crate) revision: Revision,
 }
 

@@ -2,7 +2,8 @@ use nexus_kernel::{Kind, Value};
 
 use super::*;
 
-/// The tags in the table at the head of `keys`, and of rows of forks the letter after it.
+/// Returns the row tags from the table at the top of `keys.rs`. The tag of a fork row includes its
+/// second letter.
 fn tags() -> Vec<Vec<u8>> {
     let table = include_str!("../../../../nexus-tree/src/keys.rs");
     let row = |line: &str| {
@@ -12,8 +13,8 @@ fn tags() -> Vec<Vec<u8>> {
     table.lines().filter_map(row).collect()
 }
 
-/// Whoever adds a kind of row says here what it looks like: a zone that has it could be exported
-/// and not imported.
+/// The importer must know every kind of row. Otherwise a zone that contains a new kind could be
+/// exported but not imported.
 #[test]
 fn every_kind_of_row_that_there_is_can_be_imported() {
     let header = Header {

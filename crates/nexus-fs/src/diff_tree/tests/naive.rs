@@ -1,4 +1,4 @@
-//! What differs, from two full listings.
+//! A reference implementation of the tree diff, which compares two full listings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::diff_tree::TreeChangeKind;
 use crate::path;
 use crate::{At, FileKind, Ino, ListOptions, Session, Stat, TreeChange};
 
-/// A change without what the two sides are beyond their inodes.
+/// A change in which the old and new state are reduced to their inode numbers.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Told {
     pub path: Vec<String>,
@@ -39,10 +39,10 @@ struct Entry {
     metadata: BTreeMap<String, Bytes>,
 }
 
-/// By directory and name.
+/// Entries keyed by directory inode and name.
 type Tree = BTreeMap<(u64, String), Entry>;
 
-/// Everything at a path, itself included, as of a revision.
+/// Returns the entry at a path and everything below it, as of a revision.
 async fn listing(files: &Session, top: &str, at: Revision) -> Tree {
     let mut tree = Tree::new();
     let Ok(stat) = files.stat(top, At::Revision(at)).await else {

@@ -1,4 +1,4 @@
-//! Random operations; then any two points are compared in every way there is.
+//! Applies random operations, then compares pairs of revisions with every diff method.
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Revision};
@@ -20,7 +20,7 @@ const COMPARISONS: usize = 20;
 
 struct Draw {
     random: StdRng,
-    /// What exists, as listed before each operation.
+    /// The existing paths, listed before each operation.
     paths: Vec<String>,
 }
 

@@ -6,7 +6,7 @@ fn nearest_to(text: &str, quote: &str) -> Option<Window> {
     nearest(text, quote, &mut Work::up_to(WORK_MAX)).unwrap()
 }
 
-/// What is found of the text.
+/// Returns the passage of `text` that is most similar to `quote`.
 fn found<'a>(text: &'a str, quote: &str) -> &'a str {
     &text[nearest_to(text, quote).expect("something is similar").range]
 }

@@ -1,9 +1,9 @@
-//! What an edit forgives, and what it never does.
+//! Tests which differences a fuzzy match tolerates and which it always rejects.
 
 use super::*;
 use proptest::collection::vec;
 
-/// An edit that quotes `old` is done, and puts `expected` in place of the text.
+/// Checks that replacing `old` with `new` succeeds and turns the text into `expected`.
 #[track_caller]
 fn check_done(text: &str, old: &str, new: &str, expected: &str) -> EditMatch {
     let attempt = apply(text, &[edit(old, new)], 0.85).unwrap();
@@ -12,7 +12,7 @@ fn check_done(text: &str, old: &str, new: &str, expected: &str) -> EditMatch {
     attempt.matches[0].clone()
 }
 
-/// An edit that quotes `old` isn't done, whatever the threshold, and says what is there instead.
+/// Checks that an edit of `old` is rejected at every threshold, with a message that contains `why`.
 #[track_caller]
 fn check_never(text: &str, old: &str, why: &str) {
     for threshold in [0.0, 0.85, 1.0] {
@@ -20,7 +20,7 @@ fn check_never(text: &str, old: &str, why: &str) {
     }
 }
 
-/// An edit never takes a passage in which a number, a version or an address is another one.
+/// An edit never matches a passage that has a different number, version or address.
 #[test]
 fn another_number_is_never_forgiven() {
     check_never(

@@ -1,8 +1,8 @@
-//! Line ends and byte order marks.
+//! Tests how edits handle line endings and byte order marks.
 
 use super::*;
 
-/// An edit that quotes `old` makes `expected` of the text.
+/// Checks that the edit turns the text into `expected`.
 #[track_caller]
 fn check_becomes(text: &str, edit: Edit, expected: &str) {
     let attempt = apply(text, &[edit], 0.85).unwrap();
@@ -10,7 +10,7 @@ fn check_becomes(text: &str, edit: Edit, expected: &str) {
     assert_eq!(attempt.text.as_deref(), Some(expected));
 }
 
-/// Line ends and indentation of the file are kept.
+/// An edit preserves the file's line endings and indentation.
 #[test]
 fn line_ends_of_the_text_are_kept() {
     let text = "a\r\nb\r\nc\r\n";
@@ -40,7 +40,7 @@ fn line_ends_of_the_text_are_kept() {
     );
 }
 
-/// What an edit adds to a file ends its lines as the lines around it do.
+/// Lines that an edit adds get the same line endings as the surrounding lines.
 #[test]
 fn new_lines_end_as_the_lines_around() {
     let windows = "one\r\ntwo\r\nthree\r\n";

@@ -6,7 +6,7 @@ fn segment(after: u64, until: u64, weight: usize) -> Segment {
     segment
 }
 
-/// A ring of three segments, and then one that pushes the first two out.
+/// Fills a ring with three segments, then adds a fourth that evicts the first two.
 #[test]
 fn a_ring_answers_for_every_position_between_its_ends() {
     let mut ring = Ring::default();
@@ -35,7 +35,7 @@ fn a_ring_answers_for_every_position_between_its_ends() {
     assert_eq!(shown(&ring, 16), "Segment((16, 30])");
 }
 
-/// What is larger than all that may be kept is kept until the next comes.
+/// A segment that exceeds the ring's capacity is kept until the next segment arrives.
 #[test]
 fn the_newest_segment_stays_however_large() {
     let mut ring = Ring::default();

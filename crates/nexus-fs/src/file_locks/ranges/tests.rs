@@ -7,7 +7,7 @@ const HOLDERS: usize = 3;
 const BYTES: usize = 12;
 const OPERATIONS: usize = 20_000;
 
-/// What each holder has on each byte: none, a shared lock or an exclusive one.
+/// The lock that each holder has on each byte: none, shared or exclusive.
 type Bytes = [[Option<bool>; BYTES]; HOLDERS];
 
 fn lock(holder: usize, range: std::ops::Range<u64>, exclusive: bool) -> Held<usize> {

@@ -27,7 +27,7 @@ async fn who_waits_hears_when_nobody_is_in_the_way() {
         assert_eq!(locks.take(other, FILE, &exclusive), Err(Refused::Locked));
         let mut free = Box::pin(locks.free(other, FILE, &exclusive));
         assert!(poll!(&mut free).is_pending());
-        // Not all of it.
+        // Releasing only part of the range does not wake the waiter.
         let half = FileLock {
             range: 0..9,
             ..exclusive.clone()

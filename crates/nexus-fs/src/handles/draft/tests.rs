@@ -12,12 +12,12 @@ enum Change {
     Write(u8, Vec<u8>),
     Append(Vec<u8>),
     Truncate(u8),
-    /// Somebody else makes the stored content longer.
+    /// Another writer extends the stored content.
     Grow(Vec<u8>),
-    /// Somebody else cuts the stored content.
+    /// Another writer truncates the stored content.
     Cut(u8),
     Pin,
-    /// So many bytes from there on are stored as a chunk.
+    /// The range with this offset and length is stored as a chunk.
     Spill(u8, u8),
 }
 
@@ -34,7 +34,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// The same, byte by byte.
+/// A reference model of a draft that tracks each byte separately.
 #[derive(Default)]
 struct Model {
     stored: Vec<u8>,

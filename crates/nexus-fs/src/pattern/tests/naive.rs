@@ -1,7 +1,7 @@
-//! What a glob means, the slow way: braces are written out, then every wildcard tries every
-//! length.
+//! A slow reference implementation of glob matching. It expands the braces, then tries every length
+//! for each wildcard.
 
-/// Whether a relative path matches a glob without escapes and with flat braces.
+/// Returns whether a relative path matches a glob that has no escapes and no nested braces.
 pub(super) fn matches(glob: &str, path: &str) -> bool {
     let names: Vec<&str> = path.split('/').collect();
     written_out(glob).iter().any(|glob| {
@@ -10,7 +10,7 @@ pub(super) fn matches(glob: &str, path: &str) -> bool {
     })
 }
 
-/// One glob for each branch of each pair of braces.
+/// Expands the braces, returning one glob for each combination of alternatives.
 fn written_out(glob: &str) -> Vec<String> {
     let Some((before, rest)) = glob.split_once('{') else {
         return vec![glob.to_owned()];

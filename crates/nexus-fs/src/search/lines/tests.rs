@@ -9,7 +9,7 @@ fn query(pattern: &str) -> GrepQuery {
     }
 }
 
-/// All matches in a text, as `line:column:matched`.
+/// Returns all matches in a text.
 fn found(query: &GrepQuery, text: &str) -> Vec<GrepMatch> {
     let plan = Plan::new(query, false).unwrap();
     let piece = Piece::whole("/f".into(), Bytes::copy_from_slice(text.as_bytes()), &plan);

@@ -27,7 +27,7 @@ const FILES: &[(&str, &str)] = &[
     ("/.hidden/x.rs", "x"),
 ];
 
-/// Names come in the order of a listing, lines in the order of paths.
+/// Glob results are in listing order, and grep results are in path order.
 #[tokio::test]
 async fn names_are_found_in_the_order_of_a_listing() {
     let files = tree(FILES).await;

@@ -1,6 +1,6 @@
 use super::*;
 
-/// The files that are left when ignore rules hold.
+/// Returns the files that remain when ignore rules are applied.
 async fn kept(session: &Session, path: &str) -> Vec<String> {
     let query = GlobQuery {
         path: path.into(),
@@ -14,7 +14,7 @@ async fn kept(session: &Session, path: &str) -> Vec<String> {
     files.map(|entry| entry.path).collect()
 }
 
-/// Nothing is hidden unless ignore rules are asked for.
+/// Ignore rules apply only when the query enables them.
 #[tokio::test]
 async fn ignored_and_hidden_files_are_left_out_only_when_asked() {
     let files = tree(&[

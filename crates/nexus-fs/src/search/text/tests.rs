@@ -2,7 +2,7 @@ use proptest::prelude::{any, prop_assert_eq, proptest};
 
 use super::*;
 
-/// As a file that comes in pieces of so many bytes.
+/// Decodes `bytes` as a stream, in pieces of `step` bytes.
 fn in_pieces(bytes: &[u8], step: usize) -> Bytes {
     let mut text = BytesMut::new();
     let mut decoder = Decoder::new(false);
@@ -17,7 +17,7 @@ fn utf_16(text: &str, of_unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(of_unit).collect()
 }
 
-/// A byte order mark says how a text is encoded, and is no part of it.
+/// A byte order mark determines the encoding and is not part of the text.
 #[test]
 fn a_text_is_what_its_byte_order_mark_says() {
     for (bytes, text) in [

@@ -17,7 +17,8 @@ fn search(plan: &Plan, pieces: impl IntoIterator<Item = Piece>) -> Vec<GrepMatch
     plan.search(pieces.into_iter().collect()).unwrap().matches
 }
 
-/// Each piece says for itself that something in it matches; the search goes by the first.
+/// Drops the matches after the first binary match. Each piece reports its own binary match, and a
+/// search uses only the first.
 fn until_binary(mut found: Vec<GrepMatch>) -> Vec<GrepMatch> {
     if let Some(at) = found.iter().position(|found| found.binary) {
         found.truncate(at + 1);

@@ -1,6 +1,7 @@
 use super::{Ages, RevertedText, UndoLines};
 
-/// Takes changes out of the last text: each is the one before and the one after it.
+/// Reverts `changes` in the text `now`, and returns the result and the conflicting lines. Each
+/// change is a pair of the text before and after it.
 fn without(changes: &[[&str; 2]], now: &str) -> (String, Vec<(u64, u64)>) {
     let mut remains = RevertedText::of(now, Vec::new());
     for [before, after] in changes.iter().rev() {
@@ -36,7 +37,7 @@ fn our_lines_go_and_those_of_others_stay() {
     assert_rest(["a\n", "b\n"], "a\n", "a\n");
 }
 
-/// Also where they touch: nobody has changed a line of the other.
+/// Changes to adjacent lines do not conflict, because neither side changed a line of the other.
 #[test]
 fn neighbouring_lines_are_not_at_odds() {
     assert_rest(["", "a\nb\n"], "a\nb\nc\n", "c\n");

@@ -2,7 +2,8 @@ use nexus_kernel::Revision;
 
 use super::{Foreign, Span, Timeline, WriteStatus};
 
-/// A row that was `before` and then, at each revision, became a value.
+/// Returns the timeline of a row that started as `before` and was then written at the given
+/// revisions.
 fn row(before: Option<char>, writes: &[(u64, Option<char>)]) -> Timeline<char> {
     Timeline {
         before,
@@ -13,7 +14,8 @@ fn row(before: Option<char>, writes: &[(u64, Option<char>)]) -> Timeline<char> {
     }
 }
 
-/// Undoes from 100 on are about what is a hundred less; 50 to 99 is housekeeping.
+/// Classifies a revision: below 50 is a change, 50 to 99 is unlogged housekeeping, and from 100 is
+/// an undo of the revision that is 100 lower.
 fn foreign(revision: Revision) -> Foreign {
     match revision.0 {
         0..50 => Foreign::Change,

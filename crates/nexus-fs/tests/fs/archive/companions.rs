@@ -1,4 +1,5 @@
-//! What a zone has beside files: snapshots, forks, locks, policies, and history that has gone.
+//! Tests that an archive preserves a zone's other state: snapshots, forks, locks, policies and the
+//! gaps that retention left in the history.
 
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use super::{export, import, noise, problems, revision_of, same, system, write};
 use crate::forks::fork;
 use crate::support::{fresh, memory_stores, put, text};
 
-/// Snapshots, forks, locks, policies and lineage come along, for whatever gets rows is in an
-/// archive; a token that is given out on the other side is larger than any of this one.
+/// An archive contains every row, so it preserves snapshots, forks, locks, policies and lineage. A
+/// fencing token that the imported zone issues is larger than every token of the original zone.
 #[tokio::test]
 async fn all_that_a_zone_has_beside_files_comes_along() {
     let (_zone, files) = fresh().await;
@@ -29,7 +30,7 @@ async fn all_that_a_zone_has_beside_files_comes_along() {
     files.create_snapshot("/d", new).await.unwrap();
     fork(&files, "/d", "/f").await;
     put(&files, "/f/0", "changed in the fork").await;
-    // One of several parts.
+    // This fork consists of several parts.
     fork(&files, "/", "/all").await;
     put(&files, "/all/f/0", "changed in the fork of the fork").await;
     let remove = RemoveOptions::default();

@@ -1,4 +1,4 @@
-//! Zones with contents that are damaged or lost.
+//! Tests exporting zones whose contents are damaged or missing.
 
 use nexus_fs::{MoveOptions, RemoveOptions};
 use nexus_kernel::{ObjectKey, PutOptions};
@@ -10,7 +10,7 @@ async fn blobs(stores: &Stores) -> Vec<ObjectKey> {
     listed.objects.into_iter().map(|blob| blob.key).collect()
 }
 
-/// How many blobs an archive lacks, and the files that it lists for them.
+/// Returns the number of blobs that an archive lacks, and the files that it lists as affected.
 async fn damage_in(archive: &[u8]) -> (usize, Vec<String>) {
     let mut reader = Reader::begin(archive).await.unwrap();
     let (mut missing, mut files) = (0, Vec::new());

@@ -1,4 +1,4 @@
-//! Stores that fail while an archive is brought in.
+//! Tests imports during which the metastore fails.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use nexus_testkit::metastore::{Faults, FaultyMetastore};
 use super::{export, noise, problems, same, system, write};
 use crate::support::{fresh, memory_stores, open};
 
-/// Whatever fails on the way, before it happened or after, an import that is tried again arrives
-/// at the same zone.
+/// A retried import produces the same zone, whether each failure occurs before or after the commit
+/// is applied.
 #[tokio::test]
 async fn an_import_that_is_tried_again_arrives() {
     let (_zone, files) = fresh().await;
@@ -39,7 +39,7 @@ async fn an_import_that_is_tried_again_arrives() {
             if healthy.metastore.restoring().await.unwrap().is_none()
                 && healthy.metastore.sync().await.unwrap().0 > 0
             {
-                // It had ended, and only the answer was lost.
+                // The import finished, and only its response was lost.
                 break;
             }
         }

@@ -1,4 +1,4 @@
-//! Archives that somebody made up, with good hashes.
+//! Tests importing forged archives, which have valid hashes but invalid rows.
 
 use bytes::Bytes;
 use nexus_archive::{Block, Header, Reader, Writer};
@@ -9,7 +9,7 @@ use prost::Message;
 use super::{export, noise, write};
 use crate::support::{fresh, memory_stores, put};
 
-/// Takes an archive apart and puts it together with other rows.
+/// Rebuilds an archive after applying `change` to its rows.
 async fn with_rows(archive: &[u8], change: impl FnOnce(&mut Vec<Entry>)) -> Vec<u8> {
     let mut reader = Reader::begin(archive).await.unwrap();
     let header: Header = reader.header().clone();

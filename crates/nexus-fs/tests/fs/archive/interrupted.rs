@@ -1,4 +1,4 @@
-//! Imports that stop on the way.
+//! Tests imports that are interrupted.
 
 use bytes::Bytes;
 use nexus_archive::{Block, Reader};
@@ -20,7 +20,7 @@ async fn zone_with_files() -> (Zone, Session) {
     (zone, files)
 }
 
-/// Where each block ends.
+/// Returns the offset at which each block ends.
 async fn borders(archive: &[u8]) -> Vec<usize> {
     let mut reader = Reader::begin(archive).await.unwrap();
     let mut borders = vec![usize::try_from(reader.progress().bytes).unwrap()];
@@ -39,8 +39,8 @@ async fn is_no_zone(stores: &Stores) {
     assert!(refused.message().contains("restore"), "{refused}");
 }
 
-/// An archive that was cut short makes no zone, wherever it was cut, and the whole one goes on
-/// where it stopped.
+/// An archive that is truncated at any point does not produce a usable zone. Importing the complete
+/// archive then resumes where the first import stopped.
 #[tokio::test]
 async fn a_cut_archive_makes_no_zone_and_the_whole_one_goes_on() {
     let (_zone, files) = zone_with_files().await;

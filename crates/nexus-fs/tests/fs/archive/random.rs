@@ -1,4 +1,4 @@
-//! Zones in which anything may have happened.
+//! Tests exporting and importing zones that were built by random operations.
 
 use nexus_driver_memory::MemoryObjectStore;
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::{export, import, noise, problems, revision_of, same, system};
 use crate::support::{memory_stores, open};
 
-/// Does something to a zone; most of it works.
+/// Applies one random operation, which usually succeeds.
 async fn do_something(files: &Session, random: &mut StdRng) -> Result<()> {
     let (one, other) = (path(random), path(random));
     let write = WriteOptions {

@@ -1,4 +1,4 @@
-//! Whether two zones give the same answers.
+//! Checks that two zones return the same results for the same queries.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nexus_fs::{At, FileKind, ListOptions, LogQuery, Session, Stat, Version};
 use nexus_kernel::Revision;
 
-/// What can be asked about a name at a point.
+/// The observable state of one path at one point in history.
 #[derive(Debug, PartialEq)]
 struct Answer {
     path: String,

@@ -1,4 +1,4 @@
-//! An administrator erases all that is or was at a path.
+//! Tests an administrator's erasure of everything that is or ever was at a path.
 
 use nexus_fs::{At, LogQuery, OpenMode, RemoveOptions, Session, UndoOptions, UndoWhat};
 use nexus_kernel::{Durability, Kind, Revision};

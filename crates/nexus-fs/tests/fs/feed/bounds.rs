@@ -1,4 +1,4 @@
-//! What readers of the feed may take of a node.
+//! Tests the limits on the resources that feed readers can use on a node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ fn keyed(zone: &Zone, key: &str) -> Session {
     })))
 }
 
-/// However many feeds one key opens, others find room; what it closes it may open again.
+/// One key cannot use up all the feed slots, and closing a feed frees its slot.
 #[tokio::test]
 async fn one_key_leaves_room_for_the_feeds_of_others() {
     let config = ZoneConfig {

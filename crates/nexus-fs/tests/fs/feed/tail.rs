@@ -1,4 +1,4 @@
-//! The newest end of the log, which all who follow it share.
+//! Tests the tail of the operation log, which all feed subscribers share.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::support::{memory_stores, open, put};
 
-/// Lets go of all history but what the present state needs.
+/// Collects all history that the current state does not need.
 async fn forget(zone: &Zone, files: &Session) {
     let an_hour = RetentionLimits {
         max_age: Some(Duration::from_secs(3600)),
@@ -20,7 +20,8 @@ async fn forget(zone: &Zone, files: &Session) {
     assert!(zone.stats().oldest_readable.0 > 0);
 }
 
-/// Who is the first to follow after a start hears of a change at once, also where history went.
+/// The first subscriber after a restart receives a change immediately, even if history has been
+/// collected.
 #[tokio::test(start_paused = true)]
 async fn the_first_feed_after_a_start_is_told_at_once() {
     let stores = memory_stores();

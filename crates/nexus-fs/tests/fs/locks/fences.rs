@@ -1,4 +1,4 @@
-//! Changes that stand on a lease.
+//! Tests changes that are fenced by a lease.
 
 use nexus_fs::{
     BatchStep, CursorName, MkdirOptions, MoveOptions, OpenMode, RemoveOptions, SetAttributes,

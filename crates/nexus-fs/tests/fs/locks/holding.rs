@@ -1,4 +1,4 @@
-//! Being granted a lease, and what can be done with one.
+//! Tests acquiring leases and the operations on a lease that is held.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use nexus_service_api::Rights;
 
 use super::{TTL, World, agent, options, refused, release, take, tokens};
 
-/// A lock has one holder at a time, and later tokens of it are larger.
+/// A lock has one holder at a time, and each new lease has a larger token.
 #[tokio::test(start_paused = true)]
 async fn an_exclusive_lease_is_one_holder_s_until_it_is_released() {
     let world = World::new().await;
@@ -25,8 +25,8 @@ async fn an_exclusive_lease_is_one_holder_s_until_it_is_released() {
     assert!(next.token > lease.token, "later tokens are larger");
 }
 
-/// A lease ends by itself; that its lock was then granted to another is on record, with whose it
-/// was.
+/// A lease expires automatically. The log records the next grant of the lock, with the previous
+/// holder.
 #[tokio::test(start_paused = true)]
 async fn a_lease_ends_by_itself_and_that_another_got_it_is_on_record() {
     let world = World::new().await;

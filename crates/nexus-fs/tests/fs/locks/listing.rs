@@ -1,4 +1,4 @@
-//! Who holds what.
+//! Tests listing locks and their holders.
 
 use nexus_fs::{LockMode, LockQuery, RemoveOptions};
 use nexus_kernel::Kind;
@@ -15,7 +15,7 @@ async fn resources(session: &nexus_fs::Session, query: LockQuery) -> Vec<String>
     named.collect()
 }
 
-/// Locks are listed to those who may read what they are on.
+/// A lock is listed only for callers who may read the locked resource.
 #[tokio::test(start_paused = true)]
 async fn locks_are_listed_to_those_who_may_read_what_they_are_on() {
     let world = World::new().await;
@@ -39,7 +39,7 @@ async fn locks_are_listed_to_those_who_may_read_what_they_are_on() {
     assert_eq!(resources(&ada, below).await, ["/team/x"]);
 }
 
-/// Nor does a cursor tell whoever may not see names that there are any.
+/// The pagination cursor does not reveal that named locks exist to a caller who may not see them.
 #[tokio::test(start_paused = true)]
 async fn a_list_ends_before_names_that_are_out_of_sight() {
     let world = World::new().await;

@@ -1,5 +1,5 @@
-//! Random use of one lock by many, against what is known of it outside: which leases were
-//! granted, extended and ended, and who asked before whom.
+//! Checks random use of one lock by several agents against a model, which tracks the order of
+//! requests and the leases that were granted, extended and ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,14 +32,14 @@ enum Deed {
     Force {
         lease: usize,
     },
-    /// A request is dropped.
+    /// A pending request is cancelled.
     Leave {
         ask: usize,
     },
     Pass {
         secs: u64,
     },
-    /// A write with the fence of a lease, in force or not.
+    /// A write that is fenced by a lease, which may have ended.
     Write {
         lease: usize,
     },

@@ -1,4 +1,4 @@
-//! Locks in a store on the disk, and over the end of whoever serves it.
+//! Tests locks in an on-disk store, across restarts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -12,7 +12,7 @@ use nexus_service_api::{Clock, Context, Rights};
 use super::{Keys, agent, fenced, refused, release, take, write};
 use crate::support::memory_stores;
 
-/// A clock that is set by hand.
+/// A clock that the test sets.
 #[derive(Clone)]
 struct HandClock(Arc<AtomicI64>);
 
@@ -36,8 +36,8 @@ fn session(zone: &Zone, id: &str) -> nexus_fs::Session {
     zone.session(Context::new(Arc::new(agent(id, Rights::ReadWrite))))
 }
 
-/// A lease outlives whoever serves the zone, until its time is over; a clock that is set back
-/// brings none back.
+/// A lease survives a restart until it expires. Setting the clock back does not revive an expired
+/// lease.
 #[tokio::test]
 async fn a_lease_outlives_whoever_serves_the_zone_until_its_time_is_over() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Waiting for a lease.
+//! Tests the queue of callers that are waiting for a lease.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +10,14 @@ use tokio::task::JoinHandle;
 
 use super::{TTL, World, agent, open, options, refused, release, settle, take, waiters};
 
-/// Asks in a task of its own.
+/// Requests a lease in a separate task.
 fn ask(session: &Session, mode: LockMode, wait_secs: u64) -> JoinHandle<Result<Lease>> {
     let session = session.clone();
     tokio::spawn(async move { session.acquire_lock("/a", options(mode, wait_secs)).await })
 }
 
-/// Who waits is served in the order of asking, and nobody passes, not even one who could share.
+/// Waiters are served in request order. No request jumps the queue, even if it could share the
+/// lock.
 #[tokio::test(start_paused = true)]
 async fn those_who_wait_are_served_in_the_order_they_came() {
     let world = World::new().await;

@@ -1,4 +1,4 @@
-//! What is about a file and not in it, in merges.
+//! Tests how merges handle attributes and metadata.
 
 use bytes::Bytes;
 use nexus_fs::{
@@ -12,7 +12,8 @@ use super::{Deeds, below, diverged, merge};
 use crate::forks::fork;
 use crate::support::{fresh, put};
 
-/// Gives something an owner, a group, a mode and a metadata value of its own, a link too.
+/// Sets a distinctive owner, group, mode and metadata value on an entry, which may be a symbolic
+/// link.
 async fn adorn(files: &Session, path: &str) {
     let ino = files.lstat(path, At::Latest).await.unwrap().ino;
     let set = SetAttributes {
@@ -27,7 +28,7 @@ async fn adorn(files: &Session, path: &str) {
     set.await.unwrap();
 }
 
-/// The kind of something, if it is as [`adorn`] leaves it.
+/// Returns the entry's kind if it has the attributes that [`adorn`] sets.
 async fn adorned(files: &Session, path: &str) -> Option<FileKind> {
     let stat = files.lstat(path, At::Latest).await.ok()?;
     let value = files.metadata_value(stat.ino, "k").await.ok()?;
@@ -41,7 +42,7 @@ const KINDS: [(&str, FileKind); 3] = [
     ("directory", FileKind::Directory),
 ];
 
-/// One of each kind in a directory.
+/// Creates one entry of each kind in a directory.
 async fn make_all(files: &Session, top: &str) {
     put(files, &format!("{top}/file"), "1\n").await;
     let link = format!("{top}/link");

@@ -1,4 +1,4 @@
-//! Merges in which names go from one thing to another.
+//! Tests merges in which a name passes from one entry to another.
 
 use nexus_fs::{
     At, MergeChangeKind, MergeConflictKind, MergeOptions, MergeStrategy, UndoOptions, UndoWhat,
@@ -8,14 +8,14 @@ use super::Do::{Link, Mkdir, Remove, Rename, Write};
 use super::{Deeds, Found, below, diverged, merge};
 use crate::support::fresh;
 
-/// What the fork does, and what comes of it where the target did nothing.
+/// The fork's actions, and the expected result of merging them into an unchanged target.
 const TAKEN: &[(Deeds, &[Found])] = &[
-    // Into what is new.
+    // A move into a new directory.
     (
         &[Mkdir("n"), Rename("a", "n/a")],
         &[("n/a", Some("1\n2\n3\n")), ("a", None)],
     ),
-    // A directory, a file and a link in the place of a directory.
+    // A directory is replaced by a directory, a file or a link.
     (
         &[Rename("d/e", "e"), Remove("d"), Rename("e", "d")],
         &[("d/y", Some("y\n")), ("d/x", None)],
@@ -37,7 +37,7 @@ const TAKEN: &[(Deeds, &[Found])] = &[
         &[Remove("a"), Mkdir("a"), Rename("d", "a/d")],
         &[("a/d/x", Some("x\n")), ("d", None)],
     ),
-    // One after the other.
+    // A chain of renames.
     (
         &[Rename("raw", "z"), Rename("a", "raw"), Write("a", "A\n")],
         &[

@@ -1,4 +1,4 @@
-//! Random stories of forks.
+//! Tests merges after random sequences of changes to forks.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const STORIES: u64 = 150;
 const DEEDS: usize = 14;
 
-/// All that is said of what is below a directory but times and who made it.
+/// Describes every entry below a directory, except for its timestamps and creator.
 async fn facts(files: &Session, top: &str) -> BTreeMap<String, String> {
     let options = ListOptions {
         recursive: true,

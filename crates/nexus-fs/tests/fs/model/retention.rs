@@ -1,6 +1,6 @@
-//! Retention beside a model of it: random changes, snapshots, policies and collections. Every
-//! state that the model keeps reads as it was, and of every other the reader is told that it was
-//! collected.
+//! Compares retention with a model under random changes, snapshots, policies and collections. Every
+//! state that the model keeps must read unchanged, and a read of any other state must report that
+//! it was collected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,18 +16,19 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-/// Between two steps.
+/// The time between two steps, in nanoseconds.
 const TICK: i64 = 10_000_000_000;
-/// From the most specific to the least.
+/// The policy patterns, from most to least specific.
 const PATTERNS: [&str; 3] = ["/**/*.b", "/**/a", "/**"];
 
 type Failure = String;
 type Policies = BTreeMap<&'static str, RetentionLimits>;
-/// What the row of an inode tells: what ends when this changes.
+/// The facts that an inode's row records. A state is superseded when they change.
 type Facets = (Node, BTreeSet<(Id, String)>);
 
-/// Whatever changes, snapshots, policies and collections come in whatever order: what is kept reads
-/// as it was, what is not is told of, and contents are counted right.
+/// After any sequence of changes, snapshots, policies and collections, retained states read
+/// unchanged, collected states are reported as collected, and the reference counts of contents are
+/// correct.
 #[test]
 fn every_state_that_is_kept_reads_as_it_was_and_the_others_are_told_of() {
     let (mut kept, mut gone) = (0, 0);

@@ -1,4 +1,5 @@
-//! Changes that end between the store and the zone.
+//! Tests changes that are interrupted between the write to the attached store and the commit to the
+//! zone.
 
 use std::future::pending;
 use std::ops::Range;
@@ -25,7 +26,7 @@ use tokio::sync::Notify;
 use super::{OneBucket, names, store, stored, watched};
 use crate::support::{memory_stores, open, put, text};
 
-/// What becomes of a change.
+/// The ways in which a change can fail.
 #[derive(Clone, Copy, PartialEq)]
 enum Fate {
     NeverArrives,
@@ -34,7 +35,7 @@ enum Fate {
     Refused,
 }
 
-/// A bucket in which the next change of one key meets a fate.
+/// A bucket that injects a failure into the next change of one object key.
 struct Fateful {
     bucket: MemoryExternalStore,
     next: Mutex<Option<(&'static str, Fate)>>,

@@ -1,4 +1,4 @@
-//! Directories in and above a bucket, which itself has none.
+//! Tests directories inside and above an attached bucket, which has no directories of its own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use nexus_store_api::{Condition, ExternalStore};
 use super::{MISSING, Mounted, OneBucket, mounted, names, store, stored, watched};
 use crate::support::{open, put, text};
 
-/// A directory of a bucket stays when its last file is removed through the zone, so that can be undone.
+/// A directory in a bucket remains when its last file is removed through the zone, so the removal
+/// can be undone.
 #[tokio::test]
 async fn a_directory_outlasts_its_last_file() {
     let Mounted { files, bucket, .. } = &mounted(&["d/e/only"]).await;

@@ -1,4 +1,4 @@
-//! Objects that stand for folders, or have the name of one.
+//! Tests objects that are directory markers or have the same name as a directory.
 
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ fn recursive() -> RemoveOptions {
     }
 }
 
-/// An empty object with the name of a folder does not hide it, and goes when the folder goes.
+/// An empty object with the name of a directory does not hide the directory, and is removed with
+/// it.
 #[tokio::test]
 async fn a_marker_does_not_hide_its_folder() {
     let mounted = &mounted(&["d/e/a", "d/b"]).await;

@@ -1,4 +1,4 @@
-//! Contents whose last version goes.
+//! Tests what happens to a content when retention removes the last version that uses it.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::costs::limited_store;
 use crate::interleaved::Gate;
 use crate::support::memory_stores;
 
-/// A zone whose contents are cut into small chunks, one version of each file kept.
+/// Opens a zone that splits contents into small chunks and keeps one version of each file.
 async fn chunked(metastore: Arc<dyn Metastore>, gate: Arc<Gate>) -> (Zone, Session) {
     let stores = Stores {
         metastore,

@@ -1,4 +1,4 @@
-//! Forks: what is held for them, and for how long.
+//! Tests which history is retained for forks, and for how long.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ async fn tag(files: &Session, path: &str) {
     set.await.unwrap();
 }
 
-/// What a fork is made from stays for as long as the fork does.
+/// The state that a fork was created from is retained as long as the fork exists.
 #[tokio::test]
 async fn what_a_fork_needs_stays() {
     let kept = Kept::new().await;

@@ -1,4 +1,4 @@
-//! What is known of where contents came from, when those go.
+//! Tests what happens to lineage records when retention removes their contents.
 
 use nexus_fs::{
     At, ForkOptions, LineageDirection, LineageEntry, LineageQuery, MoveOptions, NewSnapshot,
@@ -20,7 +20,7 @@ impl Kept {
         page.await.unwrap().entries.len()
     }
 
-    /// Lets the floor pass all there is, in as many collections as that takes.
+    /// Runs collections until the oldest readable revision has passed all existing history.
     async fn pass_all(&self) {
         self.keep("/**", Some(HOUR), None).await;
         for _ in 0..3 {
@@ -40,7 +40,7 @@ impl Kept {
     }
 }
 
-/// Where a content came from is known for as long as the content can be read, and not longer.
+/// A content's lineage is kept for exactly as long as the content is readable.
 #[tokio::test]
 async fn where_a_content_came_from_goes_with_it() {
     let kept = Kept::new().await;

@@ -1,4 +1,4 @@
-//! Collections in the background, and what happens while one is under way.
+//! Tests background collection, and changes that happen while a collection is in progress.
 
 use std::time::Duration;
 
@@ -7,11 +7,12 @@ use nexus_fs::{MkdirOptions, MoveOptions, ZoneConfig};
 use super::{HOUR, Kept, at, oldest};
 use crate::support::{memory_stores, text_at};
 
-/// More than the rows of one step.
+/// More versions than one collection step can process.
 const VERSIONS: u64 = 300;
 
-/// A zone that rests for an hour between two steps, with two files of many versions in `/tmp/d`, of
-/// which the first step took those of one.
+/// Returns a zone in the middle of a collection that pauses for an hour between steps. It has two
+/// files with many versions in `/tmp/d`, and the first step has collected versions of only one of
+/// them.
 async fn within_a_pass() -> Kept {
     let slow = ZoneConfig {
         retention_every: HOUR,
@@ -33,7 +34,7 @@ async fn within_a_pass() -> Kept {
 }
 
 impl Kept {
-    /// How many versions are left of a file when no collection is under way any more.
+    /// Waits for collection to finish, and returns the number of versions that the file still has.
     async fn versions_left(&self, path: &str) -> usize {
         tokio::time::sleep(50 * HOUR).await;
         let versions = self.files.versions(path, 1_000, None).await;
@@ -41,7 +42,8 @@ impl Kept {
     }
 }
 
-/// A directory that moves while history is collected is kept as long as where it is now from then on.
+/// A directory that is moved during a collection follows the policy of its new location from then
+/// on.
 #[tokio::test(start_paused = true)]
 async fn what_is_moved_while_history_is_collected_is_kept_as_where_it_is() {
     let kept = within_a_pass().await;

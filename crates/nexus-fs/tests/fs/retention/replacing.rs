@@ -1,4 +1,4 @@
-//! Files that were saved by renaming another over them, and of which history goes.
+//! Tests retention for files that were saved by renaming a new file over the old one.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use nexus_fs::{MoveOptions, NewSnapshot};
 use super::{HOUR, Kept, oldest};
 
 impl Kept {
-    /// Puts a new file in the place of another.
+    /// Writes a new file and renames it over `path`.
     async fn save(&self, path: &str, content: &str) {
         self.write("/new", "").await;
         self.write("/new", content).await;
@@ -25,8 +25,9 @@ impl Kept {
     }
 }
 
-/// Versions of a file that was saved by rename go by their age as any, and who reads one that has gone
-/// is told so. One that a snapshot keeps is still listed, whatever has gone since.
+/// The versions of a file that was saved by rename expire by age like any others, and a read of an
+/// expired version reports that it was removed. A version that a snapshot retains is still listed,
+/// even if later versions were removed.
 #[tokio::test]
 async fn versions_that_were_replaced_by_rename_go_by_their_age() {
     let kept = Kept::new().await;

@@ -1,4 +1,4 @@
-//! Retention beside those who read and write.
+//! Tests retention with concurrent readers and writers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,8 +8,8 @@ use nexus_kernel::Revision;
 
 use super::{Kept, at, oldest};
 
-/// While some write and others collect, whoever reads the past reads what was there or is told that
-/// it was collected.
+/// During concurrent writes and collections, a read of history either returns the correct content
+/// or reports that it was collected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn readers_writers_and_collections_go_on_together() {
     let kept = Arc::new(Kept::new().await);

@@ -1,5 +1,5 @@
-//! Random work of two agents in the same files and folders, of which that of one is undone. Each line
-//! is written once, and says by whom.
+//! Two agents make random changes to the same files and directories, and then one agent's changes
+//! are undone. Every line of text is unique and names its author.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use super::common::{Entry, World, everything, label, of, operation, remove, rename};
 use crate::support::{put, text};
 
-/// Each seed is another story; a failure prints its seed.
+/// The number of seeds. Each seed generates a different scenario, and a failure prints its seed.
 const STORIES: u64 = 120;
 const OPS: usize = 40;
 const FOLDERS: [&str; 4] = ["", "/a", "/b", "/a/c"];
@@ -32,7 +32,7 @@ impl Story {
             random: StdRng::seed_from_u64(seed),
             written: 0,
         };
-        // What was there before belongs to nobody in particular.
+        // The initial lines belong to neither agent.
         for file in ["/old", "/a/old"] {
             let lines: Vec<String> = (0..6).map(|_| story.line("old")).collect();
             put(&story.world.run("before"), file, &text_of(&lines)).await;

@@ -1,5 +1,5 @@
-//! Random work of two, one of whom is bound to a prefix: that one is told nothing of what lies
-//! outside and changes nothing there, whatever both do and whatever of it is undone.
+//! Two callers make and undo random changes, and one of them is confined to a prefix. The confined
+//! caller must never learn about or change anything outside that prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -26,7 +26,8 @@ use nexus_test_model::zone::{TICK, change};
 
 mod keys;
 
-/// More of them look further; every seed is another story, and a failure prints its seed.
+/// The number of seeds; raise it for more coverage. Each seed generates a different scenario, and a
+/// failure prints its seed.
 const STORIES: u64 = 100;
 const OPS: usize = 40;
 const PREFIXES: [&str; 3] = ["/a", "/b", "/a/b"];
@@ -40,9 +41,9 @@ struct Story {
     bound: Session,
     draw: Draw,
     tree: Tree,
-    /// Those of all that has been inside.
+    /// The etags of every content that has been inside the prefix.
     etags: BTreeSet<String>,
-    /// Where links have led that the bound caller could stat.
+    /// The targets of the symbolic links that the confined caller could stat.
     led_to: BTreeSet<String>,
     revisions: Vec<Revision>,
 }

@@ -1,4 +1,4 @@
-//! What the tests of undo have in common.
+//! Helpers that the undo tests share.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use nexus_test_model::rows;
 
 use crate::support::{memory_stores, open_with};
 
-/// A zone, what it stands on, and two callers.
+/// A zone, its stores and two callers.
 pub(crate) struct World {
     pub stores: Stores,
     pub zone: Zone,
@@ -41,7 +41,7 @@ impl World {
         }
     }
 
-    /// Another caller.
+    /// Returns another caller, whose operations belong to the session `name`.
     pub(crate) fn run(&self, name: &str) -> Session {
         run(&self.zone, name)
     }

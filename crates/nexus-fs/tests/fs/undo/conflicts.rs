@@ -1,4 +1,4 @@
-//! What others have done since.
+//! Tests undo when later changes by others conflict with it.
 
 use bytes::Bytes;
 use nexus_fs::{
@@ -13,7 +13,7 @@ use super::common::{
 use crate::support::{put, text};
 
 impl World {
-    /// The conflicts of undoing all that we did: path and revision.
+    /// Returns the path and revision of each conflict that undoing the session `ours` would cause.
     async fn conflicts(&self) -> Vec<(String, Option<u64>)> {
         let dry_run = UndoOptions {
             dry_run: true,
@@ -42,7 +42,7 @@ async fn newest(world: &World) -> u64 {
     world.others.revision().await.unwrap().0
 }
 
-/// Where others have worked on since, nothing is undone, or those files are skipped, or forced.
+/// If others have changed the files since, the undo is aborted, skips those files or is forced.
 #[tokio::test]
 async fn a_content_that_others_have_replaced_is_a_conflict_and_nothing_is_undone() {
     let world = World::new().await;

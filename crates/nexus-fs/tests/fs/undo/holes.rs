@@ -1,4 +1,4 @@
-//! Undo and restore over history that a policy has made holes in.
+//! Tests undo and restore when a retention policy has left gaps in the history.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -14,7 +14,7 @@ use nexus_service_api::{Clock, SystemClock};
 use super::common::{World, effect, everything, label, of, operation, refused, remove, rename};
 use crate::support::{memory_stores, put, text};
 
-/// Every content is counted.
+/// Returns a zone that stores no content inline, so every content has a reference count.
 async fn world() -> World {
     let config = ZoneConfig {
         inline_bytes_max: 0,
@@ -23,7 +23,7 @@ async fn world() -> World {
     World::with(memory_stores(), config).await
 }
 
-/// Collects all but so many versions of the files that match.
+/// Collects all but the newest `versions` versions of the matching files.
 async fn keep_versions(files: &Session, pattern: &str, versions: u64) {
     let limits = RetentionLimits {
         max_age: None,
@@ -34,7 +34,7 @@ async fn keep_versions(files: &Session, pattern: &str, versions: u64) {
     assert!(report.rows > 0, "{report:?}");
 }
 
-/// Collects all of the files that match but what they are, an hour from now.
+/// Collects everything but the current state of the matching files, as if an hour had passed.
 async fn keep_nothing(files: &Session, pattern: &str) {
     let limits = RetentionLimits {
         max_age: Some(Duration::from_secs(60)),

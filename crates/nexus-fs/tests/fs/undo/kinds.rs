@@ -1,4 +1,4 @@
-//! Each kind of operation, undone.
+//! Tests undoing each kind of operation.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use nexus_service_api::{Clock, Context, Principal, PrincipalKind, SystemClock};
 use super::common::{World, effect, everything, label, mode, of, operation, remove, rename, undo};
 use crate::support::{memory_stores, put, text};
 
-/// Does something and undoes it: all is as before, and tells the effects.
+/// Performs an action, undoes it, checks that the original state is back, and returns the undo's
+/// effects.
 macro_rules! comes_back {
     ($world:ident, $what:expr) => {{
         let before = everything(&$world.others).await;
@@ -35,7 +36,7 @@ async fn a_file_that_was_made_goes() {
     assert_eq!(effects, removed);
 }
 
-/// A content that comes back is a new version; a deleted file comes back under its number, with its
+/// Restored content becomes a new version. A deleted file is restored with its inode number and its
 /// versions.
 #[tokio::test]
 async fn a_content_comes_back_as_a_new_version() {

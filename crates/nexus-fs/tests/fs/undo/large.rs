@@ -1,4 +1,4 @@
-//! Undo of as much as one commit holds.
+//! Tests undoing as many operations as fit in one commit.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::support::put;
 const OPERATIONS: usize = 10_000;
 const DIRECTORIES: usize = 20;
 
-/// Deep, and 200 bytes long.
+/// Returns a deeply nested path of 200 bytes.
 fn path(n: usize) -> String {
     let directory = format!("{:030}/b/c/d/{:060}", n % DIRECTORIES, n % DIRECTORIES);
     let path = format!("/{directory}/{n:0>width$}", width = 198 - directory.len());
@@ -30,7 +30,7 @@ async fn write(files: &Session, n: usize, content: &'static str) {
     files.write(&path(n), content, options).await.unwrap();
 }
 
-/// The number and the content of each file that is there.
+/// Returns the inode number and content of each file, or `None` if the file does not exist.
 async fn contents(files: &Session) -> Vec<Option<(u64, Bytes)>> {
     let mut found = Vec::with_capacity(OPERATIONS);
     for n in 0..OPERATIONS {

@@ -1,4 +1,4 @@
-//! What happens while an undo or a restore looks at history.
+//! Tests concurrent activity while an undo or a restore is reading history.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use super::common::{World, everything, operation, refused, remove, rename};
 use crate::support::{memory_stores, put, text};
 
-/// What is asked of a store.
+/// A request to the metastore.
 enum Call<'c> {
     Scan(&'c Scan),
     Commit(&'c Txn),
@@ -35,13 +35,13 @@ impl Call<'_> {
     }
 }
 
-/// Whether it clears something of a deleted tree away, for the first time.
+/// Returns whether the call is the first commit of the purge of a deleted tree.
 fn begins_clearing(call: &Call<'_>) -> bool {
     let begun = |op: &Op| matches!(op, Op::Put(key, value) if key[0] == b'q' && value == "begun");
     matches!(call, Call::Commit(txn) if txn.ops.iter().any(begun))
 }
 
-/// A call that is kept back: before it reaches the store, or with its answer.
+/// A call to pause, either before it reaches the store or before its response is returned.
 struct Stop {
     is_it: Box<dyn Fn(&Call<'_>) -> bool + Send + Sync>,
     with_answer: bool,

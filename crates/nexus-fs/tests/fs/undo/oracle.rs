@@ -1,5 +1,5 @@
-//! What an undo does, and what stands in its way, told by a model of what it means: what nobody
-//! has changed after us becomes what it were if we had never been there.
+//! Compares the effects and conflicts of an undo with a model. In the model, everything that nobody
+//! changed after the undone operations becomes what it would have been without those operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use super::common::{World, label, mode, of, operation, overrule, remove, undo};
 use crate::support::put;
 
-/// Each seed is another story.
+/// The number of seeds. Each seed generates a different scenario.
 const STORIES: u64 = 150;
 const OPS: usize = 30;
 const KEYS: [&str; 2] = ["color", "shape"];
@@ -24,17 +24,18 @@ enum Who {
     Others,
 }
 
-/// What becomes of conflicts.
+/// How the undo handles conflicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Abort,
     Skip,
     Force,
-    /// As before, and all that is lost by it was named.
+    /// Like `Force`, and also discards the work of others at every path that the dry run lists as
+    /// kept.
     Overrule,
 }
 
-/// A side of a file; each is undone by itself.
+/// An aspect of a file. Each aspect is undone independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Side {
     Content,
@@ -42,7 +43,7 @@ enum Side {
     Key(&'static str),
 }
 
-/// What a side was made; none for a file, or a value, that is not there.
+/// The value that an aspect was set to, or `None` if the file or the metadata value does not exist.
 type Value = Option<String>;
 
 /// One change of a side.

@@ -1,4 +1,4 @@
-//! Random work of two runs on the same few files, undone and done again.
+//! Two sessions make random changes to the same few files, which are then undone and redone.
 
 use std::time::Duration;
 
@@ -18,7 +18,8 @@ use rand::{Rng, SeedableRng};
 use super::common::{Entry, World, everything, of, operation};
 use crate::support::memory_stores;
 
-/// More of them look further; every seed is another story, and a failure prints its seed.
+/// The number of seeds; raise it for more coverage. Each seed generates a different scenario, and a
+/// failure prints its seed.
 const STORIES: u64 = 60;
 const OPS: usize = 40;
 

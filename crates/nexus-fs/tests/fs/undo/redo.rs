@@ -1,4 +1,4 @@
-//! Undo of undo, and what cannot be undone.
+//! Tests undoing an undo, and operations that cannot be undone.
 
 use nexus_fs::{
     At, BatchStep, LogQuery, MkdirOptions, OnConflict, UndoOptions, UndoWhat, WriteOptions,
@@ -26,7 +26,7 @@ async fn work(world: &World) {
     remove(&world.ours, "/a").await;
 }
 
-/// However often, and whether or not trees were cleared away between.
+/// Undo and redo can alternate repeatedly, whether or not deleted trees are purged in between.
 #[tokio::test]
 async fn undo_and_undo_of_undo_go_back_and_forth() {
     for cleared in [false, true] {

@@ -1,4 +1,4 @@
-//! Restore: what a directory or a file was at a point.
+//! Tests restoring a directory or a file to its state at an earlier point.
 
 use nexus_fs::{At, RestoreOptions, UndoKind, UndoReport};
 use nexus_kernel::{Durability, Kind, Result, Revision};

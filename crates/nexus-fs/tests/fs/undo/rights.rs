@@ -1,4 +1,4 @@
-//! What a caller confined to one subtree, or allowed to read only, may undo and learn.
+//! Tests what a read-only caller, or a caller that is confined to one subtree, can undo and learn.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Two agents in the same files and folders: what the one did is undone, and the other's work stays.
+//! Two agents work in the same files and directories. Undoing one agent's changes must keep the
+//! other's.
 
 use bytes::Bytes;
 use nexus_fs::{
@@ -42,7 +43,7 @@ impl World {
     }
 }
 
-/// Writes a file as many programs do: a new one that takes the place of the old one.
+/// Writes a file as many programs do, by renaming a new file over the old one.
 async fn save(files: &Session, path: &str, content: &str) {
     let new = format!("{path}.new");
     put(files, &new, content).await;

@@ -14,7 +14,7 @@ fn changes(longest: usize) -> impl Strategy<Value = Vec<ChangeRecord>> {
 }
 
 proptest! {
-    /// The rows one after the other are the record, and none is larger than it may be.
+    /// The concatenated rows decode to the original record, and no row exceeds the size limit.
     #[test]
     fn rows_make_the_record_again(
         about in prop::collection::vec(any::<u64>(), 0..200),
@@ -32,7 +32,7 @@ proptest! {
         let rows = match split(record.clone(), row_bytes_max) {
             Err(too_long) => {
                 prop_assert_eq!(too_long.bytes, record.encoded_len());
-                // What the rows leave free is less than the largest change.
+                // Each row leaves less space unused than the size of the largest change.
                 let least = RECORD_ROWS_MAX * (row_bytes_max - 230);
                 prop_assert!(too_long.bytes > least, "{too_long:?}, of {least}");
                 return Ok(());

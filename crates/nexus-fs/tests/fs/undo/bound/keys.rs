@@ -1,10 +1,10 @@
-//! The rights of keys that are bound to a prefix, as a node grants them.
+//! An authorizer that gives API keys with a prefix the same rights as a node does.
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Action, Authorizer, Context, Target};
 
-/// Users have their prefix, and may stat what leads there.
+/// Confines a caller to its prefix, but lets it stat the ancestors of the prefix.
 pub(super) struct Keys;
 
 pub(super) fn is_within(path: &str, prefix: &str) -> bool {
