@@ -82,7 +82,7 @@ pub struct Services {
     /// Root zone only: the sandboxes of all zones.
     pub sandboxes: Option<Arc<Sandboxes>>,
     /// Root zone only: the read barrier that every request must pass first.
-    pub gate: Option<Arc<dyn crate::ReadBarrier>>,
+    pub gate: Option<Arc<dyn crate::ConsistencyCheck>>,
     /// If set, the zone is on another node, and all operations are forwarded through this
     /// dispatcher.
     #[doc(hidden)]

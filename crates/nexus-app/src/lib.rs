@@ -33,7 +33,7 @@ pub use local::Local;
 pub use nexus_services::identity::{csrf_token, zone_of_key};
 pub use observability::{Gauges, MetricValue, Sample, Tracer, Watching};
 pub use paging::page_limit;
-pub use read_barrier::{ConsistencyLevel, ReadBarrier};
+pub use read_barrier::{ConsistencyCheck, ConsistencyLevel};
 pub use sandboxes::{Runner, Sandboxes};
 pub use served_zone::{ServedZone, ZoneState};
 pub use system_files::SystemFiles;
@@ -44,6 +44,6 @@ pub use zones::{OpenZone, ROOT_ADMINISTRATOR_SUFFIX, ZoneHost, Zones, is_root_ad
 #[doc(hidden)]
 pub use observability::MetricValue as Figure;
 #[doc(hidden)]
-pub use read_barrier::{ConsistencyLevel as Passage, ReadBarrier as Gate};
+pub use read_barrier::{ConsistencyCheck as Gate, ConsistencyLevel as Passage};
 #[doc(hidden)]
 pub use zones::{ROOT_ADMINISTRATOR_SUFFIX as VISITOR, is_root_administrator as is_visitor};

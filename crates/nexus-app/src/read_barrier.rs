@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// A check that runs for each request on a node whose in-memory state of the zone is valid only as
 /// long as the other members confirm it.
 #[async_trait]
-pub trait ReadBarrier: Send + Sync + 'static {
+pub trait ConsistencyCheck: Send + Sync + 'static {
     /// Waits until a request that has arrived by now may be served.
     async fn pass(&self) -> Result<()>;
 
@@ -73,7 +73,7 @@ impl ConsistencyLevel {
     }
 
     /// Waits until the request may start.
-    pub async fn enter(self, barrier: &dyn ReadBarrier) -> Result<()> {
+    pub async fn enter(self, barrier: &dyn ConsistencyCheck) -> Result<()> {
         match self.is_change {
             true => barrier.pass_for_now().await,
             false => barrier.pass_since(self.since).await,
@@ -81,7 +81,7 @@ impl ConsistencyLevel {
     }
 
     /// Returns whether the finished response may be sent. A change is checked only at this point.
-    pub async fn may_leave(self, barrier: &dyn ReadBarrier) -> bool {
+    pub async fn may_leave(self, barrier: &dyn ConsistencyCheck) -> bool {
         !self.is_change || barrier.pass_since(self.since).await.is_ok()
     }
 }

@@ -108,7 +108,7 @@ impl Sandboxes {
         self.add(&sandbox)?;
         tokio::spawn(Arc::clone(self).remove_when_ended(shared.clone(), Arc::clone(&sandbox)));
         let (this, shared) = (Arc::clone(self), shared.clone());
-        to_its_end(async move {
+        run_to_completion(async move {
             let _busy = busy;
             let unless_made = sandbox.ending.clone().drop_guard();
             this.runner.begin(&sandbox, &bearer).await?;
@@ -157,7 +157,7 @@ impl Sandboxes {
             )
         })?;
         let clock = Arc::clone(&shared.app.clock);
-        to_its_end(async move {
+        run_to_completion(async move {
             let _busy = busy;
             let ran = self.runner.run(&sandbox, &bearer, &code).await;
             sandbox.touch(clock.now());
@@ -283,7 +283,7 @@ impl Sandbox {
 
 /// Runs `work` to completion even if the caller disconnects, so that no program is left
 /// unsupervised.
-async fn to_its_end<T: Send + 'static>(
+async fn run_to_completion<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     let done = tokio::spawn(work).await;

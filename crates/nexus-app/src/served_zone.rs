@@ -8,7 +8,7 @@ use nexus_api::Refusal;
 use nexus_dispatch::{Dispatcher, Namespace, ZoneClient};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
-use nexus_knowledge::Asker;
+use nexus_knowledge::Requester;
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal};
 use tokio_util::sync::CancellationToken;
@@ -214,9 +214,9 @@ impl ServedZone {
     }
 
     /// Returns the caller's `Session` together with the user for whom the caller acts.
-    pub(crate) fn asker(&self, files: &Session) -> Asker {
+    pub(crate) fn asker(&self, files: &Session) -> Requester {
         let people = self.services.people.as_ref();
-        Asker {
+        Requester {
             files: files.clone(),
             user: people.and_then(|people| people.user_behind(&files.context().principal)),
         }

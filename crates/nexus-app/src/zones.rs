@@ -14,7 +14,7 @@ use nexus_service_api::{
     Context, CreatedKey, NewKey, Principal, PrincipalKind, RETRY_AFTER_MS, Rate, Rights,
 };
 use nexus_services::rates::Rates;
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -197,7 +197,7 @@ impl Zones {
             return Ok(());
         }
         let (zones, name) = (Arc::clone(self), name.to_owned());
-        to_the_end(async move {
+        run_to_completion(async move {
             let (_guard, zone) = (zones.zone_lock(&name).await, zones.list.find(&name)?);
             let unused = {
                 let mut open = zones.open.write();
@@ -236,7 +236,7 @@ impl Zones {
             return Ok(open);
         }
         let (zones, root, name) = (Arc::clone(self), root.clone(), name.to_owned());
-        to_the_end(async move {
+        run_to_completion(async move {
             let requested_at = Instant::now();
             let mut failed = zones.zone_lock(&name).await;
             if let Some((_, kind, message)) = failed.as_ref().filter(|(at, ..)| *at > requested_at)
@@ -305,7 +305,7 @@ impl Zones {
         who: Context,
         request: CreateZone,
     ) -> Result<CreatedKey> {
-        to_the_end(async move {
+        run_to_completion(async move {
             let _guard = self.zone_lock(&request.name).await;
             let zone = self
                 .list
@@ -372,7 +372,7 @@ impl Zones {
         who: Context,
         request: UpdateZone,
     ) -> Result<ZoneInfo> {
-        to_the_end(async move {
+        run_to_completion(async move {
             let _guard = self.zone_lock(&request.name).await;
             let zone = self.list.update(&who, request).await?;
             self.metered(&zone, |meter| meter.set_quota(zone.quota));
@@ -386,7 +386,7 @@ impl Zones {
         who: Context,
         request: DestroyZone,
     ) -> Result<ZoneInfo> {
-        to_the_end(async move {
+        run_to_completion(async move {
             let _guard = self.zone_lock(&request.name).await;
             let zone = self.list.destroy(&who, &request).await?;
             let info = self.info(&zone);

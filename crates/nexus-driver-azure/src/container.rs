@@ -17,7 +17,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::{Condition, ExternalObject, Turns, folder_prefix, is_loopback};
+use nexus_store_api::{Condition, ExternalObject, KeyLocks, folder_prefix, is_loopback};
 
 use crate::calls::Retrier;
 use crate::credentials::AuthMethod;
@@ -45,7 +45,7 @@ pub(crate) struct Container {
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) calls: Retrier,
-    turns: Turns,
+    turns: KeyLocks,
 }
 
 /// The name and properties of an object.
@@ -136,7 +136,7 @@ impl Container {
                 deadline: config.deadline,
                 first_pause: config.first_pause,
             },
-            turns: Turns::default(),
+            turns: KeyLocks::default(),
         })
     }
 

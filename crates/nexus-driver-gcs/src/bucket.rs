@@ -16,7 +16,7 @@ use google_cloud_storage::model::{ListObjectsResponse, Object};
 use google_cloud_storage::retry_policy::RetryableErrors;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Entropy, SystemEntropy};
-use nexus_store_api::{ExternalObject, Turns, folder_prefix, is_loopback};
+use nexus_store_api::{ExternalObject, KeyLocks, folder_prefix, is_loopback};
 use reqwest::Url;
 
 use crate::credentials;
@@ -42,7 +42,7 @@ pub(crate) struct Bucket {
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
     pub(crate) deadline: Duration,
-    pub(crate) turns: Turns,
+    pub(crate) turns: KeyLocks,
     /// The HTTP client for downloads.
     pub(crate) storage: Storage,
     /// The gRPC client for all requests that transfer no content.
@@ -117,7 +117,7 @@ impl Bucket {
             .build();
         Ok(Self {
             deadline: config.deadline.min(OPEN_WITHIN),
-            turns: Turns::default(),
+            turns: KeyLocks::default(),
             storage: storage.await.map_err(|error| unusable(error.into()))?,
             control: control.await.map_err(|error| unusable(error.into()))?,
             uploader: Uploader::new(uploads, who, backoff(config.first_pause))?,

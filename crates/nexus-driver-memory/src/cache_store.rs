@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
-use nexus_store_api::{CacheStore, Heard, Listeners, cache_fits, lifetime_ms};
+use nexus_store_api::{CacheStore, Listeners, MessageStream, cache_fits, lifetime_ms};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -145,7 +145,7 @@ impl CacheStore for MemoryCacheStore {
         }
     }
 
-    async fn subscribe(&self, channel: &str) -> Heard {
+    async fn subscribe(&self, channel: &str) -> MessageStream {
         self.listeners.add(channel)
     }
 }
@@ -178,7 +178,7 @@ impl CacheStore for NoCacheStore {
 
     async fn publish(&self, _: &str, _: Bytes) {}
 
-    async fn subscribe(&self, _: &str) -> Heard {
+    async fn subscribe(&self, _: &str) -> MessageStream {
         stream::pending().boxed()
     }
 }

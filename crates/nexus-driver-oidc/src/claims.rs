@@ -1,7 +1,7 @@
 //! Validates the claims of a JWT: issuer, audience, subject, validity period and nonce.
 
 use nexus_kernel::{Result, Timestamp};
-use nexus_service_api::Vouched;
+use nexus_service_api::VerifiedIdentity;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -54,7 +54,12 @@ pub(crate) struct Person {
 }
 
 impl Claims {
-    pub(crate) fn vouch(&self, issuer: &str, audience: &str, now: Timestamp) -> Result<Vouched> {
+    pub(crate) fn vouch(
+        &self,
+        issuer: &str,
+        audience: &str,
+        now: Timestamp,
+    ) -> Result<VerifiedIdentity> {
         Check::Issuer.holds(is_issuer(&self.iss, issuer))?;
         if !self.audiences().iter().any(|one| one == audience) {
             return Err(Check::Audience.failed().with("audience", audience));
@@ -66,7 +71,7 @@ impl Claims {
         Check::Expiry.holds(now < expires.plus_nanos(LEEWAY))?;
         let mut starts = self.nbf.into_iter().chain(self.iat).map(moment);
         Check::Start.holds(starts.all(|start| start <= now.plus_nanos(LEEWAY)))?;
-        Ok(Vouched {
+        Ok(VerifiedIdentity {
             issuer: issuer.to_owned(),
             subject: subject.to_owned(),
             email: self.person.verified_email(),

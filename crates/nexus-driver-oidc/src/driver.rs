@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{Clock, IdentityProvider, SignInAttempt, Vouched};
+use nexus_service_api::{Clock, IdentityProvider, SignInAttempt, VerifiedIdentity};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder};
 use ring::digest::{SHA256, digest};
@@ -57,7 +57,7 @@ impl OidcProvider {
         })
     }
 
-    async fn check(&self, token: &str, audience: &str) -> Result<(Vouched, Claims)> {
+    async fn check(&self, token: &str, audience: &str) -> Result<(VerifiedIdentity, Claims)> {
         let token = Token::parse(token)?;
         let mut published = self.cache.get().await?;
         let mut claims = published.keys.open(&token)?;
@@ -70,7 +70,7 @@ impl OidcProvider {
         Ok((vouched, claims))
     }
 
-    async fn exchange(&self, attempt: &SignInAttempt, code: &str) -> Result<Vouched> {
+    async fn exchange(&self, attempt: &SignInAttempt, code: &str) -> Result<VerifiedIdentity> {
         Check::Code.holds((1..=TOKEN_MAX).contains(&code.len()))?;
         let published = self.cache.get().await?;
         let answer = ask("tokens", self.token_request(&published, attempt, code)?).await?;
@@ -122,7 +122,7 @@ impl OidcProvider {
     }
 
     /// Checks a token that a program sent in place of a key.
-    async fn check_bearer(&self, token: &str) -> Result<(Vouched, Claims)> {
+    async fn check_bearer(&self, token: &str) -> Result<(VerifiedIdentity, Claims)> {
         let config = &self.config;
         let audience = config.audience.as_ref().unwrap_or(&config.client_id);
         let checked = self.check(token, audience).await;
@@ -154,12 +154,12 @@ impl IdentityProvider for OidcProvider {
         Ok(address.into())
     }
 
-    async fn redeem(&self, attempt: &SignInAttempt, code: &str) -> Result<Vouched> {
+    async fn redeem(&self, attempt: &SignInAttempt, code: &str) -> Result<VerifiedIdentity> {
         let vouched = self.exchange(attempt, code).await;
         vouched.map_err(|why| self.named(why))
     }
 
-    async fn verify(&self, token: &str) -> Result<Vouched> {
+    async fn verify(&self, token: &str) -> Result<VerifiedIdentity> {
         let (vouched, _) = self.check_bearer(token).await?;
         Ok(vouched)
     }

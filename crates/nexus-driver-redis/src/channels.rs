@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fred::clients::Client;
 use fred::interfaces::{ClientLike, EventInterface, PubsubInterface};
-use nexus_store_api::{Heard, Listeners};
+use nexus_store_api::{Listeners, MessageStream};
 use tokio::sync::OnceCell;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::timeout;
@@ -32,7 +32,7 @@ impl Channels {
 
     /// Subscribes to a channel. Returns when the server confirms the subscription or the deadline
     /// passes. In the latter case, the subscription starts when the server is reachable again.
-    pub(crate) async fn subscribe(&self, channel: String) -> Heard {
+    pub(crate) async fn subscribe(&self, channel: String) -> MessageStream {
         self.started.get_or_init(|| self.start()).await;
         let heard = self.listeners.add(&channel);
         // A failed subscription is repeated after the next reconnection.

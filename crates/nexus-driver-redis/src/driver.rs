@@ -8,7 +8,7 @@ use bytes::Bytes;
 use fred::interfaces::{KeysInterface, LuaInterface, PubsubInterface};
 use fred::types::{Expiration, Value};
 use nexus_kernel::{Error, Result};
-use nexus_store_api::{CacheStore, Heard, cache_fits, lifetime_ms};
+use nexus_store_api::{CacheStore, MessageStream, cache_fits, lifetime_ms};
 
 use crate::channels::Channels;
 use crate::config::RedisConfig;
@@ -140,7 +140,7 @@ impl CacheStore for RedisCacheStore {
         }
     }
 
-    async fn subscribe(&self, channel: &str) -> Heard {
+    async fn subscribe(&self, channel: &str) -> MessageStream {
         self.channels.subscribe(named(channel)).await
     }
 }

@@ -22,7 +22,7 @@ use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
-use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, Turns, check_key};
+use nexus_store_api::{ExternalObject, KEY_BYTES_MAX, KeyLocks, check_key};
 
 use crate::calls::Retrier;
 use crate::config::S3Config;
@@ -48,7 +48,7 @@ pub(crate) struct Bucket {
     pub(crate) address: String,
     /// The prefix of all object names in this store. It is empty or ends with `/`.
     pub(crate) prefix: String,
-    pub(crate) turns: Turns,
+    pub(crate) turns: KeyLocks,
     /// Whether the bucket holds blobs, as opposed to being an attached store.
     pub(crate) holds_blobs: bool,
     /// Whether the server supports conditional deletes.
@@ -118,7 +118,7 @@ impl Bucket {
             region: region.to_string(),
             address,
             prefix,
-            turns: Turns::default(),
+            turns: KeyLocks::default(),
             holds_blobs: false,
             checks_deletes: false,
             bare_etags: false,

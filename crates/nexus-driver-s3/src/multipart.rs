@@ -9,7 +9,7 @@ use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use nexus_kernel::{Error, Result};
-use nexus_store_api::{Condition, to_its_end};
+use nexus_store_api::{Condition, run_to_completion};
 use tokio::runtime::Handle;
 
 use crate::bucket::{Bucket, MARK};
@@ -63,7 +63,7 @@ impl Upload {
         };
         // Finish even if the caller is cancelled, because aborting the upload needs the id in the
         // response.
-        to_its_end(begin).await
+        run_to_completion(begin).await
     }
 
     /// Uploads a body, several parts at a time.

@@ -33,11 +33,11 @@ pub struct Environment {
     /// Whether new personal directories are private.
     pub private_directories: bool,
     /// The dependencies of search, or `None` if search is disabled.
-    pub knowledge: Option<nexus_knowledge::Means>,
+    pub knowledge: Option<nexus_knowledge::Dependencies>,
     /// Whether the root zone is indexed before its first search.
     pub indexes_at_start: bool,
     /// The dependencies of automation.
-    pub automation: nexus_automation::Means,
+    pub automation: nexus_automation::Dependencies,
     /// The URL prefixes of the stores that may be attached or used for backups.
     pub mountable: Vec<String>,
     /// The kinds of stores that this build can attach.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
-use nexus_automation::{Automation, Ground, Hooks};
+use nexus_automation::{Automation, Hooks, ZoneContext};
 use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_knowledge::Knowledge;
@@ -128,7 +128,7 @@ impl OpenZone {
         if self.stores.is_read_only {
             return Hooks::check_none_reads(&self.zone).await;
         }
-        let ground = Ground {
+        let ground = ZoneContext {
             zone: self.zone.clone(),
             name: self.parts.zone.clone(),
             people: self.people.clone(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nexus_fs::Stores;
 use nexus_kernel::Result;
-use nexus_server::Gate;
+use nexus_server::ConsistencyCheck;
 use tokio::time::Instant;
 
 /// The stores of the zones that several nodes share, addressed by zone id. The root zone's id is
@@ -59,7 +59,7 @@ pub trait ReadBarrier: Send + Sync + 'static {
 pub(crate) struct BarrierGate(pub Arc<dyn ReadBarrier>);
 
 #[async_trait]
-impl Gate for BarrierGate {
+impl ConsistencyCheck for BarrierGate {
     async fn pass(&self) -> Result<()> {
         self.0.confirm_since(Instant::now()).await
     }

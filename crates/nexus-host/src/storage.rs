@@ -10,7 +10,7 @@ use nexus_kernel::{Metastore, ObjectStore, Result};
 use nexus_platform::folders::{make_folder, zone_folder};
 use nexus_platform::managed::{self, Opened};
 use nexus_platform::store_uri::StoreUri;
-use nexus_server::Gate;
+use nexus_server::ConsistencyCheck;
 use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::KeyParts;
@@ -127,7 +127,7 @@ pub struct OpenStores {
     /// Whether this node only reads the zone.
     pub is_read_only: bool,
     /// The read barrier that each request must pass, if the zone is shared.
-    pub gate: Option<Arc<dyn Gate>>,
+    pub gate: Option<Arc<dyn ConsistencyCheck>>,
     /// The drivers, in the order in which they are closed. The metastore closes before the object
     /// store, so that no later commit can refer to new blobs.
     pub managed: Vec<Arc<dyn Managed>>,

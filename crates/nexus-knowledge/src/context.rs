@@ -16,7 +16,7 @@ use crate::files::point;
 use crate::search::LIMIT_MAX;
 use crate::texts;
 use crate::tokens::tokens;
-use crate::{Caller, Knowledge, bounded, why};
+use crate::{Knowledge, Requester, bounded, why};
 
 const SOURCES_MAX: usize = 100;
 /// How long to wait for the index to catch up. A result that depended on the index's progress would
@@ -114,7 +114,11 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if a source is not of exactly one kind. An error from a source is returned
     /// with the source's name.
-    pub async fn build_context(&self, caller: &Caller, ask: BuildContext) -> Result<BuiltContext> {
+    pub async fn build_context(
+        &self,
+        caller: &Requester,
+        ask: BuildContext,
+    ) -> Result<BuiltContext> {
         bounded("sources", Some(ask.sources.len()), 1, SOURCES_MAX)?;
         let room = bounded("tokens", ask.tokens, 8_000, Recall::TOKENS_MAX)?;
         let revision = caller.files.revision_at(&point(&ask.at)?).await?;
@@ -151,7 +155,7 @@ impl Knowledge {
 
     async fn add_source(
         &self,
-        caller: &Caller,
+        caller: &Requester,
         source: ContextSource,
         revision: Revision,
         builder: &mut Builder,
@@ -229,7 +233,7 @@ impl Knowledge {
 
     async fn add_files(
         &self,
-        caller: &Caller,
+        caller: &Requester,
         query: GlobQuery,
         limit: usize,
         builder: &mut Builder,

@@ -40,7 +40,7 @@ pub use parser::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standar
 
 // The names under which these types were first released.
 #[doc(hidden)]
-pub use self::{Caller as Asker, Dependencies as Means, LazyEmbedder as Meanings};
+pub use self::{Dependencies as Means, LazyEmbedder as Meanings, Requester as Asker};
 
 use budget::MemoryBudget;
 use index::Index;
@@ -87,7 +87,7 @@ impl Dependencies {
 }
 
 /// The caller of a request.
-pub struct Caller {
+pub struct Requester {
     /// The caller's handle on the zone.
     pub files: Session,
     /// The user who is calling, or on whose behalf the calling agent acts.

@@ -19,7 +19,7 @@ use crate::files::{self, at_home, if_accessible};
 use crate::note::{self, Facts, Note};
 use crate::personal::agent_name;
 use crate::search::rounded;
-use crate::{Caller, Knowledge, check_fraction};
+use crate::{Knowledge, Requester, check_fraction};
 
 mod forget;
 mod graph;
@@ -97,7 +97,7 @@ struct Own {
 }
 
 impl Own {
-    fn of(caller: &Caller) -> Self {
+    fn of(caller: &Requester) -> Self {
         let who = &caller.files.context().principal;
         let is_agent = who.kind == PrincipalKind::Agent;
         Self {
@@ -229,7 +229,7 @@ impl Knowledge {
     /// `InvalidArgument` if the name is invalid, or if the caller cannot store memories in this
     /// scope.
     pub fn place_of_memory(
-        caller: &Caller,
+        caller: &Requester,
         scope: MemoryScope,
         directory: Option<&str>,
         name: &str,

@@ -1,8 +1,8 @@
-//! The error responses of a cluster member when a request does not pass its [`ReadBarrier`].
+//! The error responses of a cluster member when a request does not pass its [`ConsistencyCheck`].
 
 use axum::response::{IntoResponse, Response};
 use nexus_api::MEMBER_HEADER;
-use nexus_app::{ConsistencyLevel, ReadBarrier};
+use nexus_app::{ConsistencyCheck, ConsistencyLevel};
 use nexus_kernel::{Error, Kind};
 use nexus_service_api::RETRY_AFTER_MS;
 
@@ -10,7 +10,7 @@ use crate::protocol::{ERROR_HEADER, Protocol};
 
 pub(crate) async fn check_response(
     consistency: ConsistencyLevel,
-    barrier: &dyn ReadBarrier,
+    barrier: &dyn ConsistencyCheck,
     protocol: Protocol,
     answer: Response,
 ) -> Response {

@@ -11,7 +11,7 @@ use nexus_api::{
 use nexus_automation::Automation;
 use nexus_fs::Session;
 use nexus_kernel::Result;
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 
 use super::{Call, Table};
 use crate::audit::note_wait;
@@ -42,7 +42,7 @@ async fn changed<O: Send + 'static, A: Send + 'static>(
     request: O,
     run: Run<O, A>,
 ) -> Result<A> {
-    to_the_end(run_handler(call, request, run)).await
+    run_to_completion(run_handler(call, request, run)).await
 }
 
 pub(super) fn serve(table: &mut Table) {

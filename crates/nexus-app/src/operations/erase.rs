@@ -2,7 +2,7 @@
 
 use nexus_api::{ErasePath, EraseReport};
 use nexus_kernel::{Error, Result};
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 
 use super::{Call, Table};
 
@@ -18,7 +18,7 @@ const OUT_OF_REACH: [&str; 3] = [
 
 pub(super) fn serve(table: &mut Table) {
     // The erasure must run to completion even if the caller disconnects.
-    table.serve(|call, request: ErasePath| to_the_end(erase(call, request)));
+    table.serve(|call, request: ErasePath| run_to_completion(erase(call, request)));
 }
 
 async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {

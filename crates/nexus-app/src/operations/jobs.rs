@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_api::{CancelJob, GetJob, Job, ListJobs, PauseJob, ResumeJob, StartJob};
 use nexus_kernel::{Error, Result};
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 
 use super::{Call, Table};
 use crate::audit::note_wait;
@@ -13,7 +13,7 @@ use crate::jobs::{JobAction, JobHandle, Jobs};
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request: StartJob| {
-        to_the_end(async move { jobs(&call).await?.start(call.context(), request).await })
+        run_to_completion(async move { jobs(&call).await?.start(call.context(), request).await })
     });
     table.serve(|call, _: ListJobs| async move { Ok(jobs(&call).await?.list()) });
     table.serve(|call, request: GetJob| async move {
@@ -28,7 +28,7 @@ pub(super) fn serve(table: &mut Table) {
 }
 
 async fn control(call: Call, id: String, action: JobAction) -> Result<Job> {
-    to_the_end(async move { jobs(&call).await?.control(&id, action).await }).await
+    run_to_completion(async move { jobs(&call).await?.control(&id, action).await }).await
 }
 
 async fn jobs(call: &Call) -> Result<&Arc<Jobs>> {

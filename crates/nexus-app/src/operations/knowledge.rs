@@ -12,7 +12,7 @@ use nexus_dispatch::requests::{
     CheckLanguageModel, CreateSkill, GetMemory, LocateMemory, LocateSkillFile,
 };
 use nexus_kernel::Result;
-use nexus_knowledge::{Asker, Knowledge, playbooks, skills};
+use nexus_knowledge::{Knowledge, Requester, playbooks, skills};
 
 use super::{Call, Table};
 
@@ -29,7 +29,7 @@ macro_rules! serve {
 
 /// A handler. It receives `Knowledge` as a `Result` because skills and playbooks are plain files,
 /// which also work on a node without an index.
-type Run<O, A> = for<'a> fn(Result<&'a Knowledge>, &'a Asker, O) -> BoxFuture<'a, Result<A>>;
+type Run<O, A> = for<'a> fn(Result<&'a Knowledge>, &'a Requester, O) -> BoxFuture<'a, Result<A>>;
 
 async fn done<O, A>(call: Call, request: O, run: Run<O, A>) -> Result<A> {
     let zone = call.zone()?;

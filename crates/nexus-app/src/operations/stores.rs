@@ -9,7 +9,7 @@ use nexus_api::{
 };
 use nexus_fs::NewStoreMount;
 use nexus_kernel::{Outcome, Result};
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 
 use super::jobs::track;
 use super::{Call, Table};
@@ -38,7 +38,7 @@ pub(super) fn serve(table: &mut Table) {
         job_handle.run(sync).await
     });
     table.serve(|call, request| {
-        to_the_end(async move {
+        run_to_completion(async move {
             let vault = call.services()?.vault()?;
             reopened(&call, vault.set(call.context(), request).await).await
         })
@@ -47,7 +47,7 @@ pub(super) fn serve(table: &mut Table) {
         call.services()?.vault()?.list(call.context()).await
     });
     table.serve(|call, request: RemoveCredential| {
-        to_the_end(async move {
+        run_to_completion(async move {
             let vault = call.services()?.vault()?;
             reopened(&call, vault.remove(call.context(), &request.name).await).await
         })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nexus_api::{ImportZone, RestoreReport};
 use nexus_kernel::{ByteStream, Error, Outcome, Result};
 use nexus_service_api::Context;
-use nexus_services::task::to_the_end;
+use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
 
 use super::Zones;
@@ -24,7 +24,7 @@ impl Zones {
         request: ImportZone,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
-        to_the_end(async move {
+        run_to_completion(async move {
             let staged = self.list.stage(&who, &request, self.host.bucket()).await?;
             let _guard = self.zone_lock(&staged.name).await;
             let filled = self

@@ -8,7 +8,7 @@ use nexus_api::path::join;
 use nexus_api::{ReadText, SearchPassages, StepState, ask};
 use nexus_fs::{At, MoveOptions, Replace, Session, WriteOptions};
 use nexus_kernel::{Durability, Error, Result};
-use nexus_knowledge::{Asker, Knowledge};
+use nexus_knowledge::{Knowledge, Requester};
 use nexus_service_api::{HttpAnswer, HttpRequest, LanguageModel};
 use serde_json::{Value, json};
 
@@ -274,7 +274,7 @@ impl<'a> Attempt<'a> {
             .context
             .people
             .user_behind(&self.files.context().principal);
-        let mut asker = Asker {
+        let mut asker = Requester {
             files: self.files.clone(),
             user,
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_api::{BackupInfo, BackupStatus};
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_server::{Figure, Gauges, Sample};
+use nexus_server::{Gauges, MetricValue, Sample};
 use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settings};
 use parking_lot::Mutex;
 
@@ -86,12 +86,12 @@ impl Gauges for Metrics {
         samples.push(Sample {
             name: "backup_last_success_timestamp_seconds",
             help: "When the last complete backup began; 0 if there has been none",
-            figure: Figure::Gauge(noted.last_complete.as_millis() as f64 / 1e3),
+            figure: MetricValue::Gauge(noted.last_complete.as_millis() as f64 / 1e3),
         });
         samples.push(Sample {
             name: "backup_failures",
             help: "Failed backups to the node's own bucket, and incomplete backups",
-            figure: Figure::Counter(noted.failures),
+            figure: MetricValue::Counter(noted.failures),
         });
         samples
     }

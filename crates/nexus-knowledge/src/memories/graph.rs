@@ -9,7 +9,7 @@ use nexus_macros::compile_once;
 
 use crate::index::WaitPolicy;
 use crate::search::LIMIT_MAX;
-use crate::{Caller, Knowledge, bounded, run_blocking};
+use crate::{Knowledge, Requester, bounded, run_blocking};
 
 const MEMORIES_MAX: usize = 20;
 const DEPTH_MAX: usize = 10;
@@ -21,7 +21,11 @@ impl Knowledge {
     /// # Errors
     ///
     /// `InvalidArgument` if the depth is not between 1 and 10.
-    pub async fn memory_graph(&self, caller: &Caller, ask: GetMemoryGraph) -> Result<MemoryGraph> {
+    pub async fn memory_graph(
+        &self,
+        caller: &Requester,
+        ask: GetMemoryGraph,
+    ) -> Result<MemoryGraph> {
         let depth = bounded("depth", ask.depth, 2, DEPTH_MAX)?;
         let choice = self
             .choice(

@@ -16,7 +16,7 @@ use crate::note::{Facts, Note};
 use crate::search::{IndexGaps, rounded};
 use crate::texts::Text;
 use crate::tokens::tokens;
-use crate::{Caller, Knowledge, bounded, run_blocking};
+use crate::{Knowledge, Requester, bounded, run_blocking};
 
 const TOKENS: usize = 2_000;
 /// For a memory longer than this, recall returns only one passage.
@@ -161,7 +161,7 @@ impl MemoryFilter {
 
 #[compile_once]
 impl Knowledge {
-    pub(super) async fn choice(&self, caller: &Caller, ask: Recall) -> Result<MemoryFilter> {
+    pub(super) async fn choice(&self, caller: &Requester, ask: Recall) -> Result<MemoryFilter> {
         let roots = self.roots(&caller.files).await?;
         ask.directory
             .as_deref()
@@ -179,7 +179,7 @@ impl Knowledge {
 
     pub(super) async fn view_for(
         &self,
-        caller: &Caller,
+        caller: &Requester,
         choice: &MemoryFilter,
         policy: WaitPolicy,
     ) -> Result<View> {
@@ -227,7 +227,7 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if the directory is not a memory directory, and the errors of
     /// [`search`](Self::search).
-    pub async fn recall(&self, caller: &Caller, mut ask: Recall) -> Result<Recollection> {
+    pub async fn recall(&self, caller: &Requester, mut ask: Recall) -> Result<Recollection> {
         let (limit, budget) = (
             bounded("limit", ask.limit, 10, Recall::LIMIT_MAX)?,
             bounded("tokens", ask.tokens, TOKENS, Recall::TOKENS_MAX)?,

@@ -18,7 +18,7 @@ use crate::files::{if_accessible, lost_race, over};
 use crate::index::WaitPolicy;
 use crate::note::{self, Facts, Note};
 use crate::personal::check_no_link;
-use crate::{Caller, Knowledge, check_fraction};
+use crate::{Knowledge, Requester, check_fraction};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
 const FRONT_BYTES_MAX: usize = 24 << 10;
@@ -61,7 +61,7 @@ impl Knowledge {
     ///
     /// `InvalidArgument` if the text contains no words, `LimitExceeded` if it is too long, and the
     /// errors of writing a file.
-    pub async fn remember(&self, caller: &Caller, mut ask: Remember) -> Result<Remembered> {
+    pub async fn remember(&self, caller: &Requester, mut ask: Remember) -> Result<Remembered> {
         let files = &caller.files;
         check(&ask, files)?;
         let roots = self.roots(files).await?;
@@ -113,7 +113,7 @@ impl Knowledge {
     /// otherwise a draft of a new memory.
     async fn unnamed(
         &self,
-        caller: &Caller,
+        caller: &Requester,
         ask: &Remember,
         path: &str,
         query: Query,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::package::Package;
 use super::{SHARED, Tiers};
-use crate::Caller;
+use crate::Requester;
 use crate::files::{self, check_name, if_accessible};
 use crate::search::LIMIT_MAX;
 
@@ -107,7 +107,7 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
 /// `InvalidArgument` if the skill is invalid, `NotFound` if a dependency is not shared, and the
 /// errors of writing a file.
 #[compile_once]
-pub async fn publish(caller: &Caller, ask: PublishSkill) -> Result<SkillProposal> {
+pub async fn publish(caller: &Requester, ask: PublishSkill) -> Result<SkillProposal> {
     let (files, tiers) = (
         &caller.files,
         Tiers::of(&caller.files, ask.workspace.as_deref()),
@@ -169,7 +169,7 @@ pub async fn proposals(files: &Session) -> Result<SkillProposals> {
 /// `Conflict` if the proposal is already decided or its files have changed. Also the errors of
 /// writing a file.
 #[compile_once]
-pub async fn decide(caller: &Caller, ask: DecideSkill) -> Result<SkillProposal> {
+pub async fn decide(caller: &Requester, ask: DecideSkill) -> Result<SkillProposal> {
     let (files, me) = (&caller.files, caller.files.context().principal.actor());
     let (mut record, stat) = ProposalRecord::read(files, &ask.id).await?;
     if record.status != PENDING {

@@ -2,18 +2,20 @@
 
 use nexus_driver_models::{at_endpoint, in_folder, language_model};
 use nexus_kernel::{Error, Result};
-use nexus_knowledge::{Meanings, Means};
+use nexus_knowledge::{Dependencies, LazyEmbedder};
 
 use crate::config::{EmbedderConfig, EndpointConfig, KeySource, SearchConfig};
 
-pub(super) fn add_to(means: &mut Means, config: &SearchConfig) -> Result<()> {
+pub(super) fn add_to(means: &mut Dependencies, config: &SearchConfig) -> Result<()> {
     if let Some(given) = &config.language_model {
         means.model = Some(language_model(&endpoint(given)?)?);
     }
     let meanings = match config.embedder.clone() {
         None => return Ok(()),
-        Some(EmbedderConfig::Endpoint(given)) => Meanings::new(at_endpoint(&endpoint(&given)?)?),
-        Some(EmbedderConfig::Folder(folder)) => Meanings::new(move || {
+        Some(EmbedderConfig::Endpoint(given)) => {
+            LazyEmbedder::new(at_endpoint(&endpoint(&given)?)?)
+        }
+        Some(EmbedderConfig::Folder(folder)) => LazyEmbedder::new(move || {
             let folder = folder.clone();
             let opened = tokio::task::spawn_blocking(move || in_folder(&folder));
             Box::pin(async {

@@ -1,11 +1,11 @@
 //! Replaces the `models` module in a build without model support. Configuring a model is an error.
 
 use nexus_kernel::{Error, Result};
-use nexus_knowledge::Means;
+use nexus_knowledge::Dependencies;
 
 use crate::config::{EmbedderConfig, EndpointConfig, SearchConfig};
 
-pub(super) fn add_to(_: &mut Means, config: &SearchConfig) -> Result<()> {
+pub(super) fn add_to(_: &mut Dependencies, config: &SearchConfig) -> Result<()> {
     let at_endpoint = |given: &EndpointConfig| {
         (
             "driver-endpoint",

@@ -8,7 +8,8 @@ use nexus_api::path::shown;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{
-    Context, CreatedKey, IdentityProvider, KeyInfo, NewKey, Principal, SignInAttempt, Vouched,
+    Context, CreatedKey, IdentityProvider, KeyInfo, NewKey, Principal, SignInAttempt,
+    VerifiedIdentity,
 };
 
 use super::People;
@@ -119,7 +120,7 @@ impl People {
 
     /// Moves an account whose subject is the token's login name to the permanent subject, because
     /// login names can be reassigned.
-    async fn replace_login_subject(&self, token: &str, vouched: &Vouched) -> Result<()> {
+    async fn replace_login_subject(&self, token: &str, vouched: &VerifiedIdentity) -> Result<()> {
         let has = |user: &Account, subject: &str| {
             user.subject.as_deref() == Some(subject)
                 && user.issuer.as_ref().is_none_or(|it| *it == vouched.issuer)
@@ -145,7 +146,7 @@ impl People {
     /// Finds the account for a verified identity. An email address is used only for the first
     /// match. After that the subject is used, because addresses can be reassigned (OpenID Connect
     /// Core 1.0, 5.7).
-    async fn account_of(&self, vouched: Vouched) -> Result<(String, Arc<Account>)> {
+    async fn account_of(&self, vouched: VerifiedIdentity) -> Result<(String, Arc<Account>)> {
         let (subject, issuer) = (Some(vouched.subject), Some(vouched.issuer));
         let known = self.user_with(|user| {
             user.subject == subject && (user.issuer == issuer || user.issuer.is_none())
