@@ -31,7 +31,7 @@ pub use backups::{Backups, ServedZones};
 pub use jobs::Jobs;
 pub use local::Local;
 pub use nexus_services::identity::{csrf_token, zone_of_key};
-pub use observability::{Gauges, MetricValue, Sample, Tracer, Watching};
+pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};
 pub use paging::page_limit;
 pub use read_barrier::{ConsistencyCheck, ConsistencyLevel};
 pub use sandboxes::{Runner, Sandboxes};
@@ -42,7 +42,7 @@ pub use zones::{OpenZone, ROOT_ADMINISTRATOR_SUFFIX, ZoneHost, Zones, is_root_ad
 
 // Former names, kept for compatibility.
 #[doc(hidden)]
-pub use observability::MetricValue as Figure;
+pub use observability::SampleValue as Figure;
 #[doc(hidden)]
 pub use read_barrier::{ConsistencyCheck as Gate, ConsistencyLevel as Passage};
 #[doc(hidden)]

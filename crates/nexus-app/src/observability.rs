@@ -44,12 +44,12 @@ pub struct Sample {
     /// The metric's help text, without a full stop.
     pub help: &'static str,
     /// The metric's type and value.
-    pub figure: MetricValue,
+    pub figure: SampleValue,
 }
 
 /// The type and value of a metric.
 #[derive(Clone, Debug, PartialEq)]
-pub enum MetricValue {
+pub enum SampleValue {
     /// A value that only increases. `/metrics` appends `_total` to its name.
     Counter(u64),
     /// A value that can increase and decrease.
@@ -59,11 +59,11 @@ pub enum MetricValue {
 /// The metrics of a zone, followed by those of the node.
 pub(crate) struct ZoneGauges(pub(crate) App, pub(crate) Arc<Handles>);
 
-/// Builds samples from lines that each give a name, a [`MetricValue`] variant with its value, and a
+/// Builds samples from lines that each give a name, a [`SampleValue`] variant with its value, and a
 /// help text.
 macro_rules! samples {
     ($($name:literal: $kind:ident($value:expr), $help:literal;)*) => {
-        vec![$(Sample { name: $name, help: $help, figure: MetricValue::$kind($value) }),*]
+        vec![$(Sample { name: $name, help: $help, figure: SampleValue::$kind($value) }),*]
     };
 }
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use nexus_automation::Counts;
 use nexus_kernel::Result;
 use nexus_platform::managed::Monitor;
-use nexus_server::{Gauges, MetricValue, Sample};
+use nexus_server::{Gauges, Sample, SampleValue};
 use nexus_store_api::{Managed, Metric, MetricValue, metrics};
 
 pub(crate) struct DriverGauges(pub Monitor);
@@ -16,8 +16,8 @@ impl Gauges for DriverGauges {
     fn sample(&self) -> Vec<Sample> {
         let sample = |(name, help, value)| {
             let figure = match value {
-                Figure::Total(value) => MetricValue::Counter(value),
-                Figure::Now(value) => MetricValue::Gauge(value as f64),
+                MetricValue::Total(value) => SampleValue::Counter(value),
+                MetricValue::Now(value) => SampleValue::Gauge(value as f64),
             };
             Sample { name, help, figure }
         };

@@ -44,7 +44,7 @@ use nexus_service_api::wrong_json;
 
 pub use following::Reader;
 pub use nexus_app::{
-    App, Backups, ConsistencyCheck, Gauges, Jobs, Limits, MetricValue, Runner, Sample, Sandboxes,
+    App, Backups, ConsistencyCheck, Gauges, Jobs, Limits, Runner, Sample, SampleValue, Sandboxes,
     ServedZones, Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
 };
 pub use relay::{Relay, relay};
@@ -54,7 +54,7 @@ pub use tls::Stream;
 
 // Former names, kept for compatibility.
 #[doc(hidden)]
-pub use nexus_app::{ConsistencyCheck as Gate, MetricValue as Figure};
+pub use nexus_app::{ConsistencyCheck as Gate, SampleValue as Figure};
 
 /// Not part of the API. These items are exported for the integration tests, so that the crate need
 /// not be compiled again for unit tests.

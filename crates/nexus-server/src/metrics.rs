@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_app::{Gauges, MetricValue, Sample};
+use nexus_app::{Gauges, Sample, SampleValue};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -112,10 +112,10 @@ impl Collector for Stores {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for Sample { name, help, figure } in self.0.sample() {
             match figure {
-                MetricValue::Counter(value) => {
+                SampleValue::Counter(value) => {
                     encode(&mut encoder, name, help, &ConstCounter::new(value))
                 }
-                MetricValue::Gauge(value) => {
+                SampleValue::Gauge(value) => {
                     encode(&mut encoder, name, help, &ConstGauge::new(value))
                 }
             }?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_api::{BackupInfo, BackupStatus};
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_server::{Gauges, MetricValue, Sample};
+use nexus_server::{Gauges, Sample, SampleValue};
 use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Settings};
 use parking_lot::Mutex;
 
@@ -86,12 +86,12 @@ impl Gauges for Metrics {
         samples.push(Sample {
             name: "backup_last_success_timestamp_seconds",
             help: "When the last complete backup began; 0 if there has been none",
-            figure: MetricValue::Gauge(noted.last_complete.as_millis() as f64 / 1e3),
+            figure: SampleValue::Gauge(noted.last_complete.as_millis() as f64 / 1e3),
         });
         samples.push(Sample {
             name: "backup_failures",
             help: "Failed backups to the node's own bucket, and incomplete backups",
-            figure: MetricValue::Counter(noted.failures),
+            figure: SampleValue::Counter(noted.failures),
         });
         samples
     }
