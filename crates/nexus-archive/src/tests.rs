@@ -265,7 +265,10 @@ fn a_forged_archive_with_good_hashes_is_refused() {
         }
         let refused = refusal(&bytes);
         assert_eq!(refused.kind(), Kind::Corrupt, "{what}");
-        assert!(!refused.message().contains("cut"), "{what}: {refused}");
+        assert!(
+            !refused.message().contains("truncated"),
+            "{what}: {refused}"
+        );
     }
 }
 

@@ -17,37 +17,37 @@ fn wrong() -> Vec<(String, &'static [&'static str])> {
     let step = |step: &str| format!("on: {{manual: true}}\nsteps:\n  - {step}\n");
     let on = |on: &str| format!("on:\n  {on}\n{STEP}\n");
     vec![
-        (step("wirte: {path: a, content: b}"), &["`wirte`", "nearest is `write`", "line: 3"][..]),
-        (on("files:\n    paths: a\n    debounse: 1s"), &["nearest is `debounce`", "line: 4"]),
-        (on("files: {paths: a, kinds: file_wrote}"), &["nearest is `file_write`"]),
-        (on("cron: '61 * * * *'"), &["no pattern of cron", "line: 2"]),
-        (on("{cron: '@daily', timezone: Mars/Base}"), &["no time zone"]),
-        (on("every: 10"), &["with its unit"]),
-        (on("{every: 1m, cron: '@daily'}"), &["a schedule is"]),
-        (on("manual: false"), &["nothing starts"]),
-        (on("after: w"), &["in a circle"]),
-        (step("write: {path: '{{ a', content: b}"), &["no template", "line: 3"]),
-        (step("{if: '{{ a }} ==', tag: {add: a}}"), &["no condition of CEL"]),
-        (step("{if: 'a.all(x, a.all(y, true))', tag: {add: a}}"), &["none of all"]),
-        (step(&format!("{{if: '{}1{}', tag: {{add: a}}}}", "(".repeat(200), ")".repeat(200))), &["no condition"]),
+        (step("wirte: {path: a, content: b}"), &["`wirte`", "closest match is `write`", "line: 3"][..]),
+        (on("files:\n    paths: a\n    debounse: 1s"), &["closest match is `debounce`", "line: 4"]),
+        (on("files: {paths: a, kinds: file_wrote}"), &["closest match is `file_write`"]),
+        (on("cron: '61 * * * *'"), &["invalid cron expression", "line: 2"]),
+        (on("{cron: '@daily', timezone: Mars/Base}"), &["unknown time zone"]),
+        (on("every: 10"), &["a number with a unit"]),
+        (on("{every: 1m, cron: '@daily'}"), &["invalid schedule"]),
+        (on("manual: false"), &["has no trigger"]),
+        (on("after: w"), &["in a cycle"]),
+        (step("write: {path: '{{ a', content: b}"), &["invalid template", "line: 3"]),
+        (step("{if: '{{ a }} ==', tag: {add: a}}"), &["invalid CEL condition"]),
+        (step("{if: 'a.all(x, a.all(y, true))', tag: {add: a}}"), &["cannot contain comments or use all"]),
+        (step(&format!("{{if: '{}1{}', tag: {{add: a}}}}", "(".repeat(200), ")".repeat(200))), &["invalid CEL condition"]),
         (step("{tag: {add: a}, move: {to: b}}"), &["exactly one of"]),
         (step("{name: a-b, tag: {add: a}}"), &["steps.NAME"]),
-        (step("run: 'cat {{ event.path }}'"), &["give it by `env`"]),
+        (step("run: 'cat {{ event.path }}'"), &["pass the value in `env`"]),
         (step(&format!("{{if: {}1, run: a}}", "1+".repeat(240))), &["Recursion limit"]),
         (step("{if: always(), tag: {add: a}}"), &["continue_on_error"]),
         (step("tag: {add: '${{ event.actor }}'}"), &["without `$`"]),
         (step(&format!("tag: {{add: '{{%if a%}}{}{{%endif%}}'}}", "{%elif a%}".repeat(2_000))), &["50 statements"]),
         (on("files: [a, '!a/b']"), &["under `ignore`"]),
         (on("cron: */5 * * * *"), &["in quotes"]),
-        (on("cron: 0 0 30 2 *"), &["no time to come"]),
-        (on("schedule: x"), &["nearest is `cron`"]),
-        (format!("on: push\n{STEP}"), &["like `manual: true`"]),
+        (on("cron: 0 0 30 2 *"), &["matches no future time"]),
+        (on("schedule: x"), &["closest match is `cron`"]),
+        (format!("on: push\n{STEP}"), &["such as `manual: true`"]),
         (format!("description: &a {}\ninputs: {{a: {{default: [{}]}}}}\n{}", "x".repeat(15_000), "*a,".repeat(80), on("manual:")), &["budget"]),
-        (step("run: make"), &["`run` steps are off"]),
+        (step("run: make"), &["`run` steps are not allowed"]),
         (format!("secrets: token\n{}", on("manual:")), &["no such credential"]),
         ("on: [\n".into(), &["line"]),
         (String::new(), &["path"]),
-        ("#".repeat(30_000), &["at most 24 KiB"]),
+        ("#".repeat(30_000), &["exceeds 24 KiB"]),
     ]
 }
 
@@ -162,7 +162,7 @@ async fn a_template_that_would_make_gigabytes_fails_its_step_alone() {
                 .await
                 .reason
                 .unwrap()
-                .contains("it does too much"),
+                .contains("exceeds the limit on computation"),
             "{bomb}"
         );
     }
@@ -195,8 +195,8 @@ outputs: {said: '{{ steps.model.text }}'}";
             }),
         )
     };
-    assert_says(start(json!({})).await, "`who` has no default");
-    assert_says(start(json!({ "woh": "" })).await, "nearest is `who`");
+    assert_says(start(json!({})).await, "`who` is required");
+    assert_says(start(json!({ "woh": "" })).await, "closest match is `who`");
     assert_says(
         start(json!({ "who": "", "times": "two" })).await,
         "of type \"number\"",
@@ -258,7 +258,7 @@ async fn many_templates_of_one_step_are_bounded_together() {
             .await
             .reason
             .unwrap()
-            .contains("it does too much")
+            .contains("exceeds the limit on computation")
     );
 }
 
@@ -286,7 +286,7 @@ steps: [{http: {url: 'http://a/'}}, {write: {path: a, content: '{{ inputs }} {{ 
         workflow: "w".into(),
         inputs: Some(json!({ "a": deep }))
     });
-    assert_says(workflows.run(&world.admin, ask).await, "64 deep");
+    assert_says(workflows.run(&world.admin, ask).await, "64 levels deep");
 }
 
 #[tokio::test(start_paused = true)]

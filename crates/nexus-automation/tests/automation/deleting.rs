@@ -20,9 +20,15 @@ async fn a_run_that_has_ended_is_deleted_by_its_owner_and_leaves_nothing() {
         wait_ms: 1_000
     });
     let run = workflows.run(&ann, once).await.unwrap();
-    assert_says(workflows.delete(&ann, run.id).await, "whoever enabled");
+    assert_says(
+        workflows.delete(&ann, run.id).await,
+        "only the user who enabled",
+    );
     workflows.delete(&world.admin, run.id).await.unwrap();
-    assert_says(workflows.delete(&world.admin, run.id).await, "no run 1");
+    assert_says(
+        workflows.delete(&world.admin, run.id).await,
+        "execution 1 does not exist",
+    );
     let left = world.zone.journal().all("workflows/").await.unwrap();
     assert_eq!((left.len(), &*left[0].0), (1, "progress"));
 

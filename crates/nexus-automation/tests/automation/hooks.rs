@@ -143,7 +143,7 @@ async fn no_way_leads_around_a_refusal() {
             .map(drop),
     ];
     for tried in tries {
-        assert_says(tried, "a hook refuses this: not here");
+        assert_says(tried, "a hook rejected the operation: not here");
     }
     assert_eq!(files.revision().await.unwrap(), before);
     world.write("/free/b", "x").await;
@@ -339,7 +339,7 @@ async fn a_component_that_was_exchanged_is_not_run() {
     let world = world.stop().await.open().await;
     assert_says(
         write(&world.admin, "/ann/a", "x").await,
-        "a hook that has to agree has failed",
+        "a required hook failed",
     );
     assert!(
         world

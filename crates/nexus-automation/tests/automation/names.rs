@@ -80,12 +80,12 @@ async fn enabling_refuses_a_name_that_can_never_be_there() {
     let world = World::new().await;
     let with = |rest: &str| format!("on: {{manual: true}}\nsteps:\n  - tag: {{add: a}}\n{rest}");
     for (text, words) in [
-        (writing("{{ evnt.actor[:3] }}"), "nearest is `event`"),
+        (writing("{{ evnt.actor[:3] }}"), "closest match is `event`"),
         (
             writing("{{ evnt.actor | default('') }}"),
-            "nearest is `event`",
+            "closest match is `event`",
         ),
-        (writing("{{ inputs.wrod }}"), "nearest is `word`"),
+        (writing("{{ inputs.wrod }}"), "closest match is `word`"),
         (writing("{{ secrets['token'] }}"), "`token`"),
         (
             writing("{{ steps.write.path }}"),
@@ -100,7 +100,7 @@ async fn enabling_refuses_a_name_that_can_never_be_there() {
         ),
         (
             with("  - {if: 'has(steps.tga.error)', tag: {add: b}}"),
-            "nearest is `tag`",
+            "closest match is `tag`",
         ),
         (with("if: size(inputs.n) > 0"), "`inputs` has no name `n`"),
         (
@@ -117,14 +117,17 @@ async fn enabling_warns_of_a_name_that_a_run_may_lack() {
     let world = World::new().await;
     let scheduled = |text| writing(text).replace("manual: true", "manual: true, every: 1h");
     for (text, words) in [
-        (writing("{{ event.actr }}"), Some("nearest is `actor`")),
+        (
+            writing("{{ event.actr }}"),
+            Some("closest match is `actor`"),
+        ),
         (
             writing("{{ inputs.wrod | default('') }}"),
-            Some("nearest is `word`"),
+            Some("closest match is `word`"),
         ),
         (
             scheduled("{{ event.time[:10] }}"),
-            Some("started by `manual`"),
+            Some("triggered by `manual`"),
         ),
         (scheduled("{{ event.time | default('now') }}"), None),
         (

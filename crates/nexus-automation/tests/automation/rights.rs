@@ -125,8 +125,14 @@ async fn who_starts_a_run_sees_its_outputs_and_not_its_steps() {
     assert!(
         workflows.run(&bob, ask()).await.is_err() && workflows.disable(&bob, ANNS).await.is_err()
     );
-    assert_says(workflows.get(&bob, run.id, 0).await, "no run 1");
-    assert_says(workflows.cancel(&bob, run.id).await, "no run 1");
+    assert_says(
+        workflows.get(&bob, run.id, 0).await,
+        "execution 1 does not exist",
+    );
+    assert_says(
+        workflows.cancel(&bob, run.id).await,
+        "execution 1 does not exist",
+    );
     assert_says(workflows.retry(&ann, 2).await, "start a new one");
     assert_eq!(
         (
@@ -175,7 +181,7 @@ steps:
         world
             .enable_as(&world.user("ann", "/ann").await, ANNS, text)
             .await,
-        "an administrator has to enable it",
+        "only an administrator can enable",
     );
     world.enable("w", text).await;
     let run = world.run("w").await;

@@ -143,7 +143,7 @@ async fn two_workflows_that_start_each_other_stop_at_the_limit_and_say_so() {
             .reason
             .as_ref()
             .unwrap()
-            .contains("circle: /.nexus/workflows/ping.yaml > /.nexus/workflows/pong.yaml >")
+            .contains("cycle: /.nexus/workflows/ping.yaml > /.nexus/workflows/pong.yaml >")
     );
 }
 
@@ -221,7 +221,7 @@ async fn a_step_is_tried_again_with_the_same_key_and_longer_pauses() {
     assert_eq!(world.read("/log").await, "first else1 then ");
     assert_says(
         world.automation.workflows.retry(&world.admin, run.id).await,
-        "only a run that has failed",
+        "only a failed or cancelled execution",
     );
     let heard = world.outside().heard.lock();
     assert_eq!(
@@ -401,7 +401,7 @@ async fn the_oldest_runs_are_forgotten() {
     }
     assert_says(
         world.automation.workflows.get(&world.admin, 1, 0).await,
-        "no run 1",
+        "execution 1 does not exist",
     );
     assert_eq!(
         world

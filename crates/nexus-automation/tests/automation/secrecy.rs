@@ -178,7 +178,7 @@ async fn secrets_are_sealed_once_there_is_a_master_key_and_go_on_signing() {
 
     let world = restart(world, &[]).await;
     let (webhooks, admin) = (&world.automation.webhooks, &world.admin);
-    assert_says(write(admin, "/ann/out", "").await, "a hook");
+    assert_says(write(admin, "/ann/out", "").await, "a required hook failed");
     world.automation.hooks.remove(admin, "h").await.unwrap();
     world.write("/ann/out", "waits").await;
     pass(2).await;

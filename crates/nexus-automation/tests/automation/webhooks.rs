@@ -259,9 +259,9 @@ async fn it_tells_only_what_its_owner_sees_and_ends_with_the_key() {
         webhooks
             .deliveries(&bob, ask!(ListDeliveries { name: "w".into() }))
             .await,
-        "another key",
+        "a different API key",
     );
-    assert_says(webhooks.remove(&bob, "w").await, "another key");
+    assert_says(webhooks.remove(&bob, "w").await, "a different API key");
     world.revoke(&ann).await;
     world.write("/ann/b", "").await;
     pass(10).await;
@@ -271,6 +271,6 @@ async fn it_tells_only_what_its_owner_sees_and_ends_with_the_key() {
             .problem
             .as_ref()
             .unwrap()
-            .contains("in force no more")
+            .contains("is no longer valid")
     );
 }

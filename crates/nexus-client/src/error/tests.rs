@@ -104,6 +104,6 @@ fn a_node_without_the_service_is_told_to_be_upgraded() {
     let said = "protocol error: received message with invalid compression flag: 123 (valid flags are 0 and 1) \
         while receiving response with status: 404 Not Found";
     let error = from_status_of_change(Status::internal(said));
-    assert!(error.message().contains("upgrade it"), "{error}");
+    assert!(error.message().contains("upgrade the node"), "{error}");
     assert_ne!(error.outcome(), nexus_kernel::Outcome::Unknown);
 }

@@ -235,7 +235,7 @@ fn a_configuration_is_checked_without_starting() {
     refused(
         &["config", "check", "--set", "metastore=sqlite:"],
         &[],
-        &["no such driver yet"],
+        &["no driver for this store"],
     );
 }
 
@@ -244,16 +244,16 @@ fn what_cannot_be_used_is_refused_with_its_name() {
     refused(
         &["--config", "nowhere.toml"],
         &[],
-        &["no such configuration file", "nowhere.toml"],
+        &["configuration file not found", "nowhere.toml"],
     );
     refused(&[], &[("NEXUS_CONFIG", "nowhere.toml")], &["nowhere.toml"]);
     refused(
         &[],
         &[("NEXUS_LISTN", "x")],
-        &["no such setting", "NEXUS_LISTN"],
+        &["unknown setting", "NEXUS_LISTN"],
     );
-    refused(&["--set", "listn=x"], &[], &["no such setting", "listn"]);
-    refused(&["--set", "listen"], &[], &["equals sign"]);
+    refused(&["--set", "listn=x"], &[], &["unknown setting", "listn"]);
+    refused(&["--set", "listen"], &[], &["--set expects NAME=VALUE"]);
     refused(&["--log", "loud"], &[], &["log.level", "loud", "--log"]);
     refused(
         &["--listen", "0.0.0.0:0"],

@@ -133,7 +133,7 @@ fn unknown_names_are_errors_wherever_they_come_from() {
     for attempt in attempts {
         let refused = attempt.unwrap_err();
         assert_eq!(refused.kind(), Kind::InvalidArgument);
-        assert!(refused.message().contains("no such setting"), "{refused}");
+        assert!(refused.message().contains("unknown setting"), "{refused}");
         assert!(refused.fact("setting").is_some() && refused.fact("from").is_some());
     }
 }

@@ -52,10 +52,10 @@ fn a_flag_is_not_expanded_a_second_time() {
 fn every_setting_that_is_described_as_a_path_is_expanded() {
     let words = [
         "The folder",
-        "the folder of",
+        "a folder that",
         "A folder",
         "PEM file",
-        "empty directory",
+        "empty local directory",
         "paths",
     ];
     let raw = RawConfig::default();

@@ -38,13 +38,13 @@ const MISTAKES: [(&str, usize, usize, &str); 21] = [
         "definition a { relation b: user\n permission c = b->d }",
         3,
         20,
-        "no type that `b` leads to",
+        "no subject type of `b`",
     ),
     (
         "definition a { relation b: a:*\n permission c = b->c }",
         3,
         17,
-        "everyone of a type",
+        "allows a wildcard",
     ),
     (
         "definition a { relation b: a\n permission c = b\n permission d = c->b }",
@@ -56,7 +56,7 @@ const MISTAKES: [(&str, usize, usize, &str); 21] = [
         "definition a { relation b: a\n permission c = b->b->b }",
         3,
         21,
-        "one step",
+        "cannot be chained",
     ),
     (
         "definition a { relation b: a\n permission c = b.some(b) }",
@@ -68,14 +68,19 @@ const MISTAKES: [(&str, usize, usize, &str); 21] = [
         "definition a { relation b: user\n permission c = b - c }",
         3,
         13,
-        "there is no answer",
+        "depends on the permission that excludes it",
     ),
     ("use magic", 2, 5, "use magic"),
     ("import \"other.zed\"", 2, 1, "not supported"),
-    ("caveat c(a number) { a > 1 }", 2, 12, "no type `number`"),
+    (
+        "caveat c(a number) { a > 1 }",
+        2,
+        12,
+        "unknown parameter type `number`",
+    ),
     ("caveat c(a int) { a > b }", 2, 23, "`b` is not defined"),
-    ("caveat c(a int) { a + 1 }", 2, 21, "yes or no"),
-    ("caveat c(a int) { a == 'x' }", 2, 21, "do not go together"),
+    ("caveat c(a int) { a + 1 }", 2, 21, "must evaluate to bool"),
+    ("caveat c(a int) { a == 'x' }", 2, 21, "cannot combine"),
     ("caveat c(a int) { a ==", 2, 17, "not closed"),
     ("/* a", 2, 1, "not closed"),
 ];
@@ -140,7 +145,7 @@ condition friday(day: string) {
         "or can-view from parent and",
     ) + ")";
     let error = Schema::parse(&mixed).expect_err("the operators are mixed");
-    assert!(error.message().contains("put parentheses"), "{error}");
+    assert!(error.message().contains("add parentheses"), "{error}");
 }
 
 #[test]

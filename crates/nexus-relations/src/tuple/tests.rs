@@ -31,16 +31,19 @@ fn a_moment_beyond_the_range_is_held_at_its_end() {
 #[test]
 fn what_is_malformed_is_refused_and_says_so() {
     for (text, part) in [
-        ("document:plan", "written as type:id#relation@type:id"),
-        ("document#viewer@user:ann", "written as"),
-        ("document:*#viewer@user:ann", "one object"),
-        ("document:plan#viewer@group:*#member", "no common relation"),
-        ("document:plan#view er@user:ann", "a name begins"),
-        ("document:plan#viewer@user:a b", "an id has"),
-        ("document:plan#viewer@user:", "an id has"),
+        ("document:plan", "expected type:id#relation@type:id"),
+        ("document#viewer@user:ann", "invalid relationship"),
+        ("document:*#viewer@user:ann", "cannot be `*`"),
+        (
+            "document:plan#viewer@group:*#member",
+            "cannot have a `#relation`",
+        ),
+        ("document:plan#view er@user:ann", "a name must begin"),
+        ("document:plan#viewer@user:a b", "an id must have"),
+        ("document:plan#viewer@user:", "an id must have"),
         ("a:b#c@d:e[x:[1]]", "JSON object"),
         ("a:b#c@d:e[x][y]", "one caveat"),
-        ("a:b#c@d:e[x", "written as"),
+        ("a:b#c@d:e[x", "invalid relationship"),
         ("a:b#c@d:e[expiration:tomorrow]", "2030-01-01T00:00:00Z"),
     ] {
         let error = text.parse::<Tuple>().expect_err(text);

@@ -146,10 +146,10 @@ async fn text(server: &Server, path: &str) -> String {
 async fn an_agent_finds_and_calls_any_operation() {
     let server = Server::start().await;
     let agent = Agent::start(&server, "bob", Rights::ReadWrite).await;
-    let about = json!({ "about": "make a snapshot" });
+    let about = json!({ "about": "create a snapshot" });
     let found = agent.call("find_operation", about).await.unwrap();
     assert!(
-        found.starts_with("create_snapshot: Make a snapshot"),
+        found.starts_with("create_snapshot: Create a snapshot"),
         "{found}"
     );
     assert!(found.contains(r#"needs ["path"]"#), "{found}");

@@ -346,7 +346,7 @@ async fn a_wrong_parameter_is_named() {
     let server = Server::start().await;
     for (address, named) in [
         ("log?path=/a", "unknown field `path`"),
-        ("log?limit=x", "limit: `x` is no number"),
+        ("log?limit=x", "limit: `x` is not a number"),
     ] {
         let refused = server.get(&format!("/api/v2/{address}")).await.json();
         let problem = refused["error"]["context"]["problem"].as_str().unwrap();

@@ -100,7 +100,7 @@ async fn a_web_socket_that_takes_nothing_is_closed_as_too_slow() {
     let frame = frame.unwrap();
     assert_eq!((pages, frame.code), (1, CloseCode::Policy));
     assert!(
-        frame.reason.contains("not taken for 30 seconds"),
+        frame.reason.contains("read no events for 30 seconds"),
         "{frame:?}"
     );
 }
@@ -147,5 +147,5 @@ async fn a_web_socket_that_fell_behind_compaction_is_told_so() {
     assert!((1..1_000).contains(&pages), "{pages}");
     assert_eq!(frame.code, CloseCode::Policy);
     assert!(frame.reason.starts_with("not_found: "), "{frame:?}");
-    assert!(frame.reason.contains("kept no longer"), "{frame:?}");
+    assert!(frame.reason.contains("retention has removed"), "{frame:?}");
 }

@@ -88,7 +88,7 @@ async fn no_refusal_of_json_speaks_of_types_of_the_program() {
     let blob = json!({ "path": "/a", "set": { "reviewed": 1 } });
     let refused = server.post("/api/v2/metadata", blob).await;
     let said = std::str::from_utf8(&refused.body).unwrap();
-    assert!(said.contains("bytes are a string, or"), "{said}");
+    assert!(said.contains("for bytes that are not UTF-8"), "{said}");
 }
 
 /// The same at the door for JSON-RPC.

@@ -24,7 +24,7 @@ async fn write_file_keeps_what_others_wrote_since_it_was_read() {
     put(&server, "/plan", "a\nb\nC\n").await;
     let write = |text: &str| agent.call("write_file", json!({ "path": "/plan", "content": text }));
     let merged = write("A\nb\nc\n").await.unwrap();
-    assert!(merged.contains("lines that others wrote"), "{merged}");
+    assert!(merged.contains("changes that others made"), "{merged}");
     assert_eq!(text(&server, "/plan").await, "A\nb\nC\n");
     // Neither that, nor a look at a line, nor an edit has shown it theirs.
     agent

@@ -77,7 +77,7 @@ const STORY: &[(&str, &str)] = &[
     ),
     (
         r#"{"command": "delete", "path": "/memories"}"#,
-        "refused: Error: /memories itself cannot be deleted; delete what is in it",
+        "refused: Error: /memories itself cannot be deleted; delete its contents instead",
     ),
     (
         r#"{"command": "view", "path": "/memories/../secret"}"#,
