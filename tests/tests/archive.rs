@@ -202,10 +202,13 @@ fn half_a_zone_is_not_served_and_says_why() {
     fs::write(of_a_database.data().join("zones-are-in-a-database"), "").unwrap();
     assert!(refused(&import(&of_a_database, &cut, &[])).contains("PostgreSQL"));
     let complaint = refused(&import(&other, &cut, &[]));
-    assert!(complaint.contains("cut short"), "{complaint}");
+    assert!(
+        complaint.contains("the archive is truncated"),
+        "{complaint}"
+    );
     let half = other.launch(&[]);
     half.wait_for_line("why it does not start", WAIT_MAX, |line| {
-        line.contains("a restore into this store was begun")
+        line.contains("a restore into this store is unfinished")
             .then_some(())
     });
     assert!(!half.wait_for_end(WAIT_MAX).success());
@@ -233,14 +236,17 @@ fn an_archive_is_imported_only_where_nothing_is() {
     assert!(in_use.contains("in use"), "{in_use}");
     node.stop();
     let used = refused(&import(&home, &archive, &["--anew"]));
-    assert!(used.contains("only an empty store"), "{used}");
+    assert!(used.contains("needs an empty store"), "{used}");
     let other = Home::new();
     let text = in_folder(&cli, "text");
     fs::write(&text, "this is no archive").unwrap();
     let complaint = refused(&import(&other, &text, &[]));
-    assert!(complaint.contains("no archive of a zone"), "{complaint}");
+    assert!(complaint.contains("not a zone archive"), "{complaint}");
     let complaint = refused(&import(&other, &in_folder(&cli, "missing"), &[]));
-    assert!(complaint.contains("cannot be read"), "{complaint}");
+    assert!(
+        complaint.contains("the archive cannot be opened"),
+        "{complaint}"
+    );
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/mine.txt"]), "kept");
 }
@@ -427,7 +433,7 @@ fn a_zone_of_format_5_opens() {
     assert_eq!(cli.ok(["cat", "/own.txt"]), "mine");
     assert_eq!(cli.ok(["ls", "/shared"]).trim(), "theirs.txt");
     let refused = cli.fails(["cat", "/shared/theirs.txt"]);
-    assert!(refused.contains("mounted"), "{refused}");
+    assert!(refused.contains("attached"), "{refused}");
 }
 
 #[test]
@@ -465,11 +471,11 @@ fn a_sealed_webhook_secret_opens_with_its_master_key_only() {
         let list = || node.cli().ok(["webhooks", "list"]);
         // The task that delivers reports the missing key, and it starts in the background.
         let (polling, mut listed) = (Polling::by_process(), list());
-        while !opens && !listed.contains("lacks the key") && polling.pause() {
+        while !opens && !listed.contains("lacks the master key") && polling.pause() {
             listed = list();
         }
         assert!(listed.contains("sealed"), "{listed}");
-        assert_eq!(!listed.contains("lacks the key"), opens, "{listed}");
+        assert_eq!(!listed.contains("lacks the master key"), opens, "{listed}");
         assert!(node.stop().success());
     }
 }

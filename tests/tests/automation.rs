@@ -188,7 +188,7 @@ fn a_node_asks_nothing_of_its_own_machine_unless_it_is_told_to() {
         "/.nexus/workflows/w.yaml",
         &format!("on: {{manual: true}}\nsteps: [{{http: {{url: '{by_name}'}}}}]"),
     );
-    refused(&cli, "workflow run w", "ended as failed");
+    refused(&cli, "workflow run w", "ended in the state failed");
     assert!(ok(&cli, "workflow show 1").contains("outbound.hosts"));
     assert!(receiver.heard.try_recv().is_err());
 }
@@ -423,7 +423,11 @@ esac"#;
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let node = home.start_with(&[("NEXUS_HOOKS_PROGRAMS", programs.path().to_str().unwrap())]);
     let cli = node.cli();
-    refused(&cli, "hooks add h ../guard --before write", "bare name");
+    refused(
+        &cli,
+        "hooks add h ../guard --before write",
+        "file name without a path",
+    );
     ok(
         &cli,
         "hooks add patient guard --before write --path /a --timeout 30s",
@@ -433,11 +437,11 @@ esac"#;
         "hooks add hasty guard --before write --path /b --timeout 200ms",
     );
     refused(&cli, "write /a password", "no passwords");
-    refused(&cli, "write /a flood", "has failed");
-    refused(&cli, "write /b hang", "has failed");
+    refused(&cli, "write /a flood", "a required hook failed");
+    refused(&cli, "write /b hang", "a required hook failed");
     ok(&cli, "write /a shout");
     assert_eq!(ok(&cli, "cat /a"), "SHOUT");
-    assert!(ok(&cli, "hooks list").contains("did not answer in time"));
+    assert!(ok(&cli, "hooks list").contains("the hook timed out"));
 }
 
 /// `cargo xtask plugins` builds the node with the engine.
@@ -463,7 +467,7 @@ fn a_plugin_has_a_say_and_cannot_bring_the_node_down_where_it_is_built_in() {
     let cli = node.cli();
     refused(&cli, "write /a SECRET", "no secrets here");
     for harm in ["loop", "trap", "grow"] {
-        refused(&cli, &format!("write /a {harm}"), "has failed");
+        refused(&cli, &format!("write /a {harm}"), "a required hook failed");
     }
     ok(&cli, "write /a shout");
     assert_eq!(ok(&cli, "plugins run guard cat /a"), "SHOUT");

@@ -151,7 +151,7 @@ fn a_backup_in_a_folder_restores_all_zones_with_keys_quotas_and_history() {
     assert!(time.lines().next().unwrap().parse::<f64>().unwrap() > 1e9);
     node.kill();
     let refusal = node_fails(&home, &[], &["restore", folder.name()]);
-    assert!(refusal.contains("replaces nothing"), "{refusal}");
+    assert!(refusal.contains("never overwrites data"), "{refusal}");
 
     let new = restored(&key, &[], &[folder.name()]);
     let node = new.start();

@@ -57,7 +57,7 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
     let node = home.start();
     let (hana, eve) = (node.cli_with(&hana), node.cli_with(&eve));
     ok(&eve, "grep salary /memories");
-    refused(&eve, "doctor", "administrator");
+    refused(&eve, "doctor", "use an admin key");
     let found = risks(&node.cli(), "settings");
     let checks: Vec<_> = found.iter().map(|risk| &risk["check"]).collect();
     assert_eq!(

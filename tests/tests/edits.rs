@@ -86,7 +86,7 @@ fn the_command_tells_what_differs() {
     };
     let (done, said) = edit(&COMMENT.replace("receive", "recieve"));
     assert!(
-        done && said.contains("line 1 has \"receive\" where \"recieve\" is quoted"),
+        done && said.contains("line 1 has \"receive\" where the edit has \"recieve\""),
         "{said}"
     );
     let (done, said) = edit(&format!("{COMMENT}\nport = 8080"));

@@ -144,7 +144,11 @@ fn a_cluster_erases_on_every_member_and_says_that_its_log_keeps_the_data() {
     let then = ok(&cli, "sync");
     let then = then.rsplit(' ').next().expect("it names a revision");
     let report = erase(&cli, "/a");
-    assert!(report["out_of_reach"].to_string().contains("cluster's log"));
+    assert!(
+        report["out_of_reach"]
+            .to_string()
+            .contains("cluster's Raft log")
+    );
     for member in 0..3 {
         assert_eq!(cluster.cli(member).ok(["cat", "/a", "--at", then]), "");
     }
@@ -166,7 +170,7 @@ fn a_run_goes_on_request_and_with_the_history_that_it_read() {
     }
     succeeded(&cli, 3);
     ok(&cli, "workflow delete 1");
-    refused(&cli, "workflow logs 1", "no run 1");
+    refused(&cli, "workflow logs 1", "execution 1 does not exist");
     ok(&cli, "rm /in/b");
     ok(&cli, "gc");
     assert!(ok(&cli, "workflow logs 2").contains(MARKER));

@@ -76,7 +76,7 @@ fn a_folder_of_somebody_else_is_left_alone() {
     fs::write(home.data().join("thesis.tex"), "years of work").expect("the folder is ours");
     refuses_to_start(
         home.launch(&[]),
-        &["thesis.tex", "name an empty or a new one"],
+        &["thesis.tex", "choose an empty or a new folder"],
     );
     let left: Vec<_> = fs::read_dir(home.data()).expect("it is there").collect();
     assert_eq!(left.len(), 1, "{left:?}");

@@ -78,7 +78,7 @@ fn what_cannot_match_is_said() {
     let cli = node.cli();
     cli.ok(["write", "-p", "/src/a.rs", "x"]);
     let cases: [(&[&str], i32, &str); 6] = [
-        (&["glob", "/nowhere/*.rs"], 0, "there is no /nowhere"),
+        (&["glob", "/nowhere/*.rs"], 0, "/nowhere does not exist"),
         (&["glob", "*.py", "/src"], 0, "nothing matches *.py"),
         (
             &["grep", "x", "/", "--include", "*.py"],
@@ -86,11 +86,11 @@ fn what_cannot_match_is_said() {
             "no file matches *.py",
         ),
         (&["grep", "y", "/"], 1, ""),
-        (&["find", "--tag", "none"], 0, "nothing has that"),
+        (&["find", "--tag", "none"], 0, "nothing matches"),
         (
             &["watch", "/repo", "--timeout", "100ms"],
             0,
-            "nothing matches /repo yet: there is no /repo",
+            "nothing matches /repo yet: /repo does not exist",
         ),
     ];
     for (arguments, status, words) in cases {
@@ -137,7 +137,7 @@ fn a_time_that_was_printed_can_be_typed_back() {
     let exact = as_of(&time, "IST-5:30");
     assert_eq!(exact, ("first".to_owned(), String::new()));
     let time = time.trim_end_matches('Z');
-    let note = format!("note: {time} is taken as {time}+00:00\n");
+    let note = format!("note: {time} is interpreted as {time}+00:00\n");
     assert_eq!(as_of(time, "UTC0"), ("first".to_owned(), note));
     let since = cli.ok(["log", "--since", &format!("{time}Z"), "--path", "/a"]);
     assert!(since.contains("file_write"), "{since}");
@@ -156,7 +156,7 @@ fn a_dash_is_standard_input_and_output() {
     }
     let both = cli.ok_with_input(["cat", "/copied", "-", "/written"], b" and ");
     assert_eq!(both, "in and in");
-    assert!(cli.fails(["cp", "-", "nx:/"]).contains("has no name"));
+    assert!(cli.fails(["cp", "-", "nx:/"]).contains("has no file name"));
 
     std::fs::write(cli.folder().join("-"), "dash").expect("the folder is ours");
     cli.ok(["cp", "./-", "nx:/-"]);

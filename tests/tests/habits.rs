@@ -17,9 +17,9 @@ fn what_is_typed_by_reflex_works() {
     for name in ["a", ".b", "src/c.rs"] {
         fs::write(cli.folder().join(name), "one\ntwo\n").unwrap();
     }
-    assert!(fails("cp a .b nx:/dir/").contains("make it first"));
+    assert!(fails("cp a .b nx:/dir/").contains("create it first"));
     assert!(ok("mkdir -v /dir").starts_with("/dir: revision "));
-    assert!(fails("cp a ./a nx:/dir/").contains("no other has"));
+    assert!(fails("cp a ./a nx:/dir/").contains("a distinct UTF-8 name"));
     assert_eq!(ok("cp -q a .b src -r nx:/dir/"), "");
     assert_eq!(ok("ls -a /dir"), ".b\na\nsrc/\n");
     ok("zone export -q zone.nxz");
@@ -86,7 +86,7 @@ fn a_profile_keeps_url_and_key() {
     let elsewhere = node.url().replace("127.0.0.1", "localhost");
     let said = bare(&["-v", "status", "--url", &elsewhere]);
     assert!(
-        said.contains("key from nowhere") && said.contains("send a key"),
+        said.contains("key from nowhere") && said.contains("no API key was sent"),
         "{said}"
     );
 

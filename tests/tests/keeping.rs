@@ -255,9 +255,9 @@ fn a_snapshot_is_restored_whole_and_by_paths() {
             .contains("snapshot")
     );
     let outside = cli.fails(["snapshot", "restore", "good", "/other"]);
-    assert!(outside.contains("below"), "{outside}");
+    assert!(outside.contains("inside the given directory"), "{outside}");
     let help = cli.ok(["snapshot", "restore", "--help"]);
-    assert!(help.contains("nexus snapshot restore before"), "{help}");
+    assert!(help.contains("nexus snapshots restore before"), "{help}");
 }
 
 #[tokio::main(flavor = "current_thread")]

@@ -177,7 +177,7 @@ fn documents_are_read_and_those_that_cannot_be_are_listed_with_the_reason() {
     let reasons = [
         ("bomb.docx", "256 MiB"),
         ("corners.xlsx", "too far apart"),
-        ("cut.docx", "cut short"),
+        ("cut.docx", "truncated"),
         ("locked.pdf", "encrypted"),
         ("locked.xlsx", "encrypted"),
         ("scan.pdf", "OCR"),
@@ -218,7 +218,7 @@ fn documents_are_read_and_those_that_cannot_be_are_listed_with_the_reason() {
     );
     assert_eq!(
         answer(&cli, "search notice")["missing"],
-        json!(["6 files are not readable; the status of search says why"])
+        json!(["6 files are not readable; see the search status for the cause"])
     );
 
     // What was worked out may be lost or damaged.
@@ -257,7 +257,10 @@ fn a_context_takes_its_sources_in_order_until_there_is_no_room() {
     assert_eq!(built["text"], expected);
     assert_eq!(
         each(&built["left_out"], "why"),
-        ["there was no room for it", "it found nothing"]
+        [
+            "it does not fit in the token budget",
+            "the source matched nothing"
+        ]
     );
     assert_eq!(
         answer(&cli, "context build context.yaml --allow-commands"),

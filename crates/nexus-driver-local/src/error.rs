@@ -58,8 +58,8 @@ impl Failure {
     /// Returns the error for a write that would use the disk space reserved for deletions.
     pub(crate) fn nearly_full() -> Self {
         let message = "the disk is nearly full, and the remaining space is reserved for deletions; to \
-             free space, remove files, prune their history with retention policies, delete \
-             old snapshots, then run gc";
+             free some space, remove files, prune their history with retention policies, \
+             delete old snapshots, then run gc";
         Self::new(Kind::LimitExceeded, message)
     }
 

@@ -303,7 +303,11 @@ fn an_erasure_says_that_a_kept_backup_holds_the_file_and_how_to_remove_it() {
     assert!(small.contains("nexus backup --keep 1"), "{small}");
     let held = cli.run(["erase", "--yes", "/large"]);
     assert!(!held.status.success());
-    assert!(said(&held).contains("a kept backup"), "{}", said(&held));
+    assert!(
+        said(&held).contains("still refers to the content"),
+        "{}",
+        said(&held)
+    );
     cli.ok(["backup", "--keep", "1"]);
     cli.ok(["erase", "--yes", "/large"]);
 }

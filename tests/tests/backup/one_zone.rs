@@ -24,11 +24,11 @@ fn a_zone_is_replaced_from_its_archive_while_the_others_stay_as_they_are() {
 
     for (line, why) in [
         ("acme --from acme.nxz", "--replace"),
-        ("acme --from cut.nxz --replace", "cut short"),
-        ("other --from acme.nxz --replace", "another zone"),
+        ("acme --from cut.nxz --replace", "truncated"),
+        ("other --from acme.nxz --replace", "a different zone"),
         ("root --from root.nxz --replace", "nexus-node restore"),
         ("acme --from acme.nxz --replace --backup 1", "--backup"),
-        ("acme --replace", "no bucket"),
+        ("acme --replace", "no default destination"),
     ] {
         let refusal = cli.fails(format!("zone restore {line}").split(' '));
         assert!(refusal.contains(why), "{line}: {refusal}");

@@ -35,7 +35,7 @@ fn likely_mistakes_in_a_restore_get_the_right_command() {
     for line in ["backup restore", "backup restore ./bk --data new"] {
         let refusal = node.cli().fails(line.split(' '));
         assert!(refusal.contains("nexus-node restore"), "{refusal}");
-        assert!(refusal.contains("nexus zone restore"), "{refusal}");
+        assert!(refusal.contains("nexus zones restore"), "{refusal}");
     }
     let inside = format!("{}/backups", folder.name());
     let refusal = node_fails(&Home::new(), &[], &["restore", &inside]);

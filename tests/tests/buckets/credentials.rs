@@ -42,7 +42,7 @@ fn credentials_are_sealed_and_their_key_is_rotated() {
     std::fs::write(&file, format!("{new}\n")).unwrap();
     let only_new = format!("file:{}", file.display());
     let node = home.start_with(&[("NEXUS_MASTER_KEY", &only_new)]);
-    refused(&node.cli(), "cat /m/a", "lacks the key");
+    refused(&node.cli(), "cat /m/a", "lacks the master key");
     node.kill();
     home.start_with(&[("NEXUS_MASTER_KEY", &format!("command:echo {new} {old}"))])
         .kill();
@@ -78,7 +78,7 @@ fn a_zone_keeps_to_its_own_in_a_bucket() {
         refused(
             &acme,
             &format!("mount-store {address} /m"),
-            "beside the root zone",
+            "a zone other than the root zone",
         );
     }
     ok(

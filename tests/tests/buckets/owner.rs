@@ -91,7 +91,11 @@ fn a_stale_copy_is_refused_or_opens_read_only() {
     assert!(write_large(&node, "/later"));
     assert!(node.stop().success());
     prefix.assert_refused(&copy, &[], "stale copy");
-    prefix.assert_refused(&copy, &[("NEXUS_READ_ONLY", "true"), ADOPT], "leave one");
+    prefix.assert_refused(
+        &copy,
+        &[("NEXUS_READ_ONLY", "true"), ADOPT],
+        "remove one of them",
+    );
     files.assert_on(&prefix.start(&home, &[]));
 }
 

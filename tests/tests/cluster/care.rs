@@ -44,7 +44,7 @@ fn a_drained_node_leaves_leading_and_clients_to_the_others() {
         &cluster,
         other,
         &["drain", &cluster.address(other)],
-        "could not go on",
+        "cannot operate without this node",
     );
     assert!(cluster.take(drained).terminate().success());
     cluster.start(drained);
@@ -63,13 +63,13 @@ fn a_check_mends_what_a_follower_has_lost() {
     cluster.wait_until_up_to_date(0, follower);
     let found = run(&mut cluster.command(follower, &["check"]));
     assert!(
-        found.contains("1 blobs read, 1 mended, 0 lost")
+        found.contains("1 blobs read, 1 repaired, 0 lost")
             && found.contains("all nodes have the same"),
         "{found}"
     );
     assert_eq!(
         run(&mut cluster.command(0, &["check"]))
-            .matches("0 mended")
+            .matches("0 repaired")
             .count(),
         2
     );

@@ -38,24 +38,24 @@ fn an_invitation_lets_one_new_node_in() {
         if end.starts_with('A') { 'B' } else { 'A' },
         &end[1..]
     );
-    join(new, &address, &forged, "has not made that invitation");
-    join(new, &address, start, "not all of one");
-    join(new, "127.0.0.1:2026", &token, "the one for clients");
+    join(new, &address, &forged, "not issued by this cluster");
+    join(new, &address, start, "invalid or incomplete");
+    join(new, "127.0.0.1:2026", &token, "is used for clients");
     join(new, "0.0.0.0:1", &token, "HOST:PORT");
     join(new, "127.0.0.300:1", &token, "HOST:PORT");
-    join(0, &address, &token, "a member's already");
+    join(0, &address, &token, "already belongs to a cluster member");
     while made.elapsed().as_secs() < 1 {
         assert_eq!(cluster.leader(0), 0);
     }
     join(new, &address, &brief, "expired");
 
     run(&mut cluster.command(new, &["join", "--address", &address, &token]));
-    join(other, &cluster.address(other), &token, "used already");
+    join(other, &cluster.address(other), &token, "already been used");
     join(
         other,
         &address,
         &invite(&cluster, "5m"),
-        "a member has this address",
+        "another member already has this address",
     );
     assert_eq!(
         run(&mut cluster.command(0, &["status"]))
@@ -67,7 +67,7 @@ fn an_invitation_lets_one_new_node_in() {
         cluster
             .process(0)
             .log()
-            .contains("refused a node that asked to join")
+            .contains("refused a node's request to join")
     );
 
     // One that never starts takes nobody's quorum.
@@ -79,7 +79,7 @@ fn an_invitation_lets_one_new_node_in() {
         &cluster,
         used,
         &["join", "--address", &cluster.address(used), &token],
-        "would replace its files",
+        "which joining would replace",
     );
 }
 
@@ -113,7 +113,7 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
         &cluster,
         0,
         &["remove", &cluster.address(1)],
-        "too few would answer",
+        "too few reachable voters",
     );
     refused(&cluster, 0, &["remove", "nobody"], "no member has this id");
 
@@ -129,7 +129,7 @@ fn no_removal_takes_the_quorum_and_a_lost_one_is_recovered_from() {
         cluster
             .cli(0)
             .fails(["cat", "/a"])
-            .contains("the cluster has no leader")
+            .contains("cannot reach a leader")
     );
     refused(&cluster, 0, &["recover"], "in use by another node");
     cluster.take(0).kill();
@@ -173,7 +173,7 @@ fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
             .arg(home.data()),
     )
     .wait_for_last_words(WAIT_MAX);
-    assert!(said.contains("a cluster's member"), "{said}");
+    assert!(said.contains("belongs to a cluster member"), "{said}");
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
     assert_eq!(node.cli().ok(["cat", "/blob.txt"]), "blob\n".repeat(4000));

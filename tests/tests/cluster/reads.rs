@@ -62,7 +62,11 @@ fn change_at_random(http: &Http, random: &mut Random, paths: &[&str]) {
         _ => post("/api/v2/copy").json(&moved),
     };
     if let Ok(answer) = request.try_send() {
-        assert!(!answer.text().contains("not the JSON"), "{}", answer.text());
+        assert!(
+            !answer.text().contains("not valid JSON"),
+            "{}",
+            answer.text()
+        );
     }
 }
 

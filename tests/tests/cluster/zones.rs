@@ -88,7 +88,7 @@ fn backups_of_zones_make_a_cluster_without_those_that_have_none() {
         command
     };
     let unlisted = import("saved.nxz --zone saved").output().unwrap();
-    assert!(String::from_utf8_lossy(&unlisted.stderr).contains("import its archive first"));
+    assert!(String::from_utf8_lossy(&unlisted.stderr).contains("first import a root zone archive"));
     run(&mut import("backup.nxz"));
     run(&mut import("saved.nxz --zone saved"));
     assert!(
@@ -128,13 +128,13 @@ fn a_zone_that_nobody_uses_is_closed_and_one_that_is_watched_is_not() {
     let closings = |zone| {
         let log = cluster.process(0).log();
         log.lines()
-            .filter(|line| line.contains("nobody uses is closed") && line.contains(zone))
+            .filter(|line| line.contains("closed an idle zone") && line.contains(zone))
             .count()
     };
     let before = closings("watched");
     cli.ok("zone create unused --files 1".split(' '));
     cli.ok("write /zone:unused/f text".split(' '));
-    let is_closed = |line: &str| line.find("nobody uses is closed").and(line.find("unused"));
+    let is_closed = |line: &str| line.find("closed an idle zone").and(line.find("unused"));
     cluster
         .process(0)
         .wait_for_line("the closing", WAIT_MAX, is_closed);

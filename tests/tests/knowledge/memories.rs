@@ -81,8 +81,16 @@ fn each_recalls_their_own_memories_and_those_for_all() {
         "{short}"
     );
 
-    refused(&ann, "remember x --in /project", "not among memories");
-    refused(&ann, "remember x --name ../../x", "no dot");
+    refused(
+        &ann,
+        "remember x --in /project",
+        "not in a memory directory",
+    );
+    refused(
+        &ann,
+        "remember x --name ../../x",
+        "must not start with a dot",
+    );
     refused(&ann, "memories register /project", "rights");
     ok(&node.cli(), "memories register /project");
     ok(
@@ -172,7 +180,7 @@ fn a_superseded_fact_answers_for_its_time_and_importance_orders_equals() {
     refused(
         &cli,
         &format!("remember Eve leads billing --supersedes {old}"),
-        "superseded already",
+        "already superseded",
     );
     assert_eq!(
         each(
@@ -244,15 +252,19 @@ fn what_is_forgotten_is_nowhere_and_the_log_says_that_it_was() {
     );
 
     write(&ann, "/src/main.rs", "precious");
-    refused(&ann, "forget /src/main.rs", "not among memories");
+    refused(&ann, "forget /src/main.rs", "not in a memory directory");
     ok(&ann, "ln -s /src /memories/link");
     refused(
         &admin,
         "forget /memories/link/main.rs",
-        "not among memories",
+        "not in a memory directory",
     );
     ok(&ann, "mv /src/main.rs /memories/main.rs");
-    refused(&ann, "forget /memories/main.rs", "not always been a memory");
+    refused(
+        &ann,
+        "forget /memories/main.rs",
+        "not always been one of your memories",
+    );
 }
 
 #[test]

@@ -247,7 +247,7 @@ fn only_administrators_change_the_skills_of_the_system() {
     refused(&eve, "ln -s /x /skills", RESERVED);
     refused(&eve, "write -p /skills/system/a/SKILL.md planted", WORDS);
     ok(&eve, "mkdir /skills");
-    refused(&eve, "restrict /skills", "only its owners");
+    refused(&eve, "restrict /skills", "only owners and administrators");
     ok(&eve, "snapshot create /skills before");
     write(&node.cli(), "/skills/system/a/SKILL.md", "real");
     for line in [

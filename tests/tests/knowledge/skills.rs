@@ -39,10 +39,10 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
     refused(
         &ann,
         "skills validate /drafts/own",
-        "`argument-hint` is no field",
+        "`argument-hint` is not a field",
     );
     ok(&ann, "skills install /drafts/own --workspace /v");
-    refused(&ann, "skills install /drafts/Bad", "small letters");
+    refused(&ann, "skills install /drafts/Bad", "lower-case letters");
     refused(&ann, "skills install /drafts/forms", "needs: pdf");
     draft(&ann, "pdf", "Reads documents.", "forms");
     assert_eq!(
@@ -56,10 +56,14 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
     refused(
         &ann,
         "skills install /drafts/forms --workspace /w",
-        "is there",
+        "with this name already exists",
     );
     refused(&ann, "skills install /drafts/pdf --tier shared", "publish");
-    refused(&ann, "skills publish /drafts/forms", "publish that first");
+    refused(
+        &ann,
+        "skills publish /drafts/forms",
+        "publish the dependency first",
+    );
 
     draft(&ann, "pdf", "Reads documents.", "");
     let proposal = answer(&ann, "skills publish /drafts/pdf");
@@ -68,7 +72,7 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
         proposal["path"].as_str().unwrap(),
     );
     let agent = node.cli_with(&ok(&ann, "delegate coder write /"));
-    refused(&agent, &format!("skills approve {id}"), "somebody else");
+    refused(&agent, &format!("skills approve {id}"), "someone else");
     write(&ann, &format!("{copy}/extra.sh"), "smuggled");
     refused(&bob, &format!("skills approve {id}"), "have changed");
     ok(&ann, &format!("rm {copy}/extra.sh"));
@@ -106,7 +110,7 @@ fn archives_of_skills_go_out_and_come_in_and_hostile_ones_do_not() {
     for (file, why) in [
         ("out.zip", "leads out"),
         ("bomb.zip", "16 MiB"),
-        ("make.py", "no zip"),
+        ("make.py", "not a valid ZIP archive"),
     ] {
         refused(&cli, &format!("skills import {file}"), why);
     }
