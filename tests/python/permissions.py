@@ -42,7 +42,7 @@ def a_grant_on_a_directory_holds_below_it(folder):
 
 def everybody_can_be_a_viewer(folder):
     root.mkdir(folder)
-    with raises(ValidationError, "users and agents alike"):
+    with raises(ValidationError, "both users and agents"):
         root.rebac_create(("agent", "*"), "direct_viewer", ("file", folder))
     made = root.rebac_create(("*", "*"), "direct_viewer", ("file", folder))
     assert bob.exists(folder)
@@ -90,10 +90,10 @@ def a_namespace_is_a_type_of_the_schema():
     same(root.rebac_check(ANN, "burn", plan), True)
     for kind, wrong, words in [
         ("file", config, "built in"),
-        ("a {} definition b", config, "begins with a letter"),
+        ("a {} definition b", config, "must begin with a letter"),
         ("other", {"permissions": {"read": ["missing"]}}, "missing"),
         ("other", {"relations": {"a": {"tupleToUserset": {}}}}, "nexus relations schema"),
-        ("other", {"relation": {}}, "leave the rest out"),
+        ("other", {"relation": {}}, "may contain only `relations` and `permissions`"),
     ]:
         with raises(ValidationError, words):
             root.namespace_create(kind, wrong)
@@ -126,7 +126,7 @@ def consent_decides_who_is_found(folder):
     same([found_by(BOB), found_by(fixer)], [[BOB], []])
     with raises(NexusPermissionError):
         bob.grant_consent(ANN, BOB)
-    with raises(ValidationError, "opens no file"):
+    with raises(ValidationError, "does not apply to files"):
         root.make_public(top)
 
 

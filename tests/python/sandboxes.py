@@ -69,7 +69,7 @@ def what_does_not_map_says_so():
     box = owner.sandbox_get_or_create("left")["sandbox_id"]
     with raises(ValidationError, "cannot be connected"):
         owner.sandbox_connect(box)
-    with raises(ValidationError, "leave nexus_api_key out"):
+    with raises(ValidationError, "omit nexus_api_key"):
         owner.sandbox_run(box, "bash", "true", nexus_api_key=KEY)
 
 

@@ -80,8 +80,12 @@ fn nothing_of_a_user_may_do_more_than_their_account() {
     refused(&own, "users set ann --rights admin", "rights");
     ok(&node.cli(), "users delete ann");
     assert_eq!(statuses(&node), [401; 4]);
-    refused(&node.cli(), "users add ann", "or was");
-    refused(&node.cli(), "users add admin", "stays an administrator");
+    refused(&node.cli(), "users add ann", "exists or was deleted");
+    refused(
+        &node.cli(),
+        "users add admin",
+        "must remain an administrator",
+    );
 }
 
 /// Who is an administrator no more is bound by roles, and so is what they had delegated.
@@ -115,9 +119,13 @@ fn an_agent_is_registered_watched_and_stopped() {
     refused(&his, "agents heartbeat", "registered agent");
     assert!(ok(&ann, "agents list").contains("busy"));
     assert_eq!(ok(&bob, "agents list"), "");
-    refused(&bob, "agents register fixer", "somebody else");
+    refused(&bob, "agents register fixer", "another user already has");
     refused(&bob, "agents suspend fixer", "no such agent");
-    refused(&hers, "agents register child", "managed by users");
+    refused(
+        &hers,
+        "agents register child",
+        "only users can manage agents",
+    );
     let child = node.cli_with(&ok(&hers, "delegate child read /"));
     for (line, works) in [("suspend", false), ("resume", true), ("remove", false)] {
         ok(&ann, &format!("agents {line} fixer"));
@@ -225,12 +233,16 @@ fn people_sign_in_at_a_provider() {
     let ann = node.cli_with(&provider.token("ann"));
     ok(&ann, "write /f hers");
     assert!(ok(&admin, "log").contains("user:ann"));
-    refused(&ann, "ls /zone:acme", "no account");
+    refused(&ann, "ls /zone:acme", "no active account");
     ok(&admin, "users set ann --email heir@example.org");
-    refused(&node.cli_with(&provider.token("heir")), "ls", "no account");
+    refused(
+        &node.cli_with(&provider.token("heir")),
+        "ls",
+        "no active account",
+    );
     ok(&ann, "ls");
     ok(&admin, "users disable ann");
-    refused(&ann, "ls", "no account");
+    refused(&ann, "ls", "no active account");
 }
 
 /// Okta's access tokens have the login as `sub`, and the subject of the ID tokens as `uid`.
@@ -252,14 +264,18 @@ fn oktas_tokens_find_one_account_whatever_the_login_is() {
     assert!(ok(&id("00uann"), "whoami").contains("ann"));
     assert!(ok(&access("00uann", "a@example.org"), "whoami").contains("ann"));
     for login in ["00uann", "00uann@example.org", "a@example.org"] {
-        refused(&access("00ueve", login), "ls", "no account");
+        refused(&access("00ueve", login), "ls", "no active account");
     }
     // An account that was set up with the login keeps working, and from then on has the permanent subject.
     ok(&admin, "users add bob");
     ok(&admin, "users set bob --subject b@example.org");
     assert!(ok(&access("00u2", "b@example.org"), "whoami").contains("bob"));
     assert!(ok(&id("00u2"), "whoami").contains("bob"));
-    refused(&access("00ueve", "b@example.org"), "ls", "no account");
+    refused(
+        &access("00ueve", "b@example.org"),
+        "ls",
+        "no active account",
+    );
 }
 
 /// What an administrator has suspended is freed neither by its owner nor by getting another.
@@ -279,7 +295,7 @@ fn a_suspension_by_an_administrator_stays() {
         refused(&ann, line, "an administrator has suspended");
     }
     ok(&admin, "agents register fixer --owner admin");
-    refused(&agent, "ls", "in force");
+    refused(&agent, "ls", "invalid, expired or revoked");
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn one_key_is_limited_and_others_are_not() {
     assert_eq!(refused.header("retry-after"), "1");
     assert_eq!(refused.json()["error"]["kind"], json!("limit_exceeded"));
     let message = node.cli_with(&eager).fails(["ls", "/"]);
-    assert!(message.contains("asks more often than it may"), "{message}");
+    assert!(message.contains("exceeded its rate limit"), "{message}");
 
     node.cli().ok(["keys", "limit", &eager, "--usual"]);
     for _ in 0..100 {

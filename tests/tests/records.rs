@@ -92,7 +92,7 @@ fn ask_about_the_work_of_agents(node: &Node<'_>) {
     assert!(cli.ok(["sql", "--schema"]).contains("on_behalf_of"));
     assert!(
         cli.fails(["sql", "delete from files"])
-            .contains("only reads")
+            .contains("read-only SELECT")
     );
     assert!(
         cli.fails(["sql", "select sise from files"])
@@ -153,7 +153,7 @@ fn files_work_while_the_database_is_away_and_the_tables_catch_up() {
     assert_tables_are_the_zone(&node);
     server.kill();
     cli.ok(["mv", "/a", "/b"]);
-    assert!(cli.fails(["sql", "select 1"]).contains("does not answer"));
+    assert!(cli.fails(["sql", "select 1"]).contains("is not responding"));
     let status = cli.run(["records", "status"]);
     assert!(!status.status.success() && status.stdout.starts_with(b"postgresql: failing"));
     let metrics = node.http().get("/metrics").ok().text();

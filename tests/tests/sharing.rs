@@ -37,7 +37,7 @@ fn a_directory_is_restricted_shared_and_taken_back() {
     let [ann, bob] = keys.each_ref().map(|key| node.cli_with(key));
     ok(&ann, "write -p /reports/2026/q1 profit");
     ok(&ann, "write /reports/salaries high");
-    refused(&bob, "restrict /reports", "only its owners");
+    refused(&bob, "restrict /reports", "only owners and administrators");
     ok(&ann, "restrict /reports");
     assert_eq!(ok(&bob, "ls /"), "");
     refused(&bob, "cat /reports/salaries", "no such file");
@@ -62,14 +62,18 @@ fn a_directory_is_restricted_shared_and_taken_back() {
     refused(
         &ann,
         "unshare /books/2026 --with bob",
-        "no role on this itself",
+        "no role directly on this path",
     );
     ok(&node.cli(), "group remove interns bob");
     refused(&bob, "cat /books/2026/q1", "no such file");
 
     ok(&ann, "share /books/2026 --with bob --as editor");
     ok(&bob, "mkdir /books/2026/mine");
-    refused(&bob, "restrict /books/2026/mine", "only its owners");
+    refused(
+        &bob,
+        "restrict /books/2026/mine",
+        "only owners and administrators",
+    );
     refused(&bob, "mv /books/2026 /taken", "your role");
     ok(&ann, "unshare /books/2026 --with bob");
     assert_eq!(ok(&bob, "log"), "");
@@ -92,18 +96,18 @@ fn what_is_done_to_a_whole_tree_takes_a_role_on_all_of_it() {
         "mv /project /moved",
         &restore,
     ] {
-        refused(&bob, line, "some of it is restricted");
+        refused(&bob, line, "part of it is restricted");
     }
     let undone = bob.run(["undo", &made.to_string(), "--on-conflict", "force"]);
     assert!(!format!("{undone:?}").contains("secrets"), "{undone:?}");
     assert_eq!(ok(&admin, "cat /project/secrets/token"), "t");
     for (line, words) in [
-        ("share /project --with nobody", "is called so"),
-        ("share /project --with b*:b", "their own role"),
+        ("share /project --with nobody", "has this name"),
+        ("share /project --with b*:b", "your own role"),
         ("share /gone --with admin", "no such file"),
         (
             "share /project --with everyone --as editor",
-            "only be a viewer",
+            "only be given the viewer role",
         ),
         (
             "share /project --with admin --until 2020-01-01",
@@ -131,9 +135,13 @@ fn no_restriction_is_lost_in_a_mounted_store_or_told_by_a_policy() {
         "/store",
     ]);
     ok(&admin, "mkdir -p /store/folder /project/secrets");
-    refused(&admin, "restrict /store/folder", "restrict the whole mount");
+    refused(&admin, "restrict /store/folder", "restrict the whole store");
     ok(&admin, "restrict /project/secrets");
-    refused(&admin, "mv /project /store/project", "keeps no restriction");
+    refused(
+        &admin,
+        "mv /project /store/project",
+        "attached store cannot keep",
+    );
     ok(&admin, "retention set /project/secrets/* --max-versions 9");
     assert!(!ok(&bob, "log").contains("secrets"));
     ok(&admin, "restrict /store");
@@ -155,13 +163,17 @@ fn a_delegation_is_never_more_than_each_of_its_links() {
     let fixer = node.cli_with(&first);
     ok(&fixer, "write /project/src/a new");
     refused(&fixer, "write /outside x", "prefix");
-    refused(&fixer, "share /project --with everyone", "only its owners");
-    refused(&fixer, "delegate helper read /", "no more than your own");
+    refused(
+        &fixer,
+        "share /project --with everyone",
+        "only owners and administrators",
+    );
+    refused(&fixer, "delegate helper read /", "cannot exceed your own");
     let helper = node.cli_with(&ok(&fixer, "delegate helper read /project/src --for 30d"));
     refused(
         &helper,
         "delegate third write /project/src",
-        "no more than your own",
+        "cannot exceed your own",
     );
     refused(&helper, &format!("keys revoke {first}"), "rights");
     assert_eq!(ok(&ann, "delegate --list").lines().count(), 2);
@@ -174,13 +186,13 @@ fn a_delegation_is_never_more_than_each_of_its_links() {
     ok(&admin, "share / --with ann --as viewer");
     refused(&fixer, "write /project/b x", "your role");
     ok(&ann, &format!("keys revoke {first}"));
-    refused(&helper, "whoami", "key in force");
+    refused(&helper, "whoami", "invalid, expired or revoked");
 
     let second = node.cli_with(&ok(&ann, "delegate fixer write /"));
     ok(&admin, &format!("keys update {own} --rights read-only"));
     refused(&second, "mkdir /c", "read-only");
     ok(&admin, &format!("keys revoke {own}"));
-    refused(&second, "whoami", "key in force");
+    refused(&second, "whoami", "invalid, expired or revoked");
 }
 
 #[test]

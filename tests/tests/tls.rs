@@ -34,7 +34,7 @@ async fn all_doors_speak_tls_and_nothing_else() {
     assert_eq!(said.trim(), "secret secret");
 
     let plain = Cli::new(&format!("http://{}", node.address()), node.key());
-    assert!(plain.fails(["cat", "/a.txt"]).contains("write https://"));
+    assert!(plain.fails(["cat", "/a.txt"]).contains("use https://"));
 
     // A program is not asked, so the library trusts no stranger.
     let refused = Client::connect(node.url(), node.key()).await.unwrap_err();
@@ -51,7 +51,7 @@ async fn all_doors_speak_tls_and_nothing_else() {
     node.process().ask_to_end();
     let is_last = |said: &[String]| said.concat().find("stopped");
     node.process().wait_for_log("its end", WAIT_MAX, is_last);
-    assert!(!node.process().log().contains("cut off"));
+    assert!(!node.process().log().contains("aborting"));
     assert!(node.wait_for_end().success());
     assert_eq!(home.start_with(&SELF_MADE).fingerprint(), fingerprint);
 }
@@ -64,7 +64,10 @@ fn a_changed_certificate_is_refused_until_it_is_named() {
     let (cli, own) = (node.cli(), node.fingerprint());
     let other = format!("sha256:{}", "ab".repeat(32));
     let said = cli.fails(["ls", "--fingerprint", &other]);
-    assert!(said.contains("another certificate"), "{said}");
+    assert!(
+        said.contains("does not match the pinned fingerprint"),
+        "{said}"
+    );
     assert!(!cli.folder().join(KNOWN).exists());
 
     assert!(errors(&cli.run(["ls"])).contains(&own));
@@ -120,7 +123,7 @@ fn an_authority_of_the_system_vouches_for_a_name() {
     assert!(
         wrong
             .wait_for_last_words(WAIT_MAX)
-            .contains("belong together")
+            .contains("check that they match")
     );
     assert!(!other.data().exists());
 }
@@ -150,7 +153,7 @@ fn a_node_without_tls_is_not_taken_for_one_with() {
     let said = Cli::new(&format!("https://{}", node.address()), node.key()).fails(["ls"]);
     assert!(said.contains("start the node with --tls"), "{said}");
     let said = node.cli().fails(["ls", "--fingerprint", &"ab".repeat(32)]);
-    assert!(said.contains("without TLS"), "{said}");
+    assert!(said.contains("does not use TLS"), "{said}");
 }
 
 /// With TLS a public address takes no further decision.

@@ -94,14 +94,14 @@ fn a_merge_of_what_is_no_fork_is_refused() {
     cli.ok_with_input(["write", "/a/x", "-p"], b"1");
     cli.ok_with_input(["write", "/b/x", "-p"], b"1");
     cli.ok(["fork", "/a", "/f"]);
-    assert!(cli.fails(["merge", "/a"]).contains("no fork"));
+    assert!(cli.fails(["merge", "/a"]).contains("not a fork"));
     assert!(
         cli.fails(["merge", "/f", "--into", "/b"])
-            .contains("nothing in common")
+            .contains("unrelated to the fork")
     );
     assert!(cli.fails(["fork", "/a/x", "/g"]).contains("directory"));
     assert!(
         cli.fails(["workspace", "info", "/a"])
-            .contains("no workspace")
+            .contains("not a workspace")
     );
 }

@@ -59,7 +59,7 @@ fn zones_know_nothing_of_each_other() {
         "another zone",
     );
     refused(&root, "write /zone:none/f x", "no such zone");
-    refused(&root, "write /zone:a/f /zone:a/f", "not clear");
+    refused(&root, "write /zone:a/f /zone:a/f", "ambiguous");
     refused(&a, "users add admin@root", "another name");
     refused(&root, "cp nx:/zone:a/f nx:/copy", "one zone");
 }
@@ -82,14 +82,14 @@ fn only_the_root_zone_makes_and_destroys_zones() {
         refused(&a, line, "root zone");
     }
     for (name, words) in [
-        ("a", "there is such a zone"),
-        ("../x", "small letters"),
-        ("root", "always there"),
+        ("a", "a zone with this name already exists"),
+        ("../x", "lower-case letters"),
+        ("root", "always exists"),
     ] {
         refused(&root, &format!("zone create {name}"), words);
     }
 
-    refused(&root, "zone destroy a", "once more");
+    refused(&root, "zone destroy a", "repeat its name");
     ok(&root, "zone destroy a --confirm a");
     assert_eq!(home.data().join("zones").read_dir().unwrap().count(), 1);
     let anew = node.cli_with(&ok(&root, "zone create a"));

@@ -336,8 +336,8 @@ fn check_device() -> Result<()> {
 const FAILED: &str = "cannot mount the zone";
 const HELPER_MISSING: &str =
     "mounting without root needs fusermount3, which is missing; install fuse3, or become root";
-const HELPER_REFUSED: &str = "the kernel and fusermount3 both refused to mount for this user; see the cause, or become \
-     root (a container also needs --cap-add SYS_ADMIN)";
+const HELPER_REFUSED: &str = "the kernel and fusermount3 (from fuse3) both refused to mount for this user; see the cause, \
+     or become root (a container also needs --cap-add SYS_ADMIN)";
 
 /// Explains a failed mount. After `EPERM`, fuser falls back to fusermount3, and the error is then
 /// that program's absence or its output. Any other kernel error starts with the name of the system

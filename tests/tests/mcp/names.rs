@@ -127,7 +127,7 @@ fn a_listing_that_fills_its_answer_continues_without_a_gap() {
     let mut client = Client::process(&node.cli(), "files");
     let first = client.ok("list", json!({ "path": deep }));
     let (first, cursor) = first
-        .split_once("[there are more; go on with cursor ")
+        .split_once("[there are more; continue with cursor ")
         .unwrap();
     let rest = client.ok(
         "list",

@@ -215,10 +215,10 @@ fn write_file_is_refused_after_a_read_of_only_the_head_or_tail() {
         let path = &format!("/{end}");
         cli.ok(["write", path, "a\nb\nc\n"]);
         client.ok("read_text_file", json!({ "path": path, end: 2 }));
-        client.refused("write_file", text(path, "a\n"), "read all of it");
+        client.refused("write_file", text(path, "a\n"), "read the whole file first");
         let edits = json!({ "path": path, "edits": [{ "oldText": "b", "newText": "B" }] });
         client.ok("edit_file", edits);
-        client.refused("write_file", text(path, "a\n"), "read all of it");
+        client.refused("write_file", text(path, "a\n"), "read the whole file first");
         assert_eq!(cli.ok(["cat", path]), "a\nB\nc\n");
         client.ok("read_text_file", json!({ "path": path, end: 4 }));
         client.ok("read_text_file", json!({ "path": path, end: 1 }));

@@ -147,7 +147,10 @@ fn a_command_whose_write_a_hook_refuses_is_not_kept() {
         "30s",
     ]);
     cli.fails(["workflow", "run", "w"]);
-    assert!(cli.ok(["workflow", "show", "1"]).contains("a hook refuses"));
+    assert!(
+        cli.ok(["workflow", "show", "1"])
+            .contains("a hook rejected")
+    );
     assert_eq!(cli.ok(["cat", "/p/a"]), "precious");
     cli.fails(["stat", "/p/.run-sb-0123456789abcdef"]);
 }

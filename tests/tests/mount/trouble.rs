@@ -32,7 +32,7 @@ fn launch_without_rights(home: &Home, fusermount: &Path) -> Process {
 fn without_rights_it_is_said_what_they_take() {
     let home = Home::new();
     let fusermount = home.folder().join("fusermount3");
-    let words = ["may not mount", "root", "install fuse3"];
+    let words = ["needs fusermount3", "root", "install fuse3"];
     refuses(launch_without_rights(&home, &fusermount), &words);
 
     let reason = "fusermount3: mount failed: Operation not permitted";
@@ -40,7 +40,7 @@ fn without_rights_it_is_said_what_they_take() {
     fs::write(&fusermount, refusing).expect("the folder is ours");
     let executable = Permissions::from_mode(0o755);
     fs::set_permissions(&fusermount, executable).expect("the file is ours");
-    let words = ["may not mount", "root", "fuse3", reason];
+    let words = ["refused to mount for this user", "root", "fuse3", reason];
     refuses(launch_without_rights(&home, &fusermount), &words);
     home.mount().unmount();
 }
@@ -64,7 +64,11 @@ fn a_device_that_may_not_be_used_is_said() {
     let closed_device =
         r#"mount -t tmpfs -o nodev none /dev && mknod /dev/fuse c 10 229 && exec "$@""#;
     let wrapper = ["unshare", "--mount", "sh", "-c", closed_device, "sh"];
-    let words = ["may not use /dev/fuse", "root", "--device /dev/fuse"];
+    let words = [
+        "permission denied for /dev/fuse",
+        "root",
+        "--device /dev/fuse",
+    ];
     refuses(home.launch_mount_through(&wrapper), &words);
 }
 
@@ -76,13 +80,13 @@ fn a_place_in_use_is_left_alone() {
     fs::write(mounted.path("a"), "still served").expect("it is mounted");
     let other = Home::new();
     let there = mounted.root().to_str().expect("it is UTF-8");
-    let words = ["directory", "name an empty one"];
+    let words = ["mount point is not empty", "specify an empty folder"];
     refuses(other.launch(&[("NEXUS_MOUNT_DIRECTORY", there)]), &words);
     let read = fs::read(mounted.path("a")).expect("it is there");
     assert_eq!(read, b"still served");
     fs::remove_file(mounted.path("a")).expect("it is there");
     // Empty, and mounted on all the same.
-    let words = ["mounted here already", "unmount it first"];
+    let words = ["already mounted here", "unmount it first"];
     refuses(other.launch(&[("NEXUS_MOUNT_DIRECTORY", there)]), &words);
     mounted.unmount();
 }

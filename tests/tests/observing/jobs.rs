@@ -149,7 +149,7 @@ fn each_kind_ends_with_its_result_which_outlives_the_node() {
         .run(["jobs", "start", "sync-store", "/", "--wait"]);
     let said = String::from_utf8_lossy(&failed.stdout);
     assert!(
-        !failed.status.success() && said.contains("no store is mounted"),
+        !failed.status.success() && said.contains("no store is attached"),
         "{said}"
     );
     let before = lines(&node.cli(), "jobs list");
@@ -163,7 +163,7 @@ fn each_kind_ends_with_its_result_which_outlives_the_node() {
     let node = home.start();
     assert_eq!(lines(&node.cli(), "jobs list"), before);
     let refused = node.cli().fails(["jobs", "pause", &id(&before[2])]);
-    assert!(refused.contains("has ended"), "{refused}");
+    assert!(refused.contains("has already ended"), "{refused}");
 }
 
 #[test]
@@ -329,7 +329,7 @@ fn a_rebuild_shows_and_says_that_it_cannot_pause() {
     for wish in ["pause", "cancel"] {
         let refused = node.cli().fails(["jobs", wish, &id(&job)]);
         assert!(
-            refused.contains("neither paused nor cancelled"),
+            refused.contains("cannot be paused or cancelled"),
             "{refused}"
         );
     }

@@ -143,7 +143,10 @@ fn a_collector_that_is_gone_is_in_the_log_without_its_password() {
     let (url, home) = (Collector::start(true).url, Home::new());
     let node = home.start_with(&[(ENDPOINT, &url.replace("://", "://me:hunter2@")), SOON]);
     whoami(&node, "");
-    let gone = |line: &str| line.contains("the collector takes no traces").then_some(());
+    let gone = |line: &str| {
+        line.contains("cannot send traces to the collector")
+            .then_some(())
+    };
     node.process()
         .wait_for_line("that it is gone", WAIT_MAX, gone);
     whoami(&node, "");

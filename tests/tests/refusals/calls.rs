@@ -31,7 +31,7 @@ fn rest_calls_that_are_malformed_are_refused() {
         ("/api/v2/mkdir", b"{}", "path"),
         ("/api/v2/mkdir", b"{\"path\": \"/a\", \"pth\": 1}", "pth"),
         ("/api/v2/batch", b"{\"steps\": [{\"op\": \"explode\"}]}", "explode"),
-        ("/api/v2/batch", b"{\"steps\": [{\"op\": \"mkdir\", \"path\": \"/a\"}, {\"op\": \"mkdir\", \"path\": \"a\"}]}", "begins with /"),
+        ("/api/v2/batch", b"{\"steps\": [{\"op\": \"mkdir\", \"path\": \"/a\"}, {\"op\": \"mkdir\", \"path\": \"a\"}]}", "must begin with /"),
         ("/api/v2/keys", b"{\"name\": \"k\", \"id\": \"x\", \"rights\": \"root\"}", "root"),
     ] {
         let answer = post(&http, target, body);
@@ -72,7 +72,7 @@ fn json_rpc_calls_that_are_malformed_are_refused() {
         (b"{\"id\": 1, \"method\": \"mkdir\", \"params\": {}}", -32600, "jsonrpc"),
         (b"{\"jsonrpc\": \"2.0\", \"id\": {}, \"method\": \"mkdir\"}", -32600, "id"),
         (b"{\"jsonrpc\": \"2.0\", \"id\": 1}", -32600, "method"),
-        (b"{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"write\"}", -32600, "agree"),
+        (b"{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"write\"}", -32600, "must match"),
         (b"{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"mkdir\", \"params\": [\"/a\"]}", -32602, "object"),
         (b"{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"mkdir\", \"params\": {}}", -32602, "path"),
         (b"{\"jsonrpc\": \"2.0\", \"id\": 1, \"method\": \"mkdir\", \"params\": {\"path\": 7}}", -32602, "string"),

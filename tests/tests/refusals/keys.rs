@@ -298,7 +298,7 @@ fn a_key_with_several_prefixes_reaches_each_and_nothing_between() {
     refused(
         &admin,
         "keys create all --rights admin --prefix /a --prefix /b",
-        "whole zone",
+        "cannot be limited to a prefix",
     );
     let all = ok(
         &admin,
@@ -321,7 +321,7 @@ fn a_key_with_several_prefixes_reaches_each_and_nothing_between() {
     refused(
         &bearer,
         "delegate agent:x write /a --for 1h",
-        "no more than",
+        "cannot exceed your own",
     );
     let agent = ok(&bearer, "delegate agent:x write /b --for 1h");
     assert_eq!(ok(&node.cli_with(&agent), "cat /b/f"), "text");

@@ -34,8 +34,8 @@ fn what_cannot_be_merged_is_left_and_named() {
         before=$(tree .)
         status=0; said=$(nexus run keep r) || status=$?
         same $status 4
-        has "$said" "binary: it was changed here too"; has "$said" "text: it was changed here, and would be removed"
-        has "$said" "new: something else"; has "$said" "dir/a: it was removed here"
+        has "$said" "binary: it was also changed outside the run"; has "$said" "text: it was changed outside the run, and would be removed"
+        has "$said" "new: something else"; has "$said" "dir/a: it was removed outside the run"
         same "$(tree .)" "$before"
         nexus run keep r --force; same "$(cat new dir/a | xargs)" "run a run"
         nexus run undo r; same "$(tree .)" "$before""#,
@@ -51,7 +51,7 @@ fn a_write_from_a_stale_read_is_a_conflict() {
         inside 'cp /tmp/read text; echo run >> text'
         inside 'until grep -q mine dir/a; do :; done; echo run >> dir/a'
         leave
-        refused "text: it was changed here, and the run replaced it" nexus run keep r
+        refused "text: it was changed outside the run, and the run replaced it" nexus run keep r
         nexus run keep r dir
         same "$(xargs < dir/a) $(tail -1 text)" "a mine run mine""#);
 }
@@ -70,7 +70,7 @@ fn a_command_sees_what_others_do_to_the_real_files() {
 fn some_of_a_run_is_kept_and_the_rest_stays_in_it() {
     Desk::with(PROJECT).sh(
         r#"nexus run exec r -- sh -c 'mkdir -p new/deep; echo 1 > new/deep/one; echo 2 > new/two; rm -r dir; echo x > ~/.profile'
-        refused "changed nothing there" nexus run keep r text
+        refused "no changes at this path" nexus run keep r text
         nexus run keep r new/deep/one
         same "$(find new dir -type f | sort | xargs)" "dir/a new/deep/one"
         echo mine > dir/mine

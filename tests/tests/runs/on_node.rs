@@ -11,7 +11,7 @@ fn a_run_works_in_a_fork_with_the_rights_of_its_key() {
     Desk::with("echo local > local").sh(&format!(
         r#"export NEXUS_URL={} NEXUS_API_KEY={}
         seq 20 | nexus write -p /team/project/text; nexus write /team/project/gone x
-        refused "no rules" nexus run --on nx:/team/project --deny text -- true
+        refused "rules cannot be enforced" nexus run --on nx:/team/project --deny text -- true
         for prefix in /team /team/project; do (
             export NEXUS_API_KEY=$(nexus keys create "agent${{#prefix}}" --agent --rights read-write --prefix $prefix 2>/dev/null)
             said=$(nexus run --on nx:/team/project --name r -- sh -ec 'test ! -e local; sed -i s/^2$/two/ text; rm gone; echo x > ~/.rc' 2>&1)

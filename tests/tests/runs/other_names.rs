@@ -30,7 +30,7 @@ fn a_mount_of_a_hidden_path_of_its_parent_or_of_its_child_is_hidden() {
         same "$(FLAGS="--read-only $home/.ssh/id" reads $home/.ssh/id)" $home/.ssh/id
         for path in $home/.ssh /mnt/one /mnt/all/config/nexus/profile; do
             echo "read-only = ['$path']" > .nexus/run.toml
-            refused "can only take rights away" nexus run -- true
+            refused "can only restrict access" nexus run -- true
         done"#,
     );
 }

@@ -42,10 +42,10 @@ fn rules_that_cannot_hold_are_named() {
     Desk::with(HOME).sh(r#"mkdir .nexus; ln -s ~/.ssh innocent
         for path in '~/.ssh' '~/.ssh/id' innocent /etc ../other/.env; do
             echo "allow = ['$path']" > .nexus/run.toml
-            refused "can only take rights away" nexus run -- true
+            refused "can only restrict access" nexus run -- true
         done
         printf '\nhiden = ["a"]' > .nexus/run.toml; refused "line: 2" nexus run -- true
-        printf '# caf\351' > .nexus/run.toml; refused "code page" nexus run -- true
+        printf '# caf\351' > .nexus/run.toml; refused "unsupported encoding" nexus run -- true
         rm .nexus/run.toml
         refused "DIRECTORY/**/" nexus run --hidden '*.pem' -- true
         refused "a rule hides this folder" nexus run --hidden . -- true
@@ -100,7 +100,7 @@ fn an_answer_becomes_a_rule_for_its_subtree() {
         has "$(person '' nexus run exec r -- sh -c "$all")" "questions: 0, status: 0"
         has "$(person 'what n' nexus run -- sh -c "$all")" "questions: 2, status: 1"
         said=$(person '' nexus run --ask-timeout 1s -- sh -c "$all")
-        has "$said" "no answer, so no"; has "$said" "questions: 1, status: 1"
+        has "$said" "no answer; access is denied"; has "$said" "questions: 1, status: 1"
         has "$(person 'a v' nexus run -- sh -c 'cat ~/notes/top; echo > ~/other/new')" "questions: 2"
         has "$(person '' nexus run -- sh -c "$all")" "questions: 0, status: 0"
         refused "Permission denied" nexus run -- ls ~/other

@@ -7,10 +7,10 @@ fn what_keeps_a_run_from_starting_is_named() {
     Desk::with("touch plain").sh(
         r#"refused "no such program" nexus run -- no-such-program
         refused "Permission denied" nexus run -- ./plain
-        refused "name a command" nexus run
-        refused "up to 64 letters" nexus run --name ../up -- true
+        refused "no command was given" nexus run
+        refused "at most 64 letters" nexus run --name ../up -- true
         refused "no such run" nexus run keep nobody
-        refused "go to the project" sh -c 'cd / && nexus run -- true'
+        refused "change to the project" sh -c 'cd / && nexus run -- true'
         refused "modprobe fuse" unshare --mount sh -c 'mount -t tmpfs none /dev && exec nexus run -- true'
         refused "max_user_namespaces" unshare -Ur sh -c 'echo 0 > /proc/sys/user/max_user_namespaces && exec nexus run -- true'
         has "$(nexus run -- true 2>&1)" "changed nothing"
@@ -31,8 +31,8 @@ fn pipes_and_interrupts_are_as_without_a_run() {
 fn a_folder_that_vanishes_loses_nothing_of_the_run() {
     Desk::with("mkdir dir").sh(r#"nexus run exec r -- sh -c 'echo new > dir/new'
         cd ~; rm -r project
-        refused "folder is gone" nexus run exec r -- true
-        refused "folder is gone" nexus run keep r
+        refused "folder no longer exists" nexus run exec r -- true
+        refused "folder no longer exists" nexus run keep r
         mkdir project; nexus run keep r; same "$(cat project/dir/new)" new"#);
 }
 

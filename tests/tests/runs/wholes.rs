@@ -59,10 +59,10 @@ END
     Desk::with(sql).sh(
         r#"nexus run exec r -- python3 ~/sql "insert into t values (2)" killed
         python3 ~/sql "insert into t values ('mine')"
-        refused "db-wal: it is of a database" nexus run keep r --force
+        refused "db-wal: it belongs to a database" nexus run keep r --force
         nexus run keep r --skip-conflicts; same "$(ls) $(python3 ~/sql '')" "db 1 mine"
         nexus run exec s -- python3 ~/sql "insert into t values (3)"
         python3 ~/sql "insert into t values ('open')" killed
-        refused "db: it is of a database" nexus run keep s"#,
+        refused "db: it belongs to a database" nexus run keep s"#,
     );
 }

@@ -21,7 +21,11 @@ fn a_link_shows_one_place_for_as_long_as_its_maker_may() {
     }
     ok(&admin, "write -p /clients/out/closed/f s");
     ok(&admin, "restrict /clients/out/closed");
-    refused(&bob, "links create /clients/out", "only its owners");
+    refused(
+        &bob,
+        "links create /clients/out",
+        "only owners and administrators",
+    );
     let link = ok(&ann, "links create /clients/out").replace(node.url(), "");
     let get = |rest: &str| stranger.get(&format!("{link}{rest}"));
     assert_eq!(get("").status, 303);

@@ -37,8 +37,9 @@ fn copies_forks_moves_and_links_warn_of_new_readers() {
         ("ln /firm/hr/pay /f", "/f", "everyone with a key"),
         ("mv /team/c /g", "/g", "everyone with a key"),
     ] {
-        let expected =
-            format!("warning: {path} can now be read by {readers}; `nexus undo` takes this back\n");
+        let expected = format!(
+            "warning: {path} can now be read by {readers}; use `nexus undo` to revert this\n"
+        );
         assert_eq!(warnings(&admin, line), expected, "{line}");
     }
     for line in [

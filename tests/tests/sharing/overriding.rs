@@ -4,7 +4,7 @@ use nexus_tests::Home;
 
 use super::{key, ok, refused};
 
-const REFUSAL: &str = "only its maker, an owner";
+const REFUSAL: &str = "only its creator, an owner";
 
 #[test]
 fn a_snapshot_or_workspace_is_ended_by_its_maker_an_owner_or_an_administrator() {

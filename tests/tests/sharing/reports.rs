@@ -30,7 +30,7 @@ fn refusals_are_on_record() {
     let hidden = ("user:bob", "not shared with you (path: /private/f");
     let expected = [
         ("user:bob", "is revoked"),
-        ("a stranger", "not the secret"),
+        ("an anonymous caller", "invalid, expired or revoked"),
         ("user:bob", "administer"),
         hidden,
         hidden,

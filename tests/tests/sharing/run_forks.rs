@@ -100,12 +100,12 @@ fn a_run_fork_has_the_roles_of_its_origin_at_every_level() {
         refused(
             &bob,
             &format!("cp -r nx:{fork} nx:/hr/out"),
-            "some of it is restricted",
+            "part of it is restricted",
         );
         refused(
             &bob,
             &format!("fork {fork} /hr/out"),
-            "some of it is restricted",
+            "part of it is restricted",
         );
     }
     ok(&bob, "rm -r /hr/.run-again");
@@ -149,7 +149,11 @@ fn a_viewer_works_in_a_run_fork_and_cannot_merge_it() {
     ok(&node.cli(), "share /hr --with eve");
     ok(&eve, "fork /hr /hr.run-try");
     ok(&eve, "write /hr.run-try/pay more");
-    refused(&eve, "merge /hr.run-try", "not yours to change");
+    refused(
+        &eve,
+        "merge /hr.run-try",
+        "do not have permission to change",
+    );
     ok(&eve, "rm -r /hr.run-try");
 }
 
@@ -215,10 +219,10 @@ fn no_fork_copy_or_move_of_a_part_of_a_run_fork_opens_a_restricted_directory() {
         refused(&bob, &format!("ln {b}/hr/pay /out"), "no such file");
         refused(&bob, &format!("fork {b}/hr /.run-x"), "no such file");
         for line in [format!("fork {b} /out"), format!("cp -r nx:{b} nx:/out")] {
-            refused(&bob, &line, "some of it is restricted");
+            refused(&bob, &line, "part of it is restricted");
         }
     }
-    refused(&bob, "mv /.run-2/b /out", "some of it is restricted");
+    refused(&bob, "mv /.run-2/b /out", "part of it is restricted");
 
     // A directory that has left a run fork has roles of its own, and so has a run fork of it.
     ok(&bob, "write -p /.run-2/b/open/inner/file later");

@@ -88,7 +88,7 @@ async fn commits_after_one_that_failed_late_are_durable() {
         // The ext4 of Linux 7.3 lets nobody read what it failed to write, until it is mounted again.
         let read = std::fs::read(disk.files().join("metastore.redb"));
         assert!(
-            read.is_err() && refusal.message().contains("mount it again"),
+            read.is_err() && refusal.message().contains("remount it"),
             "{refusal:?}"
         );
         disk.remount();

@@ -22,7 +22,10 @@ fn what_cannot_be_mounted_is_said_with_what_to_do() {
         (["--zone", "elsewhere", "empty"], "another zone"),
         (["--as", "ada", "empty"], "user:ID or agent:ID"),
         (["--at", "1000000", "empty"], "revision"),
-        (["--read-only", "--", "missing"], "name an empty directory"),
+        (
+            ["--read-only", "--", "missing"],
+            "specify an existing empty folder",
+        ),
     ] {
         let said = cli.fails(["mount"].iter().chain(&arguments));
         assert!(said.contains(words), "{said}");
@@ -159,7 +162,7 @@ fn what_keeps_a_mount_from_the_background_is_said() {
     let home = Home::new();
     let node = home.start();
     let said = node.cli().fails(["mount", "--daemon", "missing"]);
-    assert!(said.contains("name an empty directory"), "{said}");
+    assert!(said.contains("specify an existing empty folder"), "{said}");
 }
 
 #[test]
@@ -189,9 +192,9 @@ fn without_a_node_the_data_beside_is_mounted() {
     let refused = refused.expect("it starts");
     assert!(!refused.status.success());
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(said.contains("another zone"), "{said}");
+    assert!(said.contains("only the root zone can be mounted"), "{said}");
     let said = cli.fails(["mount".as_ref(), folder.path().as_os_str()]);
-    assert!(said.contains("no node answers"), "{said}");
+    assert!(said.contains("cannot connect to a node"), "{said}");
     let node = home.start();
     let said = node.cli().ok(["log", "-n", "1"]);
     assert!(said.contains("system:system  for agent:alice"), "{said}");
