@@ -1,4 +1,5 @@
-//! The archive of a whole zone: from a node, through every door, into another.
+//! Tests for zone archives: exporting a zone with the command or over REST, verifying the archive,
+//! and importing it into another node.
 
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use nexus_tests::{Cli, Home, Http, Node, Polling, Process, Random, WAIT_MAX, binary, sh};
 use serde_json::Value;
 
-/// Bytes that do not compress and differ by seed.
+/// Returns incompressible bytes that depend on the seed.
 fn noise(seed: u64, len: usize) -> Bytes {
     Random::new(seed).content(len)
 }
@@ -22,7 +23,7 @@ fn fill(node: &Node<'_>, files: u64) {
     }
 }
 
-/// Runs `nexus-node import-zone` to its end.
+/// Runs `nexus-node import-zone` and waits for it to exit.
 fn import(home: &Home, archive: &Path, more: &[&str]) -> Output {
     import_command(home, archive, more)
         .output()

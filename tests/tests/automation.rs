@@ -1,4 +1,4 @@
-//! Workflows, webhooks, exporters and hooks, through the real node.
+//! Tests for workflows, webhooks, exporters, hooks and plugins on a real node.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::os::unix::fs::PermissionsExt;
@@ -19,7 +19,7 @@ use crate::tour::{path_with_binaries, read_page, shell_blocks};
 
 const LOOPBACK: (&str, &str) = ("NEXUS_OUTBOUND_HOSTS", "127.0.0.1");
 
-/// A server that answers 200 to everything.
+/// An HTTP server that records each request and responds with status 200.
 pub(crate) struct Receiver {
     pub url: String,
     heard: mpsc::Receiver<(HeaderMap, String)>,

@@ -1,4 +1,5 @@
-//! Backups and restore drills, with the real node and command.
+//! Tests for creating, checking, pruning and restoring backups with the real `nexus-node` and
+//! `nexus` programs.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::fs;
@@ -15,7 +16,7 @@ mod cluster;
 mod one_zone;
 mod paths;
 
-/// Too large to be stored beside its name.
+/// Returns content that is too large to be stored inline in the metastore.
 fn large(seed: u64) -> Vec<u8> {
     Random::new(seed).content(40_000).into()
 }
@@ -31,7 +32,7 @@ fn fill(cli: &Cli) -> String {
     key.trim().to_owned()
 }
 
-/// Asserts that a zone has what [`fill`] wrote, history included.
+/// Asserts that a zone contains the files that [`fill`] wrote, with their history.
 #[track_caller]
 fn assert_filled(cli: &Cli, seed: u64) {
     assert_eq!(cli.ok(["cat", "/small"]), "second");

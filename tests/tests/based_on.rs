@@ -1,9 +1,10 @@
-//! Writing from a copy that is no longer the newest, through the doors.
+//! Tests for `based_on`, which merges a write that was made from an outdated copy of a file.
 
 use nexus_tests::Home;
 
-/// A write that names what it is based on keeps what others have written since, over HTTP and from the
-/// command line, and is refused where both changed the same lines.
+/// A write that passes the etag of the version it read keeps the changes that others have made
+/// since, over HTTP and from the command line. The write fails if both sides changed the same
+/// lines.
 #[test]
 fn a_stale_copy_is_merged_through_every_protocol() {
     let home = Home::new();

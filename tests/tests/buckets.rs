@@ -1,4 +1,5 @@
-//! A node whose contents are in a bucket, and buckets of others in its tree.
+//! Tests for nodes that store file contents in a bucket, and for external buckets and folders that
+//! are attached to a zone.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ mod erase;
 mod outage;
 mod owner;
 
-/// A server of S3, and another program that uses its bucket.
+/// An S3 server, and a client that accesses its bucket directly, as another program would.
 struct S3 {
     runtime: Runtime,
     server: Server,

@@ -1,4 +1,4 @@
-//! The command on a machine whose clock is wrong.
+//! Tests for the `nexus` command on a machine whose clock is wrong.
 
 use clap::Parser;
 use futures::TryStreamExt;
@@ -10,7 +10,7 @@ use nexus_tests::{Home, Node};
 const MINUTE: i64 = 60 * 1_000_000_000;
 const DAY: i64 = 24 * 60 * MINUTE;
 
-/// Runs the command as if this were the time.
+/// Runs the command with its clock set to `now`.
 async fn run_at(now: Timestamp, node: &Node<'_>, arguments: &[&str]) -> Exit {
     let connection = ["nexus", "--url", node.url(), "--key", node.key()];
     let cli = Cli::parse_from(connection.iter().chain(arguments));
@@ -18,7 +18,8 @@ async fn run_at(now: Timestamp, node: &Node<'_>, arguments: &[&str]) -> Exit {
     run(cli.command, App::new(cli.connection, output, now)).await
 }
 
-/// A while from now, and a while ago, go by the clock of the node, whatever that of the client says.
+/// Relative times, such as `30m` and `1h ago`, are measured by the node's clock and not by the
+/// client's.
 #[tokio::test]
 async fn a_while_goes_by_the_clock_of_the_node() {
     let home = Home::new();

@@ -1,6 +1,8 @@
-//! Real nodes lose one, and no client loses what was acknowledged.
+//! Tests that a cluster of real nodes loses no acknowledged write when members are killed, paused
+//! or restarted.
 //!
-//! On a busy machine a leader may be voted out at any moment. So these tests ask again, as a client would.
+//! On a busy machine the leader may change at any moment, so these tests retry their requests, as a
+//! client would.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::collections::BTreeMap;
@@ -17,7 +19,7 @@ mod reads;
 mod retries;
 mod zones;
 
-/// Until a node has answered, with anything but that it cannot.
+/// Repeats a request until the node responds with a status other than 503.
 #[track_caller]
 fn ask(http: &Http, method: &str, target: &str, body: &[u8]) -> Answer {
     let polling = Polling::by_request();
@@ -42,7 +44,7 @@ fn read(cluster: &Cluster, node: usize, path: &str) -> Vec<u8> {
         .to_vec()
 }
 
-/// A command that may be run twice.
+/// Runs a command and retries it on failure. The command must be safe to repeat.
 #[track_caller]
 fn patiently(cli: &Cli, line: &str) -> String {
     let outputs = (0..5).map(|_| cli.run(line.split(' ')));

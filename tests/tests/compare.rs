@@ -1,4 +1,4 @@
-//! How files and trees differ and where contents come from, through every door.
+//! Tests for file diffs, tree diffs and lineage, through each protocol and the command line.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use nexus_tests::{Cli, Home, Node};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-/// Imports a folder, works on it, and tells the revision before that.
+/// Imports a folder and changes the imported files. Returns the revision before the changes.
 fn work(home: &Home, node: &Node<'_>) -> u64 {
     let folder = home.folder().join("project");
     fs::create_dir_all(folder.join("src")).expect("as it was asked");

@@ -1,4 +1,4 @@
-//! A node that is killed in the middle of work, again and again.
+//! Crash tests, which repeatedly kill a node during writes and check its files after each restart.
 
 use std::iter;
 
@@ -20,28 +20,28 @@ const ROUNDS: u64 = 8;
 const FEWER_ROUNDS: u64 = 2;
 const WRITERS: u64 = 5;
 
-/// Every writer has a folder of its own, so it knows what has to be there: what it was told has
-/// happened, and of the one change under way either all or nothing. A writer that does not wait
-/// for durability may in addition find an earlier state of its own.
+/// Each writer has its own directory, so it knows what must be there after a crash: every
+/// acknowledged change, and either all or none of the change that was in flight. A writer that uses
+/// relaxed durability may also find one of its earlier states.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_done() {
     kill_again_and_again(ROUNDS, &[], |_| {}).await;
 }
 
-/// The same with contents in a bucket that acknowledges them, although each kill takes along all
-/// contents on the node's disk.
+/// Acknowledged writes survive when contents are acknowledged only after their upload to a bucket,
+/// although the local cache is deleted after each kill.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_bucket_acknowledged_survives_every_kill() {
     kill_beside_a_bucket("remote", lose_cache).await;
 }
 
-/// The same with contents that are acknowledged while they wait for their upload.
+/// Acknowledged writes survive when contents are acknowledged before their upload to a bucket.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_waits_for_a_bucket_survives_every_kill() {
     kill_beside_a_bucket("journal", |_| {}).await;
 }
 
-/// The same of the only member of a cluster.
+/// Acknowledged writes survive when the only member of a cluster is killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_cluster_of_one_acknowledged_survives_every_kill() {
     kill_a_member(1).await;

@@ -1,4 +1,4 @@
-//! `nexus doctor` finds risky states, and the commands that it prints mend them.
+//! Tests that `nexus doctor` finds risky states, and that the commands it prints fix them.
 
 use std::process::Command;
 
@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::sharing::{key, ok, refused};
 use crate::tour::path_with_binaries;
 
-/// The risks of these checks, which make the command fail.
+/// Runs `nexus doctor` without the checks in `skip` and returns the risks that it found. Asserts
+/// that the command fails exactly when it finds a risk.
 fn risks(cli: &Cli, skip: &str) -> Vec<Value> {
     let output = cli.run(["doctor", "--json", "--skip", skip]);
     let found = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
@@ -28,7 +29,8 @@ fn the_commands_that_doctor_prints_mend_what_it_finds() {
     let node = home.start_with(&[("NEXUS_PERSONAL_DIRECTORIES", "open")]);
     let [hana, eve] = ["o'hana", "eve"].map(|name| key(&node, name));
     ok(&node.cli_with(&hana), "remember my salary is high");
-    // As earlier versions stored a trajectory, and the memories of a delegated agent.
+    // Store a trajectory and a delegated agent's memory where earlier versions of Nexus stored
+    // them.
     ok(
         &node.cli_with(&hana),
         "write -p /trajectories/old.jsonl salary",

@@ -1,4 +1,5 @@
-//! What edits forgive and what they never do, through every door.
+//! Tests for the differences that an edit tolerates and those that make it fail, through each
+//! protocol and the command line.
 
 use nexus_client::{Edit, EditOptions};
 use nexus_tests::{Home, Node};
@@ -7,7 +8,8 @@ use tokio::runtime::Runtime;
 
 const COMMENT: &str = "// We have to receive all of the items first.";
 
-/// What an edit of `/f` that quotes `old` matched, as each door tells it.
+/// Previews an edit of `/f` that replaces `old`, and returns the match as reported by REST,
+/// JSON-RPC, the command and gRPC.
 fn matches(node: &Node<'_>, old: &str, new: &str) -> [Value; 4] {
     let edits = json!([{ "old": old, "new": new }]);
     let asked = json!({ "path": "/f", "edits": edits, "preview": true });

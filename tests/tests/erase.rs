@@ -1,4 +1,5 @@
-//! `nexus erase`, and what else takes a document's text out of a node.
+//! Tests for `nexus erase`, and for the other ways in which a document's text is removed from a
+//! node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use crate::sharing::{key, ok, refused};
 
 pub(crate) const MARKER: &str = "rosebud-4711";
 
-/// The files below a folder that have a text.
+/// Returns the files below a folder that contain `text`.
 fn files_with(folder: &Path, text: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -29,7 +30,7 @@ pub(crate) fn assert_nowhere(home: &Home, text: &str) {
     assert_eq!(files_with(&home.data(), text), [] as [PathBuf; 0], "{text}");
 }
 
-/// Versions that lie in the inode, in a blob and in chunks.
+/// Writes three versions of a file: one stored inline, one as a single blob and one in chunks.
 pub(crate) fn write_versions(cli: &Cli, path: &str) {
     for times in [1, 2_000, 150_000] {
         cli.ok_with_input(["write", "-p", path], MARKER.repeat(times).as_bytes());

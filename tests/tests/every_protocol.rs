@@ -1,4 +1,5 @@
-//! The same question asked through each door, and the answer in one form.
+//! Helpers that send the same request through each protocol and convert the responses to a common
+//! form.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ mod grpc;
 mod json_rpc;
 mod rest;
 
-/// A way into the node.
+/// A protocol or front end through which a request reaches the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Door {
     Rest,
@@ -25,16 +26,16 @@ pub(crate) enum Door {
 
 pub(crate) const ALL: [Door; 4] = [Door::Rest, Door::Grpc, Door::JsonRpc, Door::Cli];
 
-/// Something that every door can do.
+/// A request that every protocol supports.
 #[derive(Clone, Debug)]
 pub(crate) enum Ask {
     Read(String),
     Range(String, u64, u64),
     Stat(String),
     Write(String, Bytes),
-    /// Only over the content with this etag.
+    /// A write that succeeds only if the file has this etag.
     WriteOver(String, Bytes, String),
-    /// Only where there is nothing.
+    /// A write that succeeds only if the path does not exist.
     Create(String, Bytes),
     Remove(String),
     Mkdir(String),
@@ -42,7 +43,7 @@ pub(crate) enum Ask {
     List(String),
     Glob(String),
     Grep(String),
-    /// So many edits.
+    /// An edit request with this number of edits.
     Edits(String, usize),
 }
 

@@ -1,4 +1,4 @@
-//! Disks that are full or damaged, and starts that must not succeed.
+//! Tests for full disks, damaged data, and conditions under which a node must refuse to start.
 
 use std::fs;
 use std::net::TcpListener;
@@ -11,7 +11,7 @@ mod damage;
 mod full_disk;
 mod way_out;
 
-/// It ends by itself, with a failure, and says all of `words`.
+/// Asserts that the node prints an error that contains all of `words`, and exits with status 1.
 #[track_caller]
 fn refuses_to_start(process: Process, words: &[&str]) {
     process.wait_for_line("what is wrong", WAIT_MAX, |line| {
@@ -24,7 +24,8 @@ fn refuses_to_start(process: Process, words: &[&str]) {
     assert_eq!(process.wait_for_end(WAIT_MAX).code(), Some(1));
 }
 
-/// The refusal has this kind and says all of `words`.
+/// Asserts that the response is an error with this status and kind, and that its message contains
+/// all of `words`.
 #[track_caller]
 fn refused(answer: &Answer, status: u16, kind: &str, words: &[&str]) {
     assert_eq!(answer.status, status, "{}", answer.text());
@@ -36,8 +37,7 @@ fn refused(answer: &Answer, status: u16, kind: &str, words: &[&str]) {
     }
 }
 
-/// A node leaves alone what it may not open: a folder in use, of a newer format, or of somebody
-/// else.
+/// A node does not modify a data folder that another node is using.
 #[test]
 fn a_data_folder_that_is_in_use_is_left_alone() {
     let home = Home::new();

@@ -1,5 +1,5 @@
-//! The change feed of a real node: through every door, over connections that break, and over
-//! nodes that are killed.
+//! Tests for the change feed of a real node: through each protocol, across broken connections, and
+//! across crashes of the node.
 
 mod broken;
 mod commands;

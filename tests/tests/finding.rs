@@ -1,4 +1,5 @@
-//! What is there is found, or it is told why not: searches, patterns, times and `-`.
+//! Tests that commands find what the user means or explain why they cannot: searches, patterns,
+//! times, and `-` for standard input and output.
 
 use std::process::Output;
 
@@ -11,10 +12,11 @@ fn said(output: &Output) -> (String, String) {
     (text(&output.stdout), text(&output.stderr))
 }
 
-/// A log that a crash has torn.
+/// A log file that contains a zero byte, as if a crash had interrupted a write.
 const TORN: &[u8] = b"ERROR first\nINFO\ntorn\0line\nERROR last\n";
 
-/// Of a file with a zero byte every door tells the matches before it, and that there are more.
+/// For a file that contains a zero byte, every protocol returns the matches before that byte and
+/// reports that there are more.
 #[test]
 fn every_protocol_tells_of_matches_in_binary_files() {
     let home = Home::new();

@@ -1,9 +1,10 @@
-//! Clients that are generated from `openapi.json` build and work.
+//! Tests that Python and TypeScript clients generated from `openapi.json` build and work.
 
 use nexus_tests::{Home, installed_tools, sh};
 use tempfile::TempDir;
 
-/// In a folder with the description, as `api.json`.
+/// Starts a node and runs a shell script in a folder that contains the node's OpenAPI description
+/// as `api.json`.
 fn with_description(script: &str) {
     let (home, folder) = (
         Home::new(),

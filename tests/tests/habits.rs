@@ -1,11 +1,12 @@
-//! What people type, export and save by habit.
+//! Tests that Nexus copes with users' habits: options from familiar Unix tools, saved profiles,
+//! exported variables, and configuration files saved on Windows.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use nexus_tests::{Home, WAIT_MAX};
 
-/// The spellings of ls, grep, find, git log, chmod and cp are taken.
+/// The usual options of `ls`, `grep`, `find`, `git log`, `chmod` and `cp` are accepted.
 #[test]
 fn what_is_typed_by_reflex_works() {
     let home = Home::new();
@@ -32,7 +33,7 @@ fn what_is_typed_by_reflex_works() {
     assert!(ok("ls -h").contains("Usage"));
     assert_eq!(ok("grep -rnE tw(o|x) /dir/src"), "/dir/src/c.rs:2:two\n");
     assert_eq!(ok("grep -q two"), "");
-    // It would mean the other lines.
+    // In grep, `-v` inverts the match, so it must not be accepted here as `--verbose`.
     fails("grep -v two");
     assert_eq!(ok("find /dir -name *.rs"), "/dir/src/c.rs\n");
     assert_eq!(ok("find /dir -type d"), "/dir/src\n");

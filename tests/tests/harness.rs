@@ -1,4 +1,4 @@
-//! The harness itself, on small programs.
+//! Tests for the test harness itself, using small shell programs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
@@ -10,10 +10,10 @@ fn shell(script: &str) -> Process {
     Process::start(Command::new("sh").args(["-c", script]))
 }
 
-/// A program that runs until it is ended.
+/// A shell command that runs until it is killed.
 const FOR_EVER: &str = "exec tail -f /dev/null";
 
-/// What a panic of `work` says.
+/// Runs `work`, which must panic, and returns the panic message.
 fn panic_of(work: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(work)).expect_err("it has to panic");
     *panic.downcast::<String>().expect("it was formatted")

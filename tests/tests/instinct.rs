@@ -1,4 +1,5 @@
-//! The command line as a newcomer uses it: the help, regular names, and commands typed by instinct.
+//! Tests for the command line as a newcomer uses it: the help pages, aliases, and commands that
+//! people try without reading the manual.
 
 use std::fs;
 
@@ -7,7 +8,8 @@ use nexus_client::Timestamp;
 use nexus_tests::{Cli, Home, Node};
 use serde_json::{Value, json};
 
-/// The command with a URL and a key in its environment, for cases that never contact a node.
+/// Returns a `nexus` command with a URL and a key in its environment, for cases that never contact
+/// a node.
 fn without_node() -> Cli {
     Cli::new("http://127.0.0.1:1", "sk-unused")
 }
@@ -17,7 +19,7 @@ fn ok(cli: &Cli, line: &str) -> String {
     cli.ok(line.split_whitespace())
 }
 
-/// The exit status and the standard error of a command.
+/// Runs a command and returns its exit status and standard error.
 #[track_caller]
 fn outcome(cli: &Cli, line: &str) -> (Option<i32>, String) {
     let output = cli.run(line.split_whitespace());
@@ -41,7 +43,7 @@ fn time(value: &Value) -> Timestamp {
     time.unwrap_or_else(|| panic!("{value} is not an RFC 3339 time"))
 }
 
-/// The names on the lines of the form `  name  description`.
+/// Returns the names on the lines of the form `  name  description`.
 fn listed(help: &str) -> Vec<&str> {
     let lines = help.lines().filter_map(|line| line.strip_prefix("  "));
     let names = lines.filter_map(|line| Some(line.split_once("  ")?.0));

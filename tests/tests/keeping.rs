@@ -1,10 +1,12 @@
-//! Snapshots and retention through every door of the real node.
+//! Tests for snapshots and retention policies on a real node, through REST, gRPC and the command
+//! line.
 
 use nexus_client::{At, Kind, NewSnapshot, RestoreOptions, RetentionLimits, SnapshotQuery};
 use nexus_tests::{Home, Node};
 use serde_json::json;
 
-/// What one door makes every door finds, reads, and keeps in mind over a kill.
+/// A snapshot that is created with the command is visible through REST and gRPC too, and survives a
+/// crash of the node.
 #[test]
 fn a_snapshot_is_the_same_at_every_protocol() {
     let home = Home::new();

@@ -1,4 +1,5 @@
-//! Search, through the real node; and what stands on it.
+//! Tests for search, document parsing and context building on a real node. The submodules test
+//! memories, models, personal directories and skills.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::path::Path;
@@ -13,7 +14,7 @@ mod models;
 mod personal;
 mod skills;
 
-/// What a command prints with `--json`, whether it found something or not.
+/// Runs a command with `--json` and returns its parsed output, regardless of the exit status.
 #[track_caller]
 fn answer(cli: &Cli, line: &str) -> Value {
     let output = cli.run(["--json"].into_iter().chain(line.split(' ')));

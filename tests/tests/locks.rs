@@ -1,4 +1,5 @@
-//! Locks through the real binaries: what they keep, what survives, what a command does with them.
+//! Tests for locks with the real programs: fencing, recovery after a crash, and running a command
+//! under a lock.
 
 use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
@@ -19,25 +20,25 @@ fn shown(cli: &Cli, arguments: &[&str]) -> Value {
     serde_json::from_str(&text).expect("it is JSON")
 }
 
-/// An agent's key that may change files.
+/// Creates a read-write key for an agent and returns its secret.
 fn agent(node: &Node<'_>, name: &str) -> String {
     let made = ["keys", "create", name, "--agent", "--rights", "read-write"];
     let made = shown(&node.cli(), &made);
     made["secret"].as_str().expect("it is text").to_owned()
 }
 
-/// Runs a shell's commands while holding a lock.
+/// Runs a shell script while holding a lock.
 fn run(cli: &Cli, lock: &[&str], script: &str) -> std::process::Output {
     cli.run([&["lock", "run"], lock, &["--", "sh", "-c", script]].concat())
 }
 
-/// For a script: the command itself.
+/// Returns the path of the `nexus` program, for use in a script.
 fn nexus() -> String {
     nexus_tests::binary("nexus").display().to_string()
 }
 
-/// A lease that was granted holds after the node was killed, until its time is over; its holder
-/// goes on with it, and nobody else gets in.
+/// A lease remains valid after a crash of the node until it expires. Its holder can continue to use
+/// it, and nobody else can acquire the lock.
 #[test]
 fn a_lease_outlives_a_node_that_is_killed_between_grant_and_write() {
     let runtime = tokio::runtime::Runtime::new().expect("threads can be started");

@@ -1,4 +1,4 @@
-//! Backups in buckets, and the restore drill of a machine that is lost.
+//! Tests for backups in S3 buckets, including the restore of a node whose machine was lost.
 
 use nexus_test_s3::Server;
 use nexus_tests::{Cli, Home, Polling, WAIT_MAX, run};
@@ -13,7 +13,7 @@ use crate::buckets::{CREDENTIALS, uri};
 struct S3 {
     server: Server,
     runtime: Runtime,
-    /// The prefix that nodes keep their contents under.
+    /// The URI of the bucket prefix under which nodes store file contents.
     store: String,
 }
 
@@ -32,7 +32,8 @@ impl S3 {
         uri(self.server.address, prefix)
     }
 
-    /// Later settings override earlier ones.
+    /// Returns the settings of a node that uses this bucket. Entries in `more` override the
+    /// defaults.
     fn settings<'a>(&'a self, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
         let own = [
             ("NEXUS_OBJECT_STORE", &*self.store),

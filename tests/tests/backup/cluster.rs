@@ -1,10 +1,12 @@
-//! The restore drill of a cluster.
+//! Tests for restoring from a backup in a cluster: one zone while the cluster runs, and all zones
+//! after the cluster is lost.
 
 use nexus_tests::{Cli, Cluster, Home};
 
 use super::{Folder, assert_filled, fill, json, restored};
 
-/// On a busy machine a leader may be voted out during a command.
+/// Runs a command and retries it on failure, because on a busy machine the leader may change during
+/// the command.
 #[track_caller]
 fn with_retries(cli: &Cli, arguments: &[&str]) {
     if !(0..5).any(|_| cli.run(arguments).status.success()) {
@@ -38,7 +40,8 @@ fn a_cluster_gets_one_zone_back_while_it_runs_and_all_zones_after_it_is_lost() {
         folder.name(),
     ];
     with_retries(&follower, &restore);
-    // The member that imported the zone is lost at once. The others have it.
+    // Kill the member that imported the zone immediately. The other members must already have the
+    // zone.
     cluster.take(cluster.leader(0)).kill();
     with_retries(&acme, &["verify"]);
     assert_filled(&acme, 2);

@@ -1,4 +1,4 @@
-//! One zone is restored into a running node.
+//! Tests for restoring a single zone into a running node.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! How the folder of a backup is named.
+//! Tests for how the backup and restore commands interpret folder paths, and for their advice after
+//! common mistakes.
 
 use nexus_tests::{Home, run};
 

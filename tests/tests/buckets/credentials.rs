@@ -1,4 +1,5 @@
-//! Credentials that a zone keeps, and buckets beside the root zone.
+//! Tests for the bucket credentials that a zone stores, and for the use of buckets by zones other
+//! than the root zone.
 
 use nexus_test_s3::{ACCESS_KEY, SECRET};
 use nexus_tests::{Cli, Home, sh};
@@ -13,8 +14,8 @@ fn set(cli: &Cli, secret: &str) {
     cli.ok_with_input(["credentials", "set", "ours"], text.as_bytes());
 }
 
-/// A credential is nowhere on the disk in the clear, is replaced while its store is mounted, and outlives a
-/// change of the master key.
+/// A credential is never stored on disk in plain text, can be replaced while its store is attached,
+/// and survives a rotation of the master key.
 #[test]
 fn credentials_are_sealed_and_their_key_is_rotated() {
     let (s3, home) = (S3::start(), Home::new());

@@ -1,12 +1,13 @@
-//! One of the two copies of a content is lost, or both.
+//! Tests for repairing a file's content after its copy in the local cache, its copy in the bucket,
+//! or both are lost.
 
 use nexus_store_api::{Condition, ExternalStore};
 use nexus_tests::{Home, sh};
 
 use super::{CREDENTIALS, Files, S3, lose_cache};
 
-/// A damaged cache is mended from the bucket by a read, a lost object from the cache by `verify`, and what
-/// both have lost by writing it again.
+/// A read repairs a damaged cache from the bucket, and `verify` uploads a lost object again from
+/// the cache. If both copies are lost, writing the same content again repairs it.
 #[test]
 fn a_lost_copy_is_made_anew() {
     let (s3, home) = (S3::start(), Home::new());

@@ -1,4 +1,4 @@
-//! An erasure reaches the packs of a bucket.
+//! Tests that erasing a file also removes its content from the packs in a bucket.
 
 use nexus_tests::Home;
 
@@ -14,7 +14,8 @@ fn an_erased_file_leaves_the_packs_that_it_shares_with_others() {
     let node = home.start_with(&settings);
     let cli = node.cli();
     write_versions(&cli, "/a");
-    // Relaxed writes wait for one pack, most of which stays in use.
+    // These two relaxed writes are uploaded in the same pack, most of which remains in use after
+    // the erasure.
     let kept = "kept ".repeat(100_000);
     cli.ok_with_input(
         ["write", "--relaxed", "/a"],

@@ -1,4 +1,4 @@
-//! A bucket that goes away and comes back.
+//! Tests for a node whose bucket is temporarily unreachable.
 
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
@@ -8,7 +8,7 @@ use nexus_tests::{Home, Node, Polling, Random, WAIT_MAX};
 
 use super::{CREDENTIALS, Files, S3, lose_cache, uri};
 
-/// A bucket behind a link that can be cut.
+/// A bucket behind a network link that the test can interrupt.
 struct Distant {
     link: FaultyLink,
     _s3: S3,
@@ -30,12 +30,13 @@ impl Distant {
         home.start_with(&[CREDENTIALS, settings].concat())
     }
 
-    /// Loses all requests from now on, and tells of the uploads among them.
+    /// Drops all further requests, and returns a channel that receives a message for each dropped
+    /// upload.
     fn go_away(&self) -> Receiver<()> {
         let (tell, lost) = mpsc::channel();
         self.link.choose(move |asked| {
             if asked.method == "PUT" {
-                // The test may have heard enough.
+                // The test may already have dropped the receiver.
                 let _ = tell.send(());
             }
             Fault::Lost

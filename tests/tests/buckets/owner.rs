@@ -1,4 +1,5 @@
-//! Copies of a data folder, and nodes that take over a bucket prefix.
+//! Tests for the ownership of a bucket prefix: starting a node from a copied data folder, and
+//! taking a prefix over from another node.
 
 use std::fs;
 
@@ -10,7 +11,7 @@ use super::{CREDENTIALS, Files, S3};
 
 const ADOPT: (&str, &str) = ("NEXUS_OBJECT_ADOPT", "true");
 
-/// A server of S3 with one prefix for contents.
+/// An S3 server with one prefix for file contents.
 struct Prefix {
     s3: S3,
     uri: String,

@@ -1,4 +1,4 @@
-//! Witnesses, draining, and checks.
+//! Tests for witness members, for draining a member, and for `nexus-node cluster check`.
 
 use nexus_tests::{Cluster, Random, run, sh};
 

@@ -1,4 +1,4 @@
-//! Nodes that take turns at the zones in a database of PostgreSQL.
+//! Tests for failover between nodes that share their zones in a PostgreSQL database.
 
 use nexus_testkit::postgres_server::PostgresServer;
 use nexus_tests::{Cli, Home, Http, Process, Random, WAIT_MAX};

@@ -1,4 +1,5 @@
-//! Who gets into a cluster, and out of it.
+//! Tests for cluster membership: invitations, joining, removing members, and recovering from the
+//! loss of the quorum.
 
 use nexus_tests::{Cluster, Home, Process, WAIT_MAX, run};
 
@@ -31,7 +32,7 @@ fn an_invitation_lets_one_new_node_in() {
     };
     let address = cluster.address(new);
 
-    // The seal is at its end.
+    // Corrupt the authentication code, which is at the end of the token.
     let (start, end) = token.split_at(token.len() - 8);
     let forged = format!(
         "{start}{}{}",

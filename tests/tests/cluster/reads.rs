@@ -1,4 +1,4 @@
-//! Followers answer reads themselves, and pass all else on.
+//! Tests that followers serve reads themselves and forward all other requests to the leader.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -17,7 +17,8 @@ fn is_of_a_follower(answer: &Answer) -> bool {
     answer.header("x-nexus-cluster") == "follower"
 }
 
-/// Asks all members, each time for the same answer, until a follower has given it or it is an error.
+/// Sends the same request to all members and asserts that their responses match. Repeats until a
+/// follower has served the request itself, or the response is an error.
 #[track_caller]
 fn agreed(members: &[Http], target: &str) -> Answer {
     let begin = Instant::now();

@@ -1,4 +1,5 @@
-//! Requests whose answers are lost.
+//! Tests that a retried request is applied exactly once in a cluster, even if the first response
+//! was lost.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -8,7 +9,8 @@ use serde_json::json;
 
 use super::{Stop, ask, read, strike};
 
-/// Appends numbers, each by one call that must not fail. Answers how many.
+/// Appends consecutive numbers to a file until `stop` is set, and returns how many were appended.
+/// Each append is a single client call that must succeed.
 fn keep_appending(
     url: &str,
     key: &str,

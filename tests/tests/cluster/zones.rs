@@ -1,4 +1,4 @@
-//! Zones beside the root zone.
+//! Tests for zones other than the root zone in a cluster.
 
 use std::process::Command;
 
@@ -12,7 +12,8 @@ fn zones_on_disk(cluster: &Cluster, node: usize) -> usize {
         .count()
 }
 
-/// One zone is there before the cluster and one is made in it; both outlive that node, and one is destroyed on all.
+/// One zone is created before the cluster is formed and another afterwards. Both survive the loss
+/// of the first node, and destroying a zone removes it from every member.
 #[test]
 fn all_zones_outlive_the_node_that_they_began_on() {
     let (home, content) = (Home::new(), Random::new(4).content(2 << 20));

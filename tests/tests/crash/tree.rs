@@ -1,4 +1,4 @@
-//! What files there are, and what is in them.
+//! An in-memory model of a directory's files and their contents, for the crash tests.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use nexus_client::{Client, FileKind, Kind, ListOptions, ReadOptions};
 
-/// The files below a folder, by absolute path.
+/// The contents of the files below a directory, keyed by absolute path.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Tree(pub(super) BTreeMap<String, Bytes>);
 
 impl Tree {
-    /// As the node has it now, every byte of it read.
+    /// Reads every file below `root` from the node, in full.
     pub(super) async fn read(client: &Client, root: &str) -> Self {
         let options = ListOptions {
             recursive: true,
@@ -33,7 +33,7 @@ impl Tree {
         Self(files)
     }
 
-    /// The files in a folder, by the rest of their paths.
+    /// Returns the files below a directory, with paths relative to that directory.
     pub(super) fn below(&self, folder: &str) -> Vec<(String, Bytes)> {
         let lead = format!("{folder}/");
         let inside = self.0.iter().filter_map(|(path, content)| {

@@ -1,4 +1,5 @@
-//! One of many that change files, and remember what has to be there.
+//! A writer for the crash tests, which makes random changes and tracks the states that its files
+//! may be in after a crash.
 
 use bytes::{Bytes, BytesMut};
 use nexus_client::{
@@ -10,30 +11,30 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::tree::Tree;
 
-/// A content in its inode, a blob, and many chunks.
+/// File sizes that cover inline content, a single blob and many chunks.
 const SIZES: [usize; 5] = [0, 200, 9_000, 100 << 10, 3 << 20];
 const FILES: usize = 12;
 const GROUPS: usize = 3;
 
-/// One that changes files in its own folder.
+/// A client that changes files in its own directory.
 pub(super) struct Writer {
     root: String,
     random: Random,
     durability: Durability,
-    /// What may be found after a crash, oldest first: the last state that is durable, and all
-    /// that may have become durable since.
+    /// The states that are valid after a crash, oldest first: the last state known to be durable,
+    /// and every later state.
     possible: Vec<Tree>,
     durable: Revision,
 }
 
-/// A change.
+/// A change that a writer can make.
 #[derive(Debug)]
 enum Change {
     Write(String, Bytes),
     Append(String, Bytes),
     Remove(String),
     Rename(String, String),
-    /// A folder with these files, made anew in one commit.
+    /// Replaces a directory with one that contains these files, in one commit.
     Group(String, Vec<(String, Bytes)>),
     RenameGroup(String, String),
     RemoveGroup(String),
@@ -41,7 +42,7 @@ enum Change {
 }
 
 impl Writer {
-    /// The last does not wait until its changes are durable.
+    /// Creates the writer with this number. The last writer uses relaxed durability.
     pub(super) fn new(number: u64) -> Self {
         let relaxed = number + 1 == super::WRITERS;
         Self {

@@ -1,4 +1,4 @@
-//! The `nexus` command.
+//! Sends the requests of the cross-protocol tests with the `nexus` command.
 
 use serde_json::json;
 

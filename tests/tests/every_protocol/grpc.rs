@@ -1,4 +1,4 @@
-//! gRPC, by way of the Rust client.
+//! Sends the requests of the cross-protocol tests over gRPC, using the Rust client.
 
 use futures::{StreamExt, TryStreamExt};
 use nexus_client::{

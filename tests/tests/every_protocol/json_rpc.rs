@@ -1,4 +1,4 @@
-//! JSON-RPC.
+//! Sends the requests of the cross-protocol tests over JSON-RPC.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD as BASE64;

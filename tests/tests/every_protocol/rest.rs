@@ -1,4 +1,4 @@
-//! REST.
+//! Sends the requests of the cross-protocol tests over REST.
 
 use nexus_tests::http::{encode, file};
 use serde_json::json;

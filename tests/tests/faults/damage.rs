@@ -1,11 +1,11 @@
-//! Content that is no longer what was written.
+//! Tests that a node detects and reports damaged blobs and a damaged metastore.
 
 use std::os::unix::fs::FileExt;
 
 use super::*;
 
-/// A node with three files that are blobs, and one of many chunks; stopped, so that everything is
-/// in its place.
+/// Creates a data folder with three single-blob files and one file of many chunks. The node is
+/// stopped, so that every blob is in its own file on disk.
 fn with_files() -> Home {
     let home = Home::new();
     let node = home.start();
@@ -24,7 +24,7 @@ const FILES: [(&str, usize); 4] = [
     ("/chunks", 5_000_000),
 ];
 
-/// The file of the one blob that a content is.
+/// Returns the path on disk of the blob that holds the content of a single-blob file.
 fn blob_of(node: &Node<'_>, home: &Home, path: &str) -> PathBuf {
     let etag = node.http().read(path).ok().header("etag").replace('"', "");
     let found = blobs(&home.data().join("objects/blobs"));
@@ -34,7 +34,7 @@ fn blob_of(node: &Node<'_>, home: &Home, path: &str) -> PathBuf {
     named.unwrap_or_else(|| panic!("there is no blob {etag}"))
 }
 
-/// All files below a folder.
+/// Returns all files below a folder.
 fn blobs(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).expect("the folder is there");
     let paths = entries.map(|entry| entry.expect("it can be read").path());

@@ -1,4 +1,4 @@
-//! A disk without room.
+//! Tests for a node whose disk is full.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,8 +9,9 @@ use serde_json::json;
 
 use super::*;
 
-/// A disk over the folder of the node, seen by the node alone and gone with it; and how much of it
-/// the node is to keep for making room.
+/// Returns a command prefix that mounts a tmpfs of `size` over the node's home folder. Only the
+/// node sees the tmpfs, which disappears when the node exits. `reserve` is the space that the node
+/// reserves for deletions.
 pub(super) fn over_a_disk_of<'a>(size: &'a str, reserve: &'a str) -> [&'a str; 10] {
     const MOUNT: &str = r#"mount -t tmpfs -o "size=$1" small "$HOME" &&
         export NEXUS_DISK_RESERVE="$2" && shift 2 && exec "$@""#;
@@ -28,11 +29,11 @@ pub(super) fn over_a_disk_of<'a>(size: &'a str, reserve: &'a str) -> [&'a str; 1
     ]
 }
 
-/// Room that the node keeps free for deleting.
+/// The space that the node reserves for deletions.
 const RESERVE: u64 = 64 << 20;
 
-/// Whether this machine lets a program mount something for itself. Where it does not, the other
-/// test of this file is what there is.
+/// Returns whether this machine lets a process mount a filesystem in its own user namespace. If it
+/// does not, the tests that need a small disk are skipped.
 pub(super) fn may_mount() -> bool {
     let mut probe = Command::new("unshare");
     probe.args(["--user", "--map-root-user", "--mount"]);
@@ -40,7 +41,7 @@ pub(super) fn may_mount() -> bool {
     probe.output().is_ok_and(|output| output.status.success())
 }
 
-/// A file beside the data that takes up room until it is removed.
+/// A file next to the data folder that occupies disk space until it is removed.
 pub(super) struct Ballast(PathBuf);
 
 impl Ballast {

@@ -1,16 +1,19 @@
-//! What can be done on a full disk, and that it helps.
+//! Tests that the operations needed to free space work on a full disk, and that writes succeed
+//! again afterwards.
 
 use nexus_tests::Polling;
 
 use super::full_disk::{Ballast, may_mount, over_a_disk_of};
 use super::*;
 
-/// Room that the node keeps.
+/// The space that the node reserves for deletions.
 const RESERVE: &str = "24MiB";
-/// Room for that, two segments of the object store's journal, and a few files.
+/// A disk size that fits the reserve, two segments of the object store's write-ahead log, and a few
+/// files.
 const DISK: &str = "120m";
 
-/// Writes files until not even small ones find room. Each refusal says what helps.
+/// Writes files until even small ones no longer fit, and returns their paths. Asserts that each
+/// error explains how to free space.
 fn fill(node: &Node<'_>) -> Vec<String> {
     let mut content = Random::new(7);
     let mut written = Vec::new();
@@ -36,7 +39,7 @@ fn fill(node: &Node<'_>) -> Vec<String> {
     written
 }
 
-/// Collects until what was removed has made room for a write.
+/// Runs retention and garbage collection until a write of this size succeeds.
 #[track_caller]
 fn collect_until_written(node: &Node<'_>, bytes: usize) {
     let polling = Polling::by_process();

@@ -1,4 +1,5 @@
-//! Connections that break in the middle of an event.
+//! Tests that a reader of the change feed receives every event exactly once when connections break
+//! in the middle of an event.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -13,10 +14,11 @@ use serde_json::{Value, json};
 
 const COMMITS: usize = 120;
 const CHANGES: usize = 5;
-/// More than the largest frame of HTTP/2 with what comes before it on a connection.
+/// A byte count that exceeds the largest HTTP/2 frame plus the data that precedes it on a
+/// connection.
 const FRAME_BYTES_MAX: u64 = 24_000;
 
-/// Passes bytes on to a node, and cuts each connection after some of those that come back.
+/// A TCP proxy for a node that closes each connection after a random number of response bytes.
 struct Cutter {
     address: String,
     cuts: Arc<AtomicU32>,
@@ -32,8 +34,9 @@ impl Cutter {
             let mut random = Random::new(seed);
             for client in listener.incoming().map_while(Result::ok) {
                 let server = TcpStream::connect(&node).expect("the node listens");
-                // A frame of HTTP/2 comes whole or not at all: some connections have to carry one,
-                // however many events are in it for a reader that is far behind.
+                // A partial HTTP/2 frame is useless to the reader, so some connections must last
+                // long enough for a whole frame. A frame can hold many events when the reader is
+                // far behind.
                 let most = match random.below(4) {
                     0 => FRAME_BYTES_MAX,
                     _ => 500 + random.below(12_000) as u64,

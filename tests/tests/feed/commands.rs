@@ -1,4 +1,4 @@
-//! `nexus watch` and `nexus cursors`.
+//! Tests for the commands `nexus watch` and `nexus cursors`.
 
 use nexus_tests::{Cli, Home, Process, WAIT_MAX};
 use serde_json::Value;
@@ -13,14 +13,16 @@ fn paths(events: &[Value]) -> Vec<&str> {
     paths.map(|path| path.expect("it is text")).collect()
 }
 
-/// Starts a watch, and waits until it follows: that it prints what is written to `/ready`.
+/// Starts a watch and then writes `/ready`. The caller can wait for that event to know that the
+/// watch is running.
 fn start(cli: &Cli, arguments: &[&str]) -> Process {
     let watch = Process::start(&mut cli.command([&["--json", "watch"], arguments].concat()));
     cli.ok(["write", "/ready", "x"]);
     watch
 }
 
-/// A watch for a change of a pattern ends with the first, and one that waits in vain says so.
+/// `watch --wait` exits after the first change that matches its pattern, and fails if no change
+/// arrives before the timeout.
 #[test]
 fn a_watch_waits_for_a_change_and_ends() {
     let home = Home::new();

@@ -1,10 +1,11 @@
-//! `nexus watch --exec`.
+//! Tests for `nexus watch --exec`, which runs a command when files change.
 
 use std::fs;
 
 use nexus_tests::{Cli, Home, Process, WAIT_MAX};
 
-/// A watch from a revision on, so that nothing depends on when it begins.
+/// Starts a watch after a given revision, so that the result does not depend on when the process
+/// starts.
 fn watch(cli: &Cli, after: &str, arguments: &[&str]) -> Process {
     let begin = ["watch", "/d", "--kind", "file_write", "--after", after];
     Process::start(&mut cli.command([&begin, arguments].concat()))
@@ -14,7 +15,7 @@ fn read(cli: &Cli, name: &str) -> String {
     fs::read_to_string(cli.folder().join(name)).expect("the command wrote it")
 }
 
-/// A command gets the paths that have changed as they are, whatever characters they have.
+/// The command receives the changed paths unmodified, whatever characters they contain.
 #[test]
 fn a_command_gets_changed_paths_as_they_are() {
     let home = Home::new();

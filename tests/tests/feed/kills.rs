@@ -1,4 +1,5 @@
-//! After any crash the feed, the log and the state agree.
+//! Tests that the change feed, the operation log and the file tree agree after each crash of a
+//! node.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +16,13 @@ const ROUNDS: u64 = 6;
 const WRITERS: u64 = 4;
 const CURSOR: &str = "mirror";
 
-/// What the feed says that there is: the etag of each file, none for a directory.
+/// The tree as reconstructed from the change feed. Each file maps to its etag, and each directory
+/// to `None`.
 #[derive(Default)]
 struct Mirror {
     tree: BTreeMap<String, Option<String>>,
-    /// Everything up to here is in it. A cursor may lag behind, by what was not acknowledged.
+    /// The last revision that was applied. The cursor may be behind it, because not every record is
+    /// acknowledged.
     until: Revision,
 }
 

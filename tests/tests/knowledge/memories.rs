@@ -1,4 +1,4 @@
-//! Memories, trajectories and playbooks.
+//! Tests for memories, trajectories and playbooks.
 
 use nexus_tests::{Cli, Home, Polling};
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! Search by meaning and reflection: with the real models, and with an endpoint that the test plays.
+//! Tests for semantic search and reflection, with real embedding models and with a mock model
+//! endpoint.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,7 +12,9 @@ use serde_json::{Value, json};
 use super::{answer, each, found, write};
 use crate::sharing::ok;
 
-/// `expected` is the cosine by the models' own libraries: tokenizers with NumPy, and ONNX Runtime.
+/// Asserts that a search finds a text that shares no word with the query. `expected` is the cosine
+/// similarity that the models' reference libraries compute (`tokenizers` with `NumPy`, and ONNX
+/// Runtime).
 fn finds_by_meaning(model: &str, expected: f64) {
     let (home, folder) = (Home::new(), installed_tools().join("models").join(model));
     let node = home.start_with(&[("NEXUS_SEARCH_EMBEDDER", folder.to_str().unwrap())]);

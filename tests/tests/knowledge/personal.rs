@@ -1,4 +1,5 @@
-//! Personal directories of memories and trajectories, and the system's skills.
+//! Tests for access control on personal directories of memories and trajectories, and on the system
+//! skills.
 
 use nexus_tests::{Cli, Home, Node};
 use serde_json::json;
@@ -14,7 +15,7 @@ fn hana_and_eve(node: &Node<'_>) -> [Cli; 2] {
     ["hana", "eve"].map(|name| node.cli_with(&key(node, name)))
 }
 
-/// What a command prints, whether it finds something or not.
+/// Runs a command and returns its standard output, regardless of the exit status.
 fn printed(cli: &Cli, line: &str) -> String {
     String::from_utf8(cli.run(line.split(' ')).stdout).unwrap()
 }

@@ -1,4 +1,4 @@
-//! Skills, and all of this over MCP.
+//! Tests for skills, and for using search, memories and skills over MCP.
 
 use nexus_tests::{Cli, Home, sh};
 use serde_json::{Value, json};
