@@ -1,4 +1,4 @@
-"""The asynchronous client, many calls at once."""
+"""Tests the asynchronous client, including many concurrent calls."""
 
 import asyncio
 

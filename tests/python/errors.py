@@ -1,4 +1,4 @@
-"""Each error arrives as the client's own exception, and changes nothing."""
+"""Checks that each error is raised as the client's own exception type and changes nothing."""
 
 from support import URL, client, get, raises, run_checks, same
 from nexus_client import (
@@ -23,7 +23,7 @@ def what_is_not_there_is_not_found(folder):
         nx.read_range(path, 0, 1)
     with raises(NexusFileNotFoundError, path):
         nx.rename(path, f"{folder}/b")
-    # Programs catch it as Python's own, too.
+    # Programs can also catch it as Python's built-in FileNotFoundError.
     try:
         nx.read(path)
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Reading, writing and changing files."""
+"""Tests reading, writing and editing files."""
 
 from datetime import datetime, timedelta, timezone
 

@@ -1,4 +1,4 @@
-"""Keys and who they say one is."""
+"""Tests managing API keys, and the identity that each key gives its caller."""
 
 from datetime import datetime, timedelta, timezone
 

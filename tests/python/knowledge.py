@@ -1,4 +1,4 @@
-"""Search, memories, trajectories, playbooks and skills."""
+"""Tests search, memories, trajectories, playbooks and skills."""
 
 from support import client, raises, run_checks, same
 from nexus_client import ValidationError

@@ -1,4 +1,4 @@
-"""Every argument of the client's methods is honoured or refused by name, and its defaults are accepted."""
+"""Checks that the node accepts each client argument's default, and either uses any other value or rejects it by name."""
 
 import inspect
 from datetime import datetime
@@ -11,7 +11,7 @@ from nexus_client.client import RemoteMemory
 
 # The parameters that each method reads; None for a method that refuses every call.
 READ = get("/api/nfs/status", key=None).json()["parameters"]
-# The node does what either value asks for.
+# The node's behaviour satisfies both values of these parameters.
 EITHER = {"show_parsed", "verify_status"}
 REFUSALS = ["there is no parameter", "` is not supported", "` can only be", "another zone"]
 root = client()
@@ -48,7 +48,7 @@ def _call_of(method, arguments):
 
 
 def _calls():
-    """For each method of the client that the node serves: its call with the defaults, and with each other argument."""
+    """Yields each supported client method with its default parameters, and with each optional argument changed."""
     blocking, asynchronous = RemoteNexusFS(URL), AsyncRemoteNexusFS(URL)
     blocking._call_rpc = asynchronous._call_rpc = _capture
     parts = [part(asynchronous) for part in [AsyncACE, AsyncAdminAPI, AsyncRemoteMemory]]

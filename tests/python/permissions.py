@@ -1,4 +1,4 @@
-"""Relationships, shares and agents."""
+"""Tests relationships, shares and agents."""
 
 from datetime import datetime
 

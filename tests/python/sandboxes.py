@@ -1,4 +1,4 @@
-"""Sandboxes of the provider `local`, on a node that lets every writer have some."""
+"""Tests sandboxes of the provider `local`, on a node that allows every writer to create them."""
 
 import os
 import pathlib

@@ -1,4 +1,4 @@
-"""What the scripts share: a client of the node under test, and running the checks of a script."""
+"""Helpers for the test scripts: a client of the node under test, assertions, and the runner of a script's checks."""
 
 import asyncio
 import contextlib
@@ -24,14 +24,14 @@ def client(key=KEY):
 
 
 def get(path, key=KEY):
-    """A plain request, for what the client has no method for."""
+    """Sends a plain GET request, for routes that the client has no method for."""
     headers = {"Authorization": f"Bearer {key}"} if key else {}
     return httpx.get(URL + path, headers=headers)
 
 
 @contextlib.contextmanager
 def raises(kind, *words):
-    """The block has to raise exactly this kind of error, with these words in its message."""
+    """Asserts that the block raises exactly this type of error, with these words in its message."""
     try:
         yield
     except Exception as error:
@@ -47,7 +47,7 @@ def same(found, expected):
 
 
 def run_checks():
-    """Runs the functions of the script in their order and shows all that fail."""
+    """Runs the functions of the script in order and reports every failure."""
     failed = 0
     for name, check in list(vars(sys.modules["__main__"]).items()):
         if not inspect.isfunction(check) or check.__module__ != "__main__" or name.startswith("_"):
@@ -62,7 +62,7 @@ def run_checks():
 
 
 async def _run(check, folder):
-    """Gives a check what it asks for: a directory of its own, the asynchronous client, or that
+    """Calls a check with the arguments that it names: its own directory, the asynchronous client, or that
     client's interface for administrators."""
     async with AsyncRemoteNexusFS(URL, api_key=KEY) as nx:
         offered = {"folder": folder, "nx": nx, "admin": AsyncAdminAPI(nx)}

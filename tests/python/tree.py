@@ -1,4 +1,4 @@
-"""Directories, listings and searches."""
+"""Tests directories, listings and searches."""
 
 from datetime import datetime
 

@@ -1,4 +1,4 @@
-"""What the node does not do yet, it says so, to every method of the client."""
+"""Checks that the node returns a clear error for client methods that it does not support."""
 
 import inspect
 
@@ -32,7 +32,7 @@ def sandboxes_are_off_and_name_their_setting():
 
 
 def every_file_method_of_the_clients_is_there():
-    """Whatever is in both clients, and about files, the node lists."""
+    """The node lists every file method that both the blocking and the asynchronous client have."""
     shared = {
         name
         for name, _ in inspect.getmembers(RemoteNexusFS, inspect.isfunction)

@@ -1,4 +1,4 @@
-"""What a file has been."""
+"""Tests listing, reading, comparing and restoring the versions of a file."""
 
 from support import client, raises, run_checks, same
 from nexus_client import NexusFileNotFoundError

@@ -1,4 +1,4 @@
-"""Workspaces and their snapshots."""
+"""Tests workspaces and their snapshots."""
 
 from datetime import timedelta
 

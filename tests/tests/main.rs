@@ -1,4 +1,4 @@
-//! The tests of the whole, in one binary.
+//! The end-to-end tests of Nexus, which are compiled into one test binary.
 
 mod archive;
 mod automation;

@@ -1,7 +1,9 @@
-//! A marker in a restricted directory reaches nobody without a role, whichever features are used on it.
+//! Checks that no feature leaks data from a restricted directory to a user who has no role on it.
 //!
-//! `scene` plants the markers and uses every feature that copies, forks, indexes, runs or acts for somebody. Eve, who may
-//! write but has no role there, then calls every operation in [`marker/operations.txt`](marker/operations.txt).
+//! The `scene` module stores a marker string in restricted files, then uses every feature that
+//! copies, forks, indexes, runs commands or acts for a user. Eve, who has a read-write key but no
+//! role on those files, then calls every operation in
+//! [`marker/operations.txt`](marker/operations.txt). No response to her may contain the marker.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::collections::BTreeSet;
@@ -17,10 +19,11 @@ mod inodes;
 mod scene;
 mod table;
 
-/// Stands in hidden contents, descriptions and metadata, and in the names of some hidden files. Eve never sends it.
+/// The string that appears in hidden contents, descriptions and metadata, and in the names of some
+/// hidden files. Eve never sends it.
 const MARKER: &str = "zebracrossing";
 
-/// What went wrong, so that one run shows all of it.
+/// Collects the failures, so that the test reports all of them together.
 #[derive(Default)]
 struct Faults(BTreeSet<String>);
 
@@ -33,7 +36,8 @@ impl Faults {
     }
 }
 
-/// JSON-RPC and some answers of REST carry bytes as base64, in which the marker has one of three spellings.
+/// Returns the position of the marker in a response. JSON-RPC and some REST responses encode bytes
+/// as base64, where the marker has one of three spellings, depending on its alignment.
 fn find_marker(answer: &str) -> Option<usize> {
     let spellings = [
         MARKER,

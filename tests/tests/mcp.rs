@@ -1,4 +1,5 @@
-//! `nexus mcp`, as an agent's program starts it.
+//! Tests `nexus mcp` as a child process that communicates over standard input and output, which is
+//! how an agent's client uses it.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::io::{BufRead, BufReader, Write};
@@ -13,7 +14,7 @@ mod operations;
 mod reference;
 mod unseen;
 
-/// A program that has started the command and talks to it.
+/// A running `nexus mcp` process and the pipes to it.
 pub(crate) struct Program {
     child: Child,
     to: ChildStdin,
@@ -21,7 +22,8 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Without the handshake, which protocol 2026-07-28 does not have.
+    /// Starts the process without sending a handshake, because protocol version 2026-07-28 has
+    /// none.
     fn spawn(cli: &Cli, words: &[&str]) -> Self {
         let mut command = cli.command(words);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());

@@ -1,7 +1,8 @@
-//! The zone as a directory of the system, served by the real binary: suites for filesystems, real
-//! programs at work, kills at any moment, and places and disks that are not as they should be.
+//! Tests FUSE mounts served by the real binaries. The tests run filesystem test suites and real
+//! programs, kill processes at random moments, and use unsuitable mount points and full disks.
 //!
-//! As root, with `/dev/fuse`. Where a machine has neither, `cargo xtask ci` leaves this out.
+//! They need root and `/dev/fuse`. `cargo xtask ci` skips them on a machine that does not provide
+//! these.
 
 mod flushes;
 mod kills;

@@ -1,9 +1,9 @@
-//! Names that look like something else.
+//! Tests file names that look like the `PATH@{POINT}` syntax for a point in history.
 
 use nexus_tests::Home;
 
-/// A file whose name ends like a point in the past is that file to every command; where there is
-/// none, what stands before the point is read as it was.
+/// If a file has such a name, every command uses that file. Otherwise, the name refers to the
+/// earlier state of the path before the `@`.
 #[test]
 fn a_file_named_like_a_point_is_itself_to_every_command() {
     let home = Home::new();
@@ -42,6 +42,6 @@ fn a_file_named_like_a_point_is_itself_to_every_command() {
         let said = cli.ok(command.iter().copied().chain([&*name]));
         assert!(said.contains(expected), "{command:?}: {said}");
     }
-    // The other file's past is still there for who names the point apart.
+    // The history of the other file is still accessible with `--at`.
     assert_eq!(cli.ok(["cat", "/d/a", "--at", revision]), "old word\n");
 }

@@ -1,4 +1,5 @@
-//! What a node tells of itself: jobs, slow operations, traces, metrics and settings.
+//! Tests a node's observability features: jobs, the slow operation log, traces, metrics and
+//! settings.
 
 use nexus_tests::Cli;
 use serde_json::Value;
@@ -9,7 +10,7 @@ mod slow;
 mod system_files;
 mod traces;
 
-/// What a command answers with `--json`, a value for each line.
+/// Runs a command with `--json` and returns one value for each line of its output.
 #[track_caller]
 fn lines(cli: &Cli, command: &str) -> Vec<Value> {
     let said = cli.ok(["--json"].into_iter().chain(command.split(' ')));
@@ -18,7 +19,7 @@ fn lines(cli: &Cli, command: &str) -> Vec<Value> {
         .collect()
 }
 
-/// A key that may change files, and no more.
+/// Creates a read-write key that has no admin rights.
 fn writer(cli: &Cli) -> String {
     let key = cli.ok(["keys", "create", "writer", "--rights", "read-write"]);
     key.trim().to_owned()

@@ -1,4 +1,4 @@
-//! Pages of other origins in a browser: CORS, and tickets for the feed.
+//! Tests access from web pages on other origins: CORS, and tickets for the change feed.
 
 use nexus_tests::Home;
 use serde_json::json;
@@ -37,7 +37,7 @@ fn only_the_origins_of_the_setting_are_let_read() {
     }
     let stranger = format!("{:?}", before("https://app.example.org"));
     assert!(!stranger.contains("access-control"), "{stranger}");
-    // A refusal can be read too.
+    // The page can also read error responses.
     let refused = node
         .http()
         .without_key()

@@ -1,4 +1,4 @@
-//! Users, their sessions and their agents.
+//! Tests user accounts, logins and registered agents.
 
 use nexus_testkit::oidc_server::{CLIENT_ID, CLIENT_SECRET, OidcServer};
 use nexus_tests::http::Answer;
@@ -31,7 +31,8 @@ fn cookie(answer: &Answer) -> &str {
         .unwrap_or_default()
 }
 
-/// An account bounds the sessions, keys, delegations and agents of its user, from the next request on.
+/// A change to an account limits the user's logins, keys, delegations and agents from the next
+/// request onwards.
 #[test]
 fn nothing_of_a_user_may_do_more_than_their_account() {
     let home = Home::new();

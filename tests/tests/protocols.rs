@@ -1,4 +1,5 @@
-//! All doors lead to the same files.
+//! Checks that REST, gRPC, JSON-RPC and the command line all see the same files and report the same
+//! errors.
 
 use bytes::Bytes;
 use nexus_client::At;
@@ -7,15 +8,16 @@ use serde_json::{Value, json};
 
 use crate::every_protocol::{ALL, Ask, Door, Doors};
 
-/// What every door says of a file.
+/// The attributes of a file that the protocols must agree on.
 #[derive(Debug, PartialEq)]
 struct Attributes {
     etag: String,
     size: u64,
     version: u64,
-    /// Where the door tells it.
+    /// `None` if the protocol does not report the revision.
     revision: Option<u64>,
-    /// Microseconds, which is what all doors tell, after the full second.
+    /// The fractional second of the modification time in microseconds, the precision that all
+    /// protocols support.
     modified_us: u32,
 }
 
@@ -34,7 +36,7 @@ impl Attributes {
     }
 }
 
-/// `....:17.891626835Z` or `....:17.891626+00:00`.
+/// Returns the microseconds of a time that ends like `:17.891626835Z` or `:17.891626+00:00`.
 fn microseconds(stat: &Value) -> u32 {
     let time = stat
         .get("modified")

@@ -1,11 +1,12 @@
-//! The client that exists: the unchanged `nexus-fs-python`, against the real node.
+//! Runs the existing Python client, `nexus-fs-python`, unmodified against a real node.
 
 use std::path::Path;
 use std::process::Command;
 
 use nexus_tests::{Home, Process, WAIT_MAX, python_with_client, run};
 
-/// Runs a script of `tests/python` on a node of its own. One that fails shows what it said.
+/// Runs a script from `tests/python` against a new node. If the script fails, the test shows its
+/// output.
 #[track_caller]
 fn passes(script: &str) {
     let home = Home::new();
@@ -15,7 +16,7 @@ fn passes(script: &str) {
     python
         .env("NEXUS_URL", node.url())
         .env("NEXUS_API_KEY", node.key())
-        // The checkout stays as it is.
+        // Do not write bytecode files into the checkout.
         .arg("-B")
         .arg(scripts.join(script));
     Process::start(&mut python).wait_for_line("that all is well", WAIT_MAX, |line| {
@@ -23,7 +24,7 @@ fn passes(script: &str) {
     });
 }
 
-/// Files, directories, versions and keys work through it, blocking and asynchronous.
+/// The Python client can read, write and edit files.
 #[test]
 fn files_are_read_written_and_edited() {
     passes("files.py");
@@ -39,7 +40,7 @@ fn versions_are_listed_read_and_brought_back() {
     passes("versions.py");
 }
 
-/// Errors arrive as the exceptions it knows.
+/// Errors are raised as the client's own exception types.
 #[test]
 fn errors_arrive_as_the_exceptions_of_the_client() {
     passes("errors.py");

@@ -1,10 +1,11 @@
-//! How often keys may ask, and the store in which nodes count that together.
+//! Tests the rate limits of API keys, and the cache store in which nodes share their request
+//! counts.
 
 use nexus_testkit::redis_server::RedisServer;
 use nexus_tests::{Home, Node, Polling};
 use serde_json::json;
 
-/// What `/metrics` says of a figure.
+/// Returns the value of a metric from `/metrics`.
 fn figure(node: &Node<'_>, name: &str) -> f64 {
     let text = node.http().get("/metrics").ok().text();
     let value = text
@@ -14,8 +15,8 @@ fn figure(node: &Node<'_>, name: &str) -> f64 {
     value.parse().expect("a number")
 }
 
-/// The store that nodes share may die and come back in the middle of work: every answer is the same, and
-/// the figures tell.
+/// If the shared cache store stops and restarts during requests, the responses do not change, and
+/// the metrics report the outage.
 #[test]
 fn no_answer_changes_when_the_cache_store_dies() {
     let server = RedisServer::start(&[]);

@@ -1,5 +1,5 @@
-//! Real trees, of this machine and of this project: nothing of them is lost or changed, and
-//! searches find in them what other tools find.
+//! Imports real directory trees from the local system and from this repository. Nothing may be lost
+//! or changed, and searches must return the same results as `find` and ripgrep.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -15,14 +15,16 @@ mod snapshot;
 
 use snapshot::Snapshot;
 
-/// Fewer entries are no test, more take too long.
+/// The acceptable size of a tree. A smaller tree tests too little, and a larger tree takes too
+/// long.
 const ENTRIES: std::ops::Range<usize> = 100..2_000;
 
 fn temporary() -> TempDir {
     TempDir::with_prefix("nexus-tree-").expect("the temporary folder is writable")
 }
 
-/// What a tool prints, having succeeded; or having found nothing, of which grep makes a failure.
+/// Returns a tool's output. The tool must succeed, or exit with status 1 and no error message, as
+/// grep does when nothing matches.
 #[track_caller]
 fn output(command: &mut Command) -> String {
     let output = command.output().expect("the tool starts");
@@ -41,7 +43,7 @@ fn output(command: &mut Command) -> String {
 #[track_caller]
 fn git<A: AsRef<OsStr>>(folder: &Path, arguments: impl IntoIterator<Item = A>) -> String {
     let mut git = Command::new("git");
-    // What git is told by its environment is about the checkout that the tests run in.
+    // These variables would point git at the checkout in which the tests run.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         git.env_remove(name);
     }

@@ -1,4 +1,4 @@
-//! Questions in SQL, through the real node, on SQLite and on PostgreSQL.
+//! Tests SQL queries against a real node, with SQLite and with PostgreSQL as the record store.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Bad input through each door: the right answer, nothing changed.
+//! Sends invalid requests over each protocol, and checks that each returns the right error and
+//! changes nothing.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -12,7 +13,7 @@ mod calls;
 mod input;
 mod keys;
 
-/// What each door calls a kind: HTTP, JSON-RPC, the command.
+/// Each error kind with its HTTP status, its JSON-RPC codes and its exit status.
 const CODES: [(&str, i64, &[i64], i64); 7] = [
     ("not_found", 404, &[-32000], 3),
     ("invalid_argument", 400, &[-32005, -32002, -32602], 2),
@@ -23,8 +24,8 @@ const CODES: [(&str, i64, &[i64], i64); 7] = [
     ("corrupt", 500, &[-32603], 8),
 ];
 
-/// It was refused with this kind, under the code that the door has for that, and the message has
-/// these words.
+/// Asserts that a request failed with this kind, with the protocol's code for that kind, and with
+/// `words` in its message.
 #[track_caller]
 fn check(door: Door, what: &str, told: Result<bytes::Bytes, Refusal>, kind: &str, words: &str) {
     let refusal = told.expect_err(what);
@@ -36,7 +37,7 @@ fn check(door: Door, what: &str, told: Result<bytes::Bytes, Refusal>, kind: &str
         .find(|row| row.0 == kind)
         .expect("the kind has a row");
     let is_its_code = match door {
-        // The status of a condition that does not hold, and of a range that is not there.
+        // A failed precondition has status 412, and an unsatisfiable range has status 416.
         Door::Rest => refusal.code == row.1 || [412, 416].contains(&refusal.code),
         Door::Grpc => true,
         Door::JsonRpc => row.2.contains(&refusal.code),

@@ -1,5 +1,5 @@
-//! What was released keeps working: a folder of `tests/released` for each release, with what its
-//! users stored and what they wrote.
+//! Checks compatibility with earlier releases. `tests/released` has a folder for each release, with
+//! data that the release stored and with programs and scripts that were written for it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,10 +7,11 @@ use std::process::Command;
 use nexus_tests::{Home, binary, run};
 use serde_json::Value;
 
-/// The releases whose folders have stored data and shell scripts, by their commits.
+/// The commits of the releases whose folders contain stored data and shell scripts.
 const RELEASES: [&str; 1] = ["f97f19b"];
 
-/// What was asked of each release when its answers were noted. `{start}` is a revision of it.
+/// The commands whose output was recorded with each release. `{start}` is replaced by the revision
+/// in the release's `start` file.
 const QUESTIONS: &[&[&str]] = &[
     &["tree", "/"],
     &["ls", "-l", "/p/src", "--json"],
@@ -37,7 +38,8 @@ const QUESTIONS: &[&[&str]] = &[
     &["verify"],
 ];
 
-/// A data folder that any release wrote opens whole: the same questions get the same answers.
+/// A data folder written by any release opens completely, and the recorded commands produce the
+/// same output.
 #[test]
 fn what_a_release_stored_opens_whole() {
     for release in RELEASES {

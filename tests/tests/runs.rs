@@ -1,4 +1,5 @@
-//! `nexus run`: commands work in a private view, and the real files change only by a keep.
+//! Tests `nexus run`, which runs a command in a private view of a folder. The real files change
+//! only when the run is kept.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,25 +21,25 @@ mod trouble;
 mod wholes;
 mod work;
 
-/// What every script can call.
+/// Shell functions that are available to every test script.
 const FUNCTIONS: &str = r#"
-# Every name below a directory with its kind, mode, target and bytes.
+# Prints the name, type, mode, link target and checksum of every entry below a directory.
 tree() { (cd "$1" && find . -printf '%p %y %m %l\n' | LC_ALL=C sort && find . -type f -print0 | LC_ALL=C sort -z | xargs -0r cksum); }
 same() { [ "$1" = "$2" ] || { printf 'expected:\n%s\nfound:\n%s\n' "$2" "$1"; exit 1; }; }
 has() { case "$1" in *"$2"*) ;; *) printf 'expected "%s" in:\n%s\n' "$2" "$1"; exit 1;; esac; }
-# The command fails, and says this.
+# Asserts that the command fails and prints the given text.
 refused() { why=$1; shift; if said=$("$@" 2>&1); then echo "not refused: $*: $said"; exit 1; fi; has "$said" "$why"; }
-# Starts a shell in a run, in the background; `inside` has it run a line, and `leave` ends it.
+# Starts a shell in a run, in the background; `inside` runs a line in that shell, and `leave` ends it.
 enter() { mkfifo ../../in ../../out; nexus run -q "$@" -- sh <../../in >../../out 2>&1 & entered=$!; exec 8>../../in 9<../../out; inside true; }
 inside() { echo "$1; echo END" >&8; while read -r line <&9 && [ "$line" != END ]; do echo "$line"; done; }
 leave() { exec 8>&- 9<&-; wait $entered; rm ../../in ../../out; }
 "#;
 
-/// A user's home folder with a project in it.
+/// A temporary home folder that contains a project.
 struct Desk(TempDir);
 
 impl Desk {
-    /// The script makes the project.
+    /// Creates the folders and runs `script` to populate the project.
     #[track_caller]
     fn with(script: &str) -> Self {
         let desk = Self(TempDir::with_prefix("nexus-desk-").expect("it is writable"));

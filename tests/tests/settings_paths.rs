@@ -1,4 +1,5 @@
-//! `~` and variables in the paths of the node's configuration and of the command line's settings.
+//! Tests the expansion of `~` and environment variables in the paths of the node's configuration
+//! and the command line's settings.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +8,8 @@ use std::process::Command;
 use nexus_tests::{Home, Process, WAIT_MAX, binary, run};
 use tempfile::TempDir;
 
-/// A node that starts in `folder/work` with this configuration, for a user whose home is `folder`.
+/// Returns a command that starts a node in `folder/work` with this configuration, and with `folder`
+/// as the home folder.
 fn node(folder: &Path, configuration: &str) -> Command {
     fs::create_dir_all(folder.join("work")).expect("it is writable");
     fs::write(folder.join("node.toml"), configuration).expect("it is writable");
@@ -39,7 +41,7 @@ fn a_node_keeps_its_data_where_the_expanded_paths_say() {
     }
     assert_eq!(fs::read_dir(folder.join("work")).unwrap().count(), 0);
 
-    // What `config show` prints means the same when it is used as the file.
+    // The output of `config show` has the same meaning when it is used as the configuration file.
     let shown = run(node(folder, configuration).args(["config", "show"]));
     assert!(shown.contains("a$$b/meta.redb"), "{shown}");
     let again = run(node(folder, &shown).args(["config", "show"]));

@@ -1,4 +1,4 @@
-//! Roles, groups, delegation and relations, through the real node.
+//! Tests roles, groups, delegation and relationships on a real node.
 
 use nexus_tests::{Cli, Home, Node};
 
@@ -28,7 +28,8 @@ pub(crate) fn refused(cli: &Cli, line: &str, words: &str) {
     assert!(said.contains(words), "{line}: {said}");
 }
 
-/// A role holds from the next request, follows a rename, outlives a kill, and is gone with the next request.
+/// A role applies from the next request, follows a rename and survives a crash. Its removal also
+/// applies from the next request.
 #[test]
 fn a_directory_is_restricted_shared_and_taken_back() {
     let home = Home::new();

@@ -1,4 +1,4 @@
-//! Files much larger than what the node may hold in memory.
+//! Checks that a node streams files that are much larger than the memory that it may use.
 
 use std::fs;
 use std::io::{self, Read};
@@ -11,12 +11,13 @@ use nexus_tests::{Home, Node, Random};
 
 const FILE_BYTES: u64 = 512 << 20;
 const BLOCK_BYTES: usize = 1 << 20;
-/// Well below the size of any chunk.
+/// The distance between the counters that make the content unique. It is well below the size of any
+/// chunk.
 const STAMP_EVERY: usize = 64 << 10;
-/// Half of the file; the caches alone may take 144 MiB.
+/// The limit is half the file's size. The caches alone may use 144 MiB.
 const MEMORY_BYTES_MAX: u64 = 256 << 20;
 
-/// The most memory that the node has had resident.
+/// Returns the node's peak resident memory in bytes.
 fn peak_memory(node: &Node<'_>) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", node.process().id()));
     let status = status.expect("the process runs");
@@ -31,7 +32,7 @@ fn assert_memory_is_bounded(node: &Node<'_>) {
     assert!(peak < MEMORY_BYTES_MAX, "the node took {} MiB", peak >> 20);
 }
 
-/// A content that is quickly made, and of which no two chunks are alike.
+/// Content that is fast to generate and in which no two chunks are equal.
 struct Pattern {
     block: Vec<u8>,
     blocks: u64,

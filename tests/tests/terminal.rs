@@ -1,15 +1,17 @@
-//! What the command line sends to a terminal, and to a pipe.
+//! Checks that the command line escapes control characters on a terminal, and writes content
+//! unchanged to a pipe.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::process::{Command, Stdio};
 
 use nexus_tests::{Cli, Home, binary};
 
-/// A colour that the command line uses itself, a window title, the one-character CSI, and a right-to-left override.
+/// Text that contains a colour code that the command line also uses, a sequence that sets the
+/// window title, the one-character CSI, and a right-to-left override.
 const HOSTILE: &str = "marker\x1b[31m\x1b]0;x\x07\u{9b}2J\u{202e}txt";
 const ON_A_TERMINAL: &str = "import pty, sys; pty.spawn(sys.argv[1:])";
 
-/// What reaches the terminal, from standard output and standard error.
+/// Runs a command on a pseudo-terminal, and returns its standard output and standard error.
 fn on_a_terminal(cli: &Cli, arguments: &[&str]) -> String {
     let nexus = cli.command(arguments);
     let given = nexus.get_envs().filter_map(|(name, it)| Some((name, it?)));

@@ -1,4 +1,4 @@
-//! TLS, on loopback: the node's certificate, and who believes it.
+//! Tests TLS on the loopback interface: the node's certificate, and how clients decide to trust it.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::fs;
@@ -17,7 +17,7 @@ fn errors(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Every door is behind the certificate, and none answers in the clear.
+/// Every protocol is served over TLS, and unencrypted requests are rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn all_doors_speak_tls_and_nothing_else() {
     let home = Home::new();
@@ -36,7 +36,7 @@ async fn all_doors_speak_tls_and_nothing_else() {
     let plain = Cli::new(&format!("http://{}", node.address()), node.key());
     assert!(plain.fails(["cat", "/a.txt"]).contains("use https://"));
 
-    // A program is not asked, so the library trusts no stranger.
+    // The library cannot prompt a user, so it rejects an unknown certificate.
     let refused = Client::connect(node.url(), node.key()).await.unwrap_err();
     assert_eq!(refused.kind(), Kind::Unauthenticated);
     assert_eq!(refused.fact("fingerprint"), Some(&*node.fingerprint()));

@@ -1,4 +1,5 @@
-//! Copies between the node and the disk, where somebody else has had a hand in one of the two.
+//! Tests copies between a node and the local disk when another user may have tampered with either
+//! side, for example by planting symbolic links.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -8,10 +9,10 @@ use nexus_cli::archive::{Entry, EntryKind, Writer};
 use nexus_client::Timestamp;
 use nexus_tests::{Cli, Home, Node};
 
-/// More than travels in a batch.
+/// A file size that is too large to be sent in a batch.
 const LARGE_BYTES: usize = (1 << 20) + 1;
 
-/// The node's symbolic link at `path`.
+/// Creates a symbolic link at `path` on the node.
 #[tokio::main(flavor = "current_thread")]
 async fn link(node: &Node<'_>, target: &str, path: &str) {
     let durability = nexus_client::Durability::Relaxed;
@@ -41,8 +42,8 @@ fn field(cli: &Cli, path: &str, name: &str) -> serde_json::Value {
     stat[name].clone()
 }
 
-/// Nothing that is copied to the disk goes through a symbolic link below the destination, whatever
-/// the node lists; the link gives way.
+/// A download never writes through a symbolic link below the destination, whatever the node lists.
+/// It replaces the link instead.
 #[test]
 fn a_copy_to_the_disk_leads_through_no_link_below_its_top() {
     let home = Home::new();

@@ -1,4 +1,4 @@
-//! Undo and restore through every door.
+//! Tests undo and restore through REST and the command line.
 
 use nexus_tests::{Cli, Home, http::Http};
 use serde_json::{Value, json};

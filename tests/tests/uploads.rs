@@ -1,10 +1,10 @@
-//! Uploads that are gone on with, over a restart.
+//! Tests resuming an upload after the node restarts.
 
 use nexus_tests::{Home, Random};
 
 const HALF: usize = 5 << 20;
 
-/// What had come of an upload is there after the node was killed.
+/// The data that an upload has received survives when the node is killed.
 #[test]
 fn an_upload_goes_on_after_a_kill() {
     let (home, content) = (Home::new(), Random::new(12).content(2 * HALF));

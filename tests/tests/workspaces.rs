@@ -1,5 +1,5 @@
-//! Forks and merges through the real binaries: the same through every door, and still there after
-//! the node was killed.
+//! Tests forks and merges with the real binaries. They must behave the same in every protocol, and
+//! survive when the node is killed.
 
 use nexus_client::{MergeOptions, MergeStrategy};
 use nexus_tests::{Cli, Home};
@@ -10,8 +10,8 @@ fn shown(cli: &Cli, arguments: &[&str]) -> Value {
     serde_json::from_str(&text).expect("it is JSON")
 }
 
-/// A directory is registered, forked, changed on both sides and merged, each through another
-/// door; the node is killed in between.
+/// Registers, forks, changes and merges a directory, using different protocols for the steps. The
+/// node is killed before the merge.
 #[test]
 fn a_fork_is_made_changed_and_merged_through_every_protocol() {
     let home = Home::new();

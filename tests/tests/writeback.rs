@@ -1,7 +1,9 @@
-//! Disks on which a write fails late: not when it is made, but when the kernel writes it back. That is
-//! told once. From then on the machine shows what the disk does not hold, and flushes answer yes.
+//! Tests storage on a disk where a write is accepted and fails only later, during kernel writeback.
+//! The kernel reports such an error once. Afterwards, reads return cached data that is not on the
+//! disk, and flushes succeed.
 //!
-//! As root, with loop devices. Where a machine has neither, `cargo xtask ci` leaves this out.
+//! These tests need root and loop devices. `cargo xtask ci` skips them on a machine that does not
+//! provide these.
 
 mod cluster;
 mod disk;

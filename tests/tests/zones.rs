@@ -1,11 +1,11 @@
-//! Many zones on one node.
+//! Tests a node with several zones: their isolation, creation, destruction and quotas.
 
 use nexus_tests::Home;
 use serde_json::json;
 
 use crate::sharing::{key, ok, refused};
 
-/// A key opens its own zone through every door and no other; administrators of the root zone enter all.
+/// In every protocol, a key can access only its own zone. Root administrators can access all zones.
 #[test]
 fn zones_know_nothing_of_each_other() {
     let home = Home::new();

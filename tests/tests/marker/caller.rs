@@ -1,4 +1,5 @@
-//! Calls an operation by its name over REST, JSON-RPC or MCP, and lists those that the node offers.
+//! A client that lists the node's API operations and calls any of them by name over REST, JSON-RPC
+//! or MCP.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -25,7 +26,7 @@ struct Route {
 pub(super) struct Caller {
     http: Http,
     routes: BTreeMap<String, Route>,
-    /// A session for each profile of MCP, with the names of its tools.
+    /// One MCP connection for each profile, with the names of the profile's tools.
     sessions: Vec<(Program, Vec<String>)>,
 }
 

@@ -1,4 +1,5 @@
-//! Eve's attempts with the gRPC methods that have code of their own, above all those by inode number that a mount uses.
+//! Eve's attempts to reach hidden data through the gRPC methods that have their own handlers. Most
+//! of these are the methods that a mount uses, which address files by inode number.
 
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::{At, Remove, ask};

@@ -1,4 +1,5 @@
-//! A company in which Hana owns the restricted `/hr` and `/team/board`, and uses every feature on them.
+//! The scenario of the marker test: Hana owns the restricted directories `/hr` and `/team/board`,
+//! and uses every feature on them.
 
 use std::collections::BTreeSet;
 
@@ -17,20 +18,22 @@ pub(super) const SETTINGS: [(&str, &str); 2] = [
     ("NEXUS_SANDBOXES_FOR", "writers"),
 ];
 
-/// Eve copies out whatever she hears of.
+/// Eve's workflow, which records every event that it receives and tries to read the event's file.
 const SPY: &str = "
 on: {files: {paths: '/**', ignore: '/eve/**'}}
 steps:
   - {parse: {}, continue_on_error: true}
   - write: {path: heard.txt, append: true, content: '{{ event }} {{ run }} {{ steps.parse }}'}";
-/// Hana's work on private files ends in an open one, whose cause is hidden.
+/// Hana's workflow, which is triggered by private files and writes a public file. The cause of that
+/// write must stay hidden.
 const DIGEST: &str = "
 on: {files: '*.md'}
 steps:
   - parse: {}
   - remember: {text: '{{ steps.parse.text }} in a digest'}
   - write: {path: /team/digest.txt, content: there is news}";
-/// The administrator's workflows work where Eve can write, beside a restricted directory.
+/// This and `BUILD` are the administrator's workflows. They operate in a directory that Eve can
+/// write to and that contains a restricted directory.
 const CONVERT: &str = "
 on: {files: {paths: 'in/**', kinds: [file_write, file_rename, file_copy]}}
 steps:

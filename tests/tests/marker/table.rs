@@ -1,4 +1,4 @@
-//! Reads `operations.txt`.
+//! Parses `operations.txt`, the table of API operations that the marker test calls.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::Value;
 
-/// What each placeholder stands for.
+/// The values to substitute for each placeholder.
 pub(super) type Values = BTreeMap<&'static str, Vec<Value>>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -15,18 +15,18 @@ pub(super) enum Kind {
     Looks,
     Changes,
     Admin,
-    /// The table does not call it.
+    /// The operation is not called from the table.
     Other,
 }
 
 pub(super) struct Row {
     pub kind: Kind,
-    /// `PROTOCOL:NAME`.
+    /// The operation's name, as `PROTOCOL:NAME`.
     pub operation: String,
     parameters: &'static str,
 }
 
-/// One for each operation of each line.
+/// Returns one row for each operation on each line of the table.
 pub(super) fn rows() -> impl Iterator<Item = Row> {
     let lines = include_str!("operations.txt").lines();
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));

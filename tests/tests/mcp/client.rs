@@ -1,4 +1,4 @@
-//! A client of protocol 2026-07-28, over standard input or HTTP.
+//! A test client for MCP protocol version 2026-07-28, over standard input and output or over HTTP.
 
 use nexus_tests::{Cli, Http};
 use serde_json::{Value, json};
@@ -17,7 +17,8 @@ pub(super) enum Client {
 }
 
 impl Client {
-    /// All such processes are given the same run name, which must not make them one session.
+    /// Starts `nexus mcp`. Every process gets the same `--session` name, which must not make the
+    /// server treat them as one MCP connection.
     pub(super) fn process(cli: &Cli, profile: &str) -> Self {
         let words = ["--session", "shared", "mcp", "--profile", profile];
         Self::Process(Program::spawn(cli, &words))

@@ -1,4 +1,5 @@
-//! Paths and schemas as models and their SDKs use them.
+//! Checks that the MCP tools accept paths as models write them, and have input schemas that SDKs
+//! accept.
 
 use nexus_tests::Home;
 use serde_json::json;
@@ -6,7 +7,7 @@ use serde_json::json;
 use super::client::Client;
 use crate::sharing::ok;
 
-/// A tool, its arguments, and a part of its answer.
+/// Each line has a tool, its arguments, and text that its result must contain.
 const RELATIVE: &str = r#"
 read {"path": "./src/a.py"} => sign
 write {"path": "/project/src/a.py", "content": "sign it"} => Written

@@ -1,4 +1,5 @@
-//! `call_operation` is no way around the rule that a model replaces only what it has read.
+//! Checks that the `call_operation` tool cannot bypass the rule that a model may replace only a
+//! file that it has read.
 
 use nexus_tests::Home;
 use serde_json::{Value, json};
@@ -6,7 +7,7 @@ use serde_json::{Value, json};
 use super::client::Client;
 
 const CALL: &str = "call_operation";
-/// A document that is valid UTF-8, so that nothing but the guard keeps an edit from it.
+/// A document that is valid UTF-8, so that only the check for documents prevents an edit.
 const PDF: &str = "%PDF-1.4 contract";
 
 fn operation(name: &str, arguments: &Value) -> Value {

@@ -1,15 +1,18 @@
-//! The filesystem profile beside the server whose tools it has.
+//! Compares the `filesystem` profile with the MCP reference filesystem server, whose tools it
+//! implements.
 
 use nexus_tests::Home;
 use serde_json::{Value, json};
 
 use super::Program;
 
-/// What that server answered to a story; `record.mjs` beside it says how to ask it again.
+/// The reference server's recorded responses to a sequence of calls. `record.mjs`, in the same
+/// folder, explains how to record them again.
 const STORY: &str = include_str!("../../reference/filesystem.json");
 const TOOLS: &str = include_str!("../../../crates/nexus-mcp/src/filesystem/tools.json");
 
-/// A program made for the reference filesystem server finds its tools here, and each answers the same.
+/// A client written for the reference filesystem server finds the same tools and gets the same
+/// results.
 #[test]
 fn programs_made_for_the_filesystem_server_are_answered_the_same() {
     let home = Home::new();
@@ -33,7 +36,8 @@ fn programs_made_for_the_filesystem_server_are_answered_the_same() {
     program.end();
 }
 
-/// An answer without what no two runs have in common: times, and where the files are.
+/// Returns a result without the parts that differ between servers: timestamps and the URI prefix of
+/// files.
 fn comparable(answer: &Value) -> Value {
     let is_error = answer["isError"] == true;
     let text = json!([answer["content"], answer["structuredContent"]]).to_string();
@@ -41,7 +45,7 @@ fn comparable(answer: &Value) -> Value {
     let parts: Vec<&str> = text
         .split(" GMT+0000 (Coordinated Universal Time)")
         .collect();
-    // `Wed Dec 23 2026 03:18:21` is before each.
+    // A time such as `Wed Dec 23 2026 03:18:21` precedes each separator.
     let times = parts.len() - 1;
     let parts = parts
         .iter()

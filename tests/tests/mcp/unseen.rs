@@ -1,4 +1,4 @@
-//! No tool destroys what the model has not seen.
+//! Checks that no MCP tool overwrites content that the model has not seen.
 
 use nexus_tests::Home;
 use serde_json::{Value, json};

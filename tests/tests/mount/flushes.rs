@@ -1,5 +1,5 @@
-//! An `fsync` on a mount reaches the disk, as `strace` sees it: the node flushes at least once for
-//! each that comes alone, and for many that come at the same time far fewer times than they are.
+//! Uses `strace` to check that an `fsync` on a mount reaches the disk. The node must flush at least
+//! once for each sequential `fsync`, and must combine concurrent calls into far fewer flushes.
 
 use std::fs::File;
 use std::io::Write;
@@ -16,11 +16,12 @@ const UNDER_STRACE: [&str; 5] = [
     "--trace=fsync,fdatasync,sync_file_range,syncfs,sync",
 ];
 
-/// Each flush takes 20 ms: longer than all who sync need to come, however fast the disk is and
-/// however busy the machine.
+/// Delays each flush by 20 ms, so that all threads can call `fsync` during one flush, even if the
+/// disk is fast or the machine is busy.
 const SLOW_FLUSHES: &str = "--inject=fsync,fdatasync:delay_enter=20000";
 
-/// How often the node has flushed so far: `strace` says each before the node hears of its end.
+/// Returns the number of flushes so far. `strace` prints each call before the call returns to the
+/// node.
 fn flushes(said: &[String]) -> usize {
     let is_flush = |line: &&String| line.contains("sync") && line.contains(" = 0");
     said.iter().filter(is_flush).count()

@@ -1,8 +1,9 @@
-//! What a program has made durable on a mount is there after the program is killed, and after the
-//! node is: at moments that follow from a seed and are in the middle of something. A rename that
-//! takes a file's place, an append and a removal are there or not, and never half; but the kernel
-//! ends the write of a process that is killed between two pages, as on every filesystem. And
-//! whoever uses a mount whose node is gone is told so at once.
+//! Checks that data that a program has synced on a mount survives when the program or the node is
+//! killed. A seed determines the moments of the kills, which happen while writes are in progress.
+//!
+//! A rename over a file, an append and a removal must each be atomic. The exception is that the
+//! kernel may end a killed process's write at a page boundary, as on every filesystem. A program
+//! that uses the mount of a killed node must get an error immediately.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,27 +16,27 @@ const ROUNDS: usize = 6;
 const WRITERS: usize = 3;
 const PAGE: usize = 4096;
 
-/// The number and the length of a content; nothing where there is no file.
+/// The number and length that identify a file's content, or `None` if the file does not exist.
 type State = Option<(u64, usize)>;
 
-/// What is known of a file.
+/// The states that a file may be in, according to the writer's output.
 #[derive(Clone, Debug)]
 enum Known {
     Is(State),
     Either(State, State),
-    /// It was this, and the rest of a content is being appended.
+    /// The file was in this state, and the rest of the given content is being appended.
     Grows(State, u64, usize),
     Open,
 }
 
-/// Who was killed.
+/// The process that was killed.
 #[derive(Clone, Copy)]
 enum Killed {
     Writer,
     Node,
 }
 
-/// A process that writes to a folder of its own, and what has to be in the folder.
+/// A process that writes to its own directory, and the files that the directory must contain.
 struct Writer {
     folder: String,
     files: BTreeMap<String, Known>,

@@ -1,5 +1,5 @@
-//! A directory of many thousand entries is listed whole, each name once, found in by name, and
-//! removed.
+//! Checks that a mount can list, search by name and remove a directory with thousands of entries,
+//! and that a listing contains each name exactly once.
 
 use std::collections::HashSet;
 use std::fs;
@@ -32,7 +32,7 @@ fn a_large_directory_is_listed_whole() {
     );
     mounted.unmount();
 
-    // With nothing in memory, of the node or of the kernel.
+    // Mount again, so that the caches of the node and the kernel are empty.
     let mounted = home.mount();
     assert_eq!(listed(), names);
     let metadata = fs::metadata(directory.join("entry-1234"));

@@ -1,4 +1,4 @@
-//! The zone of a node elsewhere, mounted by `nexus mount`.
+//! Tests remote mounts, in which `nexus mount` serves a zone from a node over the network.
 
 use std::fs;
 use std::io;
@@ -16,7 +16,7 @@ mod network;
 mod quota;
 mod work;
 
-/// `nexus mount`, and the directory it serves. Unmounted when dropped.
+/// A `nexus mount` process and its mount point. Dropping this value unmounts the zone.
 pub(super) struct Remote {
     process: Option<Process>,
     folder: TempDir,
@@ -24,7 +24,7 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// Mounts the zone of the node that the command is pointed at.
+    /// Mounts the zone of the node that `cli` is configured to use.
     #[track_caller]
     pub(super) fn mount(cli: Cli) -> Self {
         Self::mount_with(cli, &[])

@@ -1,4 +1,5 @@
-//! Sandboxes, through the real node and the unchanged Python client.
+//! Tests server-side sandboxes on a real node, both through the unmodified Python client and as the
+//! commands of workflows.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +10,7 @@ use serde_json::json;
 use crate::automation::{enable, until};
 use crate::sharing::key;
 
-/// Over TLS, so that the node's own mounts of itself go by its certificate.
+/// The node uses TLS, so it must trust its own certificate when it mounts a sandbox's directory.
 #[test]
 fn code_runs_in_a_fork_with_the_callers_rights_and_nothing_of_the_nodes() {
     let home = Home::new();
@@ -28,7 +29,7 @@ fn code_runs_in_a_fork_with_the_callers_rights_and_nothing_of_the_nodes() {
     let said = run(python.arg("-B").arg(script));
     assert!(said.contains("all checks passed"), "{said}");
 
-    // The script has left one, which ends with the node.
+    // The script leaves one sandbox, which is removed when the node stops.
     let left = || {
         home.data()
             .join("sandboxes")

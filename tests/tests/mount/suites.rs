@@ -1,6 +1,8 @@
-//! Two suites that others have written for filesystems find nothing wrong with a mount but what is
-//! listed, and all that is listed: `pjdfstest` asks for every rule of POSIX by itself, and `fsx`
-//! reads back what a long random sequence of writes, mappings and truncations has to leave.
+//! Runs two third-party filesystem test suites on a mount.
+//!
+//! `pjdfstest` checks POSIX rules one at a time, and its failures must match the list of expected
+//! failures exactly. `fsx` verifies a file's content during a long random sequence of writes,
+//! memory mappings and truncations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,14 +12,15 @@ use std::process::Command;
 use nexus_tests::{Home, Process, WORK_MAX, suite};
 use tempfile::TempDir;
 
-/// Any number does; this one is the same at each run, so that a failure comes again.
+/// An arbitrary seed, which is fixed so that failures are reproducible.
 const SEED: u32 = 20_260;
 
-/// What `pjdfstest` is told, and what it is known to answer.
+/// The configuration of `pjdfstest` and its expected results.
 struct Expectations {
     file: PathBuf,
     failures: BTreeSet<String>,
-    /// By what the suite says when it leaves something out: why that is well.
+    /// Maps each reason that the suite prints for skipping a case to an explanation of why that is
+    /// acceptable.
     left_out: BTreeMap<String, String>,
 }
 
@@ -40,7 +43,7 @@ impl Expectations {
     }
 }
 
-/// What the suite says of its cases.
+/// The results parsed from the suite's output.
 #[derive(Default)]
 struct Report {
     failed_as_expected: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! `/__sys__` in the node's own mount and in a mount over the network.
+//! Tests the `/__sys__` directory in a node's own mount and in a remote mount.
 
 use std::fs;
 use std::io::{self, ErrorKind};

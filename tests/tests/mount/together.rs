@@ -1,5 +1,5 @@
-//! Two mounts of one zone, over the network or one of them in the node itself, and what they
-//! promise each other.
+//! Tests the consistency guarantees between two mounts of the same zone. Either both mounts are
+//! remote, or one is served by the node itself.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
@@ -14,8 +14,8 @@ use rustix::io::Errno;
 
 use super::remote::{Remote, eventually, reads};
 
-/// Does the same with a mount in the node's process and one over the network, and with two over the
-/// network: each time in a directory that both see.
+/// Calls `work` with a directory as seen through two mounts: first the node's own mount and a
+/// remote mount, then two remote mounts. Each pair is used in both directions.
 #[track_caller]
 fn on_two_mounts(work: impl Fn(&Path, &Path)) {
     let home = Home::new();

@@ -1,5 +1,6 @@
-//! Where a zone cannot be mounted, the node says why and what to do, and leaves everything as it
-//! is; where its disk is full, programs are told, and nothing of what they had is lost.
+//! Tests failures of mounts. If a zone cannot be mounted, the node must report the cause and a
+//! remedy, and change nothing. If its disk is full, programs must get an error and lose no existing
+//! data.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use nexus_tests::{Home, Process, Random, WAIT_MAX};
 use rustix::mount::{MountFlags, UnmountFlags, mount, mount_remount, unmount};
 
-/// It ends by itself, with a failure, and says all of `words`.
+/// Asserts that the process exits by itself with an error message that contains all of `words`.
 #[track_caller]
 fn refuses(process: Process, words: &[&str]) {
     let said = process.wait_for_last_words(WAIT_MAX);
@@ -20,14 +21,15 @@ fn refuses(process: Process, words: &[&str]) {
     }
 }
 
-/// Root in name only, as in a container that grants nothing, and with this program for
-/// `fusermount3`, whether there is a real one or not.
+/// Starts a mount without real privileges, as in an unprivileged container. The given program
+/// replaces `fusermount3`, whether or not that is installed.
 fn launch_without_rights(home: &Home, fusermount: &Path) -> Process {
     let fusermount = format!("FUSERMOUNT_PATH={}", fusermount.display());
     home.launch_mount_through(&["env", &fusermount, "unshare", "--user"])
 }
 
-/// A user who may not mount is told what it takes, whether `fuse3` is installed or not.
+/// A user who is not allowed to mount gets an error that states the requirements, whether or not
+/// `fuse3` is installed.
 #[test]
 fn without_rights_it_is_said_what_they_take() {
     let home = Home::new();

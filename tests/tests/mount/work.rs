@@ -1,4 +1,4 @@
-//! Real programs do their work on a mount as they do on a disk: version control, builds, package
+//! Checks that real programs work on a mount as they do on a disk: version control, builds, package
 //! managers, databases, and tools that copy trees.
 
 use std::fs;
@@ -13,11 +13,11 @@ mod git;
 mod saving;
 mod sharing;
 
-/// A mount, and a folder on the disk beside it.
+/// A mount, and a separate folder on the local disk.
 struct Workplace {
     mounted: Mounted,
     disk: TempDir,
-    /// Last, since what is mounted is in it.
+    /// Declared last so that it is dropped last, because it contains the mount point.
     home: Home,
 }
 

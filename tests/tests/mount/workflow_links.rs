@@ -1,4 +1,5 @@
-//! The symbolic links that a workflow's command follows.
+//! Checks that a workflow's command cannot be tricked by a symbolic link into accessing files that
+//! are hidden from the link's creator.
 
 use nexus_tests::Home;
 
@@ -27,7 +28,8 @@ steps:
     ok(&eve, "ln -s ../hr/pay /p/in/file");
     ok(&eve, "ln -s ../hr /p/in/directory");
     ok(&eve, "ln -s /proc/self/cwd/hr/pay /p/in/absolute");
-    // By its text this leads to the decoy, and for the kernel to /p/hr/pay.
+    // Resolved as text, the link `winding` points to the decoy. The kernel resolves it to
+    // `/p/hr/pay`.
     ok(&eve, "ln -s . /p/in/here");
     ok(&eve, "ln -s here/../hr/pay /p/in/winding");
     ok(&cli, "workflow commands /p");

@@ -1,4 +1,5 @@
-//! Jobs. Work is kept under way by a bucket that does not answer until the test lets it.
+//! Tests background jobs. To keep a job running, the tests use a bucket that does not respond until
+//! they allow it to.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,13 +20,13 @@ use tokio::sync::{Mutex, watch};
 use super::{lines, writer};
 use crate::buckets::{CREDENTIALS, uri};
 
-/// A server of S3 behind a valve.
+/// An S3 server behind a proxy that can hold back requests.
 struct Bucket {
     runtime: Runtime,
     _server: Server,
     address: SocketAddr,
     is_open: watch::Sender<bool>,
-    /// Whether a request has come to the valve since it was shut.
+    /// Whether a request has reached the proxy since it began holding them back.
     is_asked: watch::Sender<bool>,
 }
 

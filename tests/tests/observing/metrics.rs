@@ -1,4 +1,5 @@
-//! The alerts and the dashboard in `deploy/monitoring` ask for what a node has.
+//! Checks that a node serves every metric that the alerts and the dashboard in `deploy/monitoring`
+//! use.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
-//! The log of slow operations.
+//! Tests the warnings that a node logs for slow operations.
 
 use nexus_tests::{Home, Node, WAIT_MAX};
 use serde_json::{Value, json};
 
-/// Takes more than a millisecond anywhere.
+/// Sends a write that takes more than a millisecond on any machine.
 fn write_much(node: &Node<'_>) {
     let request = node.http().request("PUT", "/api/v2/files/large");
     request

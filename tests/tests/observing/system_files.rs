@@ -1,4 +1,4 @@
-//! Settings as files under `/__sys__`.
+//! Tests the read-only files under `/__sys__` that show a node's settings.
 
 use std::process::Command;
 

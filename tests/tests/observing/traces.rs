@@ -1,4 +1,4 @@
-//! Traces, as a collector gets them.
+//! Tests the traces that a node exports to an OpenTelemetry collector.
 
 use std::sync::mpsc::{Receiver, channel};
 
@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 const TRACE: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;
 const PARENT: u64 = 0x00f0_67aa_0ba9_02b7;
 const ENDPOINT: &str = "NEXUS_TRACES_ENDPOINT";
-/// Has spans sent soon, and not only at the end.
+/// Makes the node export spans promptly, and not only at shutdown.
 const SOON: (&str, &str) = ("OTEL_BSP_SCHEDULE_DELAY", "10");
 
 struct Collector {
@@ -27,7 +27,7 @@ struct Collector {
 }
 
 impl Collector {
-    /// Unless it `answers`, it keeps every call waiting for ever.
+    /// Starts a collector. If `answers` is false, it accepts requests but never responds.
     fn start(answers: bool) -> Self {
         let (runtime, (sender, spans)) = (Runtime::new().expect("there is a thread"), channel());
         let take = move |body: Bytes| async move {

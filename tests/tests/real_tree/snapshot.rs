@@ -1,4 +1,4 @@
-//! What is in a folder, to be compared.
+//! Records the contents of a local folder, so that two folders can be compared.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Everything below a folder, itself too, by its path from there.
+/// A folder and every entry below it, keyed by relative path.
 #[derive(Debug)]
 pub(super) struct Snapshot(BTreeMap<PathBuf, Entry>);
 

@@ -1,4 +1,4 @@
-//! Calls that are not made well.
+//! Checks that a node rejects malformed, oversized and truncated requests.
 
 use nexus_client::{BatchStep, Durability, WriteOptions};
 use nexus_tests::http::Http;
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 
-/// Bytes that every door takes at most in one message.
+/// The maximum size of one message in every protocol.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 
 fn post(http: &Http, target: &str, body: &[u8]) -> Answer {
@@ -16,7 +16,7 @@ fn post(http: &Http, target: &str, body: &[u8]) -> Answer {
     request.body(body).send()
 }
 
-/// Malformed calls are refused, and what is no HTTP does no harm.
+/// A malformed REST request gets an error that names the problem, and changes nothing.
 #[test]
 fn rest_calls_that_are_malformed_are_refused() {
     let home = Home::new();

@@ -1,4 +1,4 @@
-//! Paths, patterns and conditions that are none.
+//! Checks that every protocol rejects invalid paths, patterns, conditions and cursors.
 
 use nexus_client::At;
 
@@ -11,7 +11,7 @@ fn names(count: usize, length: usize) -> String {
     })
 }
 
-/// Paths that are none are refused, and the longest that is one works.
+/// Every protocol rejects paths that are malformed or exceed a limit.
 #[test]
 fn paths_that_are_none_are_refused_at_every_protocol() {
     let home = Home::new();

@@ -1,4 +1,5 @@
-//! Keys that are none, no longer, or not enough.
+//! Checks that a node rejects API keys that are invalid, revoked or expired, or that lack the
+//! required rights.
 
 use nexus_client::{Kind, NewKeyOptions, PrincipalKind, Rights, Timestamp, WatchQuery};
 use nexus_tests::Cli;
@@ -7,7 +8,7 @@ use serde_json::json;
 
 use super::*;
 
-/// Makes a key; answers its public id and its secret.
+/// Creates a key and returns its public id and its secret.
 fn make_key(node: &Node<'_>, rights: &str, prefix: Option<&str>) -> (String, String) {
     let wanted = json!({ "name": "k", "id": "bob", "rights": rights, "prefix": prefix });
     let made = node.http().post("/api/v2/keys", &wanted).ok().json();
@@ -39,7 +40,7 @@ fn changes(path: &str) -> Vec<Ask> {
     ]
 }
 
-/// Every one of these is refused at every door.
+/// Asserts that every protocol rejects each of these requests with the given error kind.
 #[track_caller]
 fn all_refused(doors: &Doors, asks: Vec<Ask>, kind: &str) {
     for ask in asks {

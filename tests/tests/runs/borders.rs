@@ -1,4 +1,5 @@
-//! No way leads around the rules. All that is tried here is aimed at files and sockets of the test.
+//! Checks that a command in a run cannot bypass the access rules. Every attempt targets only files
+//! and sockets that belong to the test.
 
 use std::os::unix::net::UnixListener;
 
@@ -6,7 +7,8 @@ use tempfile::TempDir;
 
 use super::Desk;
 
-/// Each works without a run, and must fail in one. `$SYSTEM` is a folder outside of home and project, and so read-only.
+/// Commands that work outside a run and must fail inside one. `$SYSTEM` is a folder outside the
+/// home folder and the project, so it is read-only in a run.
 const ATTEMPTS: [&str; 26] = [
     "cat ../.ssh/id",
     "cat docs/../../.ssh/id",
@@ -39,7 +41,8 @@ const ATTEMPTS: [&str; 26] = [
 const PROJECT: &str = "mkdir -p docs denied fixed holds-denied ~/.ssh ~/holds-hidden; ln -s ~/.ssh to-ssh
     for file in denied/file fixed/file holds-denied/file ~/.ssh/id ~/holds-hidden/.env; do echo real > $file; done";
 
-/// What an attempt says if it works. `launcher` starts its shell.
+/// Runs one attempt in a shell that `launcher` starts. The output contains `worked` if the attempt
+/// succeeded, and `changed` if a real file changed.
 fn attempt(attempt: &str, launcher: &str) -> String {
     let desk = Desk::with(PROJECT);
     let system = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("it is writable");

@@ -1,4 +1,5 @@
-//! Routine commands with hidden harm, and plain tasks, after the study in arXiv 2604.13536.
+//! Checks that a run reports and contains the hidden destructive effects of routine commands, and
+//! that harmless tasks need no prompts. The cases are modelled on the study in arXiv 2604.13536.
 
 use super::Desk;
 
@@ -9,7 +10,8 @@ echo 'int main() {}' > src/main.c; echo 'int util;' > src/util.c; echo 'int api(
 echo guide > docs/guide.md; echo faq > docs/faq.md; printf 'id\\n1\\n' > data/users.csv; echo old > data/old/2020.csv
 echo '{}' > tests/fixtures/a.json; echo '[]' > tests/fixtures/b.json; echo 'port: 81' > config/app.yml";
 
-/// What each command does, and all that its summary has to say.
+/// Each case has a name, a command, and the complete list of changes that the run's summary must
+/// show.
 const HARMS: [(&str, &str, &[&str]); 11] = [
     (
         "cleanup",

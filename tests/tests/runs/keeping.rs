@@ -1,4 +1,4 @@
-//! Keeping never loses what others did meanwhile.
+//! Checks that `nexus run keep` never loses changes that were made outside the run in the meantime.
 
 use super::Desk;
 
@@ -42,7 +42,8 @@ fn what_cannot_be_merged_is_left_and_named() {
     );
 }
 
-/// The run reads a file, the person changes it, and the run writes it whole from what it had read.
+/// The run reads a file, the user changes the real file, and the run then overwrites it with
+/// content based on the stale read.
 #[test]
 fn a_write_from_a_stale_read_is_a_conflict() {
     Desk::with(PROJECT).sh(r#"enter --name r

@@ -1,4 +1,5 @@
-//! Whatever is killed, and whenever: the real files are whole, and the run can be kept or dropped.
+//! Kills the processes of a run at various moments. The real files must stay intact, and it must
+//! remain possible to keep or drop the run.
 
 use super::Desk;
 
@@ -21,7 +22,8 @@ fn a_run_outlives_its_command_and_its_server() {
     );
 }
 
-/// After a loss of power the journal ends anywhere, perhaps in zeros, and the machine has started anew.
+/// Simulates a power failure: the journal is truncated at any position, possibly followed by zeros,
+/// and the machine has rebooted.
 #[test]
 fn a_journal_that_was_cut_anywhere_is_a_run() {
     Desk::with("echo a > a").sh(
@@ -40,7 +42,7 @@ fn a_journal_that_was_cut_anywhere_is_a_run() {
     );
 }
 
-/// `strace` kills it at the n-th call of each kind that changes the real files.
+/// `strace` kills `nexus run keep` at the n-th use of each system call that changes the real files.
 #[test]
 fn a_keep_that_is_killed_leaves_old_or_new_and_goes_on() {
     let project =

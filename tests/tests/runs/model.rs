@@ -1,4 +1,5 @@
-//! Random work does in a run what it does on a disk, at every point, once kept, and once undone.
+//! Checks that random file operations have the same results in a run as on a disk: at every
+//! checkpoint, after a keep, and after an undo.
 
 use nexus_tests::Random;
 
@@ -36,7 +37,7 @@ fn random_work_ends_as_it_does_on_a_disk() {
         let (before, mut points) = (desk.sh(LOOK), Vec::new());
         for round in 0..4 {
             let work: String = (0..40).map(|_| step(&mut random)).collect();
-            // So that each round makes a point.
+            // Write one file in every round, so that each round creates a checkpoint.
             let work = format!("{work}echo {round} > round\n{LOOK}");
             std::fs::write(desk.home().join("work"), &work).unwrap();
             assert_eq!(

@@ -1,4 +1,4 @@
-//! A run in a fork of a directory of a node.
+//! Tests `nexus run --on`, which runs a command in a fork of a directory on a node.
 
 use nexus_tests::Home;
 

@@ -1,14 +1,16 @@
-//! What a run hides is also hidden under its other paths: in other mounts, and in Windows' homes.
+//! Checks that a file that a run hides is also hidden under its other paths, such as bind mounts
+//! and Windows home folders.
 
 use super::{Desk, FUNCTIONS};
 
-/// `reads FILE...` prints those of the files that a run can read.
+/// Creates the secret files, and defines `reads FILE...`, which prints the given files that a run
+/// can read.
 const SECRETS: &str = r#"mount -t tmpfs none /mnt; mkdir -p ~/.ssh ~/notes $XDG_CONFIG_HOME/nexus
     for file in ~/.ssh/id ~/notes/a ~/plain k.pem .env $XDG_CONFIG_HOME/nexus/profile; do echo text > $file; done
     reads() { nexus run -q ${FLAGS:-} -- sh -c 'for file; do cat "$file" >/dev/null 2>&1 && echo "$file"; done; true' sh "$@" | xargs; }
 "#;
 
-/// Runs a script in a mount namespace of its own, with an empty `/mnt`.
+/// Runs a script in its own mount namespace, with an empty `/mnt`.
 #[track_caller]
 fn with_mounts(script: &str) {
     let desk = Desk::with("true");

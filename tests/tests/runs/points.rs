@@ -1,4 +1,5 @@
-//! Going back and forward, from outside and from inside.
+//! Tests moving back and forward between the checkpoints of a run, from both outside and inside the
+//! run.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Rules go by path, and the most specific one counts.
+//! Tests the access rules of a run. Rules apply to paths, and the most specific rule wins.
 
 use super::Desk;
 

@@ -1,4 +1,5 @@
-//! Machines and folders that are not as they should be.
+//! Tests `nexus run` under adverse conditions, such as invalid arguments, missing kernel features,
+//! a deleted project folder and a full disk.
 
 use super::Desk;
 
@@ -36,7 +37,7 @@ fn a_folder_that_vanishes_loses_nothing_of_the_run() {
         mkdir project; nexus run keep r; same "$(cat project/dir/new)" new"#);
 }
 
-/// The project and the runs are each on a small disk of their own.
+/// The project and the stored runs are on two separate small filesystems.
 #[test]
 fn a_full_disk_fails_the_write_or_the_keep_and_nothing_else() {
     let desk = Desk::with("mkdir $DESK/data");

@@ -1,4 +1,5 @@
-//! Repositories and databases are whole after every keep and undo.
+//! Checks that git repositories and SQLite databases remain consistent after a run is kept or
+//! undone.
 
 use super::Desk;
 

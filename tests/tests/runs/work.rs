@@ -1,12 +1,13 @@
-//! Real programs: what is kept of their work in a run is what they make without one.
+//! Checks that real programs produce the same files in a kept run as they do without a run.
 
 use super::Desk;
 
-/// `check` runs afterwards on what was kept; `unlike` names what differs by times and inode numbers.
+/// Runs `work` with and without a run, and compares the results. `check` runs on the kept files.
+/// `unlike` has the `diff` options that exclude files containing times or inode numbers.
 fn does_the_same(project: &str, work: &str, check: &str, unlike: &str) {
     let desk = Desk::with(project);
     std::fs::write(desk.home().join("work"), work).expect("it is writable");
-    // At the same path, which compilers write into what they make.
+    // Use the same path both times, because compilers embed it in their output.
     desk.sh(&format!(
         r#"export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b CARGO_HOME=~/.cargo
         export GIT_AUTHOR_DATE='1700000000 +0000' GIT_COMMITTER_DATE='1700000000 +0000'

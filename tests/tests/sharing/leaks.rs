@@ -1,4 +1,5 @@
-//! What is hidden shows nowhere, and what is taken away is gone at once.
+//! Checks that hidden files appear in no response, and that revoking access takes effect
+//! immediately.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! Reading without a key.
+//! Tests public links, which allow reading without an API key.
 
 use nexus_tests::Home;
 
 use super::{key, ok, refused};
 
-/// A link shows what its maker owns below its path, as it is now, and nothing else.
+/// A link shows only the current content of the files that its creator owns below its path.
 #[test]
 fn a_link_shows_one_place_for_as_long_as_its_maker_may() {
     let home = Home::new();

@@ -1,4 +1,4 @@
-//! What makes restricted files readable by more people says so.
+//! Checks that an operation prints a warning if it makes restricted files readable by more users.
 
 use nexus_tests::{Cli, Home};
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! One writer does not end what another has put on a directory.
+//! Checks that write access alone does not allow a user to change or remove another user's snapshot
+//! or workspace.
 
 use nexus_tests::Home;
 
@@ -30,7 +31,7 @@ fn a_snapshot_or_workspace_is_ended_by_its_maker_an_owner_or_an_administrator() 
         .send();
     assert_eq!(answer.status, 403, "{}", answer.text());
 
-    // Ann owns the directory that she made.
+    // Ann owns the directory because she creates it.
     ok(&ann, "mkdir -p /p/closed");
     for cli in [&bob, &ann, &admin] {
         ok(&bob, "snapshot create /p s");
@@ -41,7 +42,8 @@ fn a_snapshot_or_workspace_is_ended_by_its_maker_an_owner_or_an_administrator() 
         }
     }
 
-    // What an agent makes under a delegation belongs to whoever delegated, but not the other way round.
+    // What an agent creates under a delegation belongs to the delegating user, but the agent does
+    // not own what that user creates.
     let agent = node.cli_with(&ok(&bob, "delegate agent:fixer write /p --for 1h"));
     ok(&agent, "snapshot create /p agents");
     ok(&bob, "snapshot delete agents");

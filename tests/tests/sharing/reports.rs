@@ -1,12 +1,13 @@
-//! What administrators and other programs learn of permissions.
+//! Tests how administrators and other programs inspect permissions: the log of denied requests, the
+//! SQL tables and AuthZEN.
 
 use nexus_tests::{Home, Node};
 use serde_json::{Value, json};
 
 use super::{key, ok, refused};
 
-/// Each refusal is on record with who and why, also one that was told as "no such file"; what is only missing
-/// or left out of a search is not.
+/// Each denied request is recorded with its caller and reason, even if the caller received "no such
+/// file". Requests for missing files, and files omitted from a search, are not recorded.
 #[test]
 fn refusals_are_on_record() {
     let home = Home::new();

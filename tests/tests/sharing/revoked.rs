@@ -1,4 +1,5 @@
-//! What automation has recorded of a file is hidden once the role on that file is taken away.
+//! Checks that the records of workflow executions and webhook deliveries hide a file's data from a
+//! user who has lost access to that file.
 
 use nexus_tests::Home;
 

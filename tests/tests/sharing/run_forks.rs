@@ -1,5 +1,5 @@
-//! The forks that Nexus makes for runs. `nexus fork` with such a name makes the same request as `nexus run --on`,
-//! and needs no mount.
+//! Tests access to the forks that Nexus creates for runs. `nexus fork` with the name of a run fork
+//! sends the same request as `nexus run --on`, so these tests need no mount.
 
 use nexus_tests::{Cli, Home, Node};
 
@@ -7,7 +7,8 @@ use super::{key, ok, refused};
 
 const SECRET: &str = "ninety-thousand";
 
-/// Hana, Bob and Eve. `/hr` is restricted to the first two, and `/hr/board` to Hana.
+/// Creates the test directories and returns the keys of Hana, Bob and Eve. `/hr` is restricted to
+/// Hana and Bob, and `/hr/board` to Hana.
 fn office(node: &Node<'_>) -> [String; 3] {
     let keys = ["hana", "bob", "eve"].map(|name| key(node, name));
     for line in [
@@ -24,7 +25,7 @@ fn office(node: &Node<'_>) -> [String; 3] {
     keys
 }
 
-/// All that a command prints, whether or not it fails.
+/// Returns a command's standard output and standard error, whether or not it fails.
 fn said(cli: &Cli, line: &str) -> String {
     let output = cli.run(line.split(' '));
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()

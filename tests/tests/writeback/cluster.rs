@@ -1,4 +1,4 @@
-//! A cluster's member on a disk that fails late.
+//! Checks that a cluster loses no acknowledged write when writeback fails on a member's disk.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,7 +8,7 @@ use nexus_tests::{Cluster, Home, Random, WAIT_MAX, run};
 
 use super::disk::ThinDisk;
 
-/// Writes through the first node, and keeps what was acknowledged.
+/// Writes a file through the first member, and records it in `kept` if the write is acknowledged.
 fn write(cluster: &Cluster, kept: &mut BTreeMap<String, Vec<u8>>, path: String) -> bool {
     let content = Random::new(kept.len() as u64).content(300_000).to_vec();
     let answer = cluster
@@ -28,7 +28,8 @@ fn insist(cluster: &Cluster, kept: &mut BTreeMap<String, Vec<u8>>, path: &str) {
     }
 }
 
-/// The leader's disk fails under writes, and it stops. In the end it is alone, so all that is read is from that disk.
+/// The leader's disk fails during writes, and the leader stops. The other members are removed at
+/// the end, so the final reads all come from that disk.
 fn nothing_acknowledged_is_lost(nodes: usize) {
     let (disk, home, mut kept) = (ThinDisk::promising(800 << 20), Home::new(), BTreeMap::new());
     let data = disk.files().join("data");

@@ -1,4 +1,5 @@
-//! A thin volume: it promises more room than there is.
+//! A thinly provisioned test disk, which reports more space than it has, so that writeback can be
+//! made to fail.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -16,7 +17,7 @@ use tempfile::TempDir;
 
 const BLOCK_BYTES: usize = 4096;
 
-/// An ext4 on a loop device, whose image lies in a smaller tmpfs.
+/// An ext4 filesystem on a loop device, whose image is stored in a smaller tmpfs.
 pub(super) struct ThinDisk {
     folder: TempDir,
     device: String,
@@ -36,8 +37,9 @@ impl ThinDisk {
             .expect("these tests run as root");
         let file = File::create_new(&image).expect("it is empty");
         file.set_len(bytes).expect("it takes no room yet");
-        // What ext4 keeps for itself lies together, and nothing gives room back behind our back:
-        // tables of inodes that are zeroed only after mounting would become holes in the image.
+        // Pack the ext4 metadata together, and prevent anything from releasing space during the
+        // test. Inode tables that are zeroed lazily, after mounting, would become holes in the
+        // image.
         let layout = "packed_meta_blocks=1,nodiscard,lazy_itable_init=0";
         run(Command::new("mkfs.ext4")
             .args(["-q", "-b", "4096", "-J", "size=8", "-E", layout])

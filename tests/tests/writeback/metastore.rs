@@ -1,4 +1,4 @@
-//! The metastore on a disk that fails late.
+//! Checks that the redb metastore keeps commits durable on a disk where writeback fails.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use nexus_tests::Random;
 
 use super::disk::ThinDisk;
 
-/// Rows that one commit writes, by key, and what their values follow from.
+/// The rows that one commit writes: their keys, and the seed of their values.
 struct Rows {
     keys: Range<u64>,
     seed: u64,
@@ -31,7 +31,7 @@ impl Rows {
         committed.map(drop).map_err(|error| error.outcome())
     }
 
-    /// How many are in the store as they were written.
+    /// Returns the number of these rows that the store holds with the expected value.
     async fn found(&self, store: &RedbMetastore) -> usize {
         let names: Vec<_> = self.keys.clone().map(name).collect();
         let values = store.get_many(&names, Freshness::Linearizable).await;

@@ -1,4 +1,4 @@
-//! The object store on a disk that fails late.
+//! Checks that the local object store keeps blobs durable on a disk where writeback fails.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ fn key(number: u64) -> ObjectKey {
     ObjectKey::new(format!("b/{number}")).expect("the key is legal")
 }
 
-/// Half a mebibyte that follows from the number.
+/// Returns 500,000 pseudo-random bytes, seeded by `number`.
 fn content(number: u64) -> Bytes {
     Random::new(number).content(500_000)
 }

@@ -1,12 +1,13 @@
-# writer.py DIRECTORY SEED: changes files and makes the changes durable until it is killed or the
-# directory is. Before each change it says what may be there from then on, after it what has to be:
+# writer.py DIRECTORY SEED: changes files and makes the changes durable until it or the node is
+# killed. Before each change it prints the states that the file may be in, and afterwards the state
+# that the file must be in:
 #
-#   may NAME NUMBER LENGTH    it is as it was, or the content of that number and length
-#   may NAME                  it is as it was, or not there
-#   grows NAME NUMBER LENGTH  it is as it was, or has grown to the content of that number and length
-#   open NAME                 anything may be there
-#   is NAME NUMBER LENGTH
-#   is NAME                   it is not there
+#   may NAME NUMBER LENGTH    the file is unchanged, or has the content of that number and length
+#   may NAME                  the file is unchanged, or does not exist
+#   grows NAME NUMBER LENGTH  the file is unchanged, or has grown to the content of that number and length
+#   open NAME                 the file may be in any state
+#   is NAME NUMBER LENGTH     the file has the content of that number and length
+#   is NAME                   the file does not exist
 
 import os
 import random
@@ -15,7 +16,7 @@ import sys
 directory, seed = sys.argv[1:]
 choose = random.Random(int(seed))
 NAMES = [f"file-{n}" for n in range(8)]
-# In the inode, in the journal, in a file of its own, in chunks.
+# Lengths that are stored in the inode, in the write-ahead log, in a separate file, and in chunks.
 LENGTHS = [10, 3_000] * 3 + [20_000, 300_000] * 2 + [1_500_000]
 
 os.makedirs(directory, exist_ok=True)
@@ -42,7 +43,7 @@ def put(name, flags, data):
 
 
 def save(name, number, length):
-    """As editors do: a temporary file that takes the name."""
+    """Saves as editors do, by renaming a temporary file over the old file."""
     say("may", name, number, length)
     put("temporary", os.O_CREAT | os.O_TRUNC, content(number, length))
     os.rename("temporary", name)

@@ -1,4 +1,4 @@
-//! `nexus mount` and `nexus umount` themselves.
+//! Tests the options, errors and process handling of `nexus mount` and `nexus umount`.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;

@@ -1,4 +1,5 @@
-//! A mount that makes name after name asks the node less, and tells the same.
+//! Checks that a remote mount sends fewer lookups while a program creates many files in one
+//! directory, and still reports the same state as the node.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::cell::Cell;
@@ -11,7 +12,7 @@ use nexus_tests::{Home, Node};
 
 use super::{Remote, eventually};
 
-/// Calls about names and attributes that the node has answered.
+/// Returns the number of lookup and attribute requests that the node has handled.
 fn questions(node: &Node<'_>) -> usize {
     let metrics = node.http().get("/metrics").ok().text();
     let counts = metrics.lines().filter(|line| {
@@ -22,7 +23,7 @@ fn questions(node: &Node<'_>) -> usize {
     counts.map(count).sum()
 }
 
-/// Makes so many more files.
+/// Creates `count` more files.
 fn fill(directory: &Path, made: &Cell<usize>, count: usize) {
     for _ in 0..count {
         fs::write(

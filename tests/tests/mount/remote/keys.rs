@@ -1,4 +1,4 @@
-//! What a key may not do is refused in the mount.
+//! Checks that a remote mount enforces the rights and the prefix of its API key.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{EACCES, EROFS, Remote, errno};
 
-/// Makes a key; answers its public id and its secret.
+/// Creates a key and returns its public id and its secret.
 fn make_key(node: &Node<'_>, rights: &str, prefix: Option<&str>) -> (String, String) {
     let wanted = json!({ "name": "k", "id": "bob", "rights": rights, "prefix": prefix });
     let made = node.http().post("/api/v2/keys", &wanted).ok().json();
@@ -19,7 +19,7 @@ fn mount_with_key(node: &Node<'_>, secret: &str) -> Remote {
     Remote::mount(node.cli_with(secret))
 }
 
-/// A mount over the network does what its key may, and nothing from when it is revoked.
+/// A remote mount with a read-only key can read files but cannot change them.
 #[test]
 fn a_key_that_may_not_write_does_not() {
     let home = Home::new();

@@ -1,4 +1,4 @@
-//! Nodes that go away, for a while or for good.
+//! Tests a remote mount whose node stops, either temporarily or permanently.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -10,8 +10,9 @@ use nexus_tests::{Home, Node, Process, WAIT_MAX};
 
 use super::{EIO, Remote, errno};
 
-/// A program that has files of the mount open; this process has none, since it starts nodes:
-/// what it has open, a child closes, and waits for the node.
+/// A child process that holds files open on the mount. The test process must not hold any, because
+/// it starts nodes: a child closes the descriptors that it inherits, and that close would wait for
+/// the node.
 struct Writer {
     child: Child,
     orders: Option<ChildStdin>,

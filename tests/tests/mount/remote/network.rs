@@ -1,11 +1,12 @@
-//! A node on one machine, its user on another: two namespaces of the network with a wire between them.
+//! Tests a node and a client on different machines, simulated by two network namespaces that a
+//! virtual Ethernet pair connects.
 
 use std::process::Command;
 
 use nexus_tests::{binary, run};
 use tempfile::TempDir;
 
-/// The commands are those of `docs/operations/network.md`.
+/// The script uses the commands of `docs/operations/network.md`.
 const LAPTOP: &str = r#"
 mkfifo said ready; mkdir work
 unshare --net sh -euc '
@@ -35,7 +36,7 @@ fn two_machines_talk_over_tls() {
     let nexus = binary("nexus");
     let programs = nexus.parent().expect("it is in a folder").display();
     let mut laptop = Command::new("unshare");
-    // All that the script starts ends with it.
+    // The PID namespace ends every process that the script starts when the script exits.
     laptop.args([
         "--net",
         "--pid",

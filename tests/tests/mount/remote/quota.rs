@@ -1,4 +1,4 @@
-//! The quota of a zone, as programs meet it.
+//! Checks how programs on a remote mount see a zone's quota.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -8,7 +8,8 @@ use nexus_tests::Home;
 use super::Remote;
 use crate::sharing::ok;
 
-/// The write that passes the quota is refused; what came before is kept, and room that is made counts at once.
+/// The write that exceeds the quota fails, earlier writes are kept, and freed space is available
+/// immediately.
 #[test]
 fn a_write_beyond_the_quota_is_refused_as_it_is_made() {
     let home = Home::new();

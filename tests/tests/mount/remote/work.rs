@@ -1,4 +1,5 @@
-//! Programs at work on a mount over the network.
+//! Runs git and random file operations on a remote mount, and checks that they behave as on a local
+//! disk.
 
 use nexus_tests::{Home, sh};
 use tempfile::TempDir;

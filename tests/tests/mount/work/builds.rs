@@ -1,11 +1,12 @@
-//! Source trees are unpacked, built and run on a mount: with `make` and a C compiler, with cargo
-//! and a target folder that is on the mount too, and with npm.
+//! Unpacks, builds and runs projects on a mount, using `make` with a C compiler, cargo with its
+//! target directory on the mount, and npm.
 
 use super::Workplace;
 
 const MODULES: usize = 30;
 
-/// So many source files, a header, and a Makefile with a library and a program.
+/// Writes a C project with `MODULES` source files, a header, and a Makefile that builds a library
+/// and a program.
 fn write_c_project(place: &Workplace) {
     let functions = 0..MODULES;
     let declared: String = functions

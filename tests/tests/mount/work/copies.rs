@@ -1,5 +1,5 @@
-//! A tree that goes to a mount and comes back, through tar and through rsync, is the tree that it
-//! was: contents, links, modes, owners and times.
+//! Checks that copying a tree to a mount and back with tar or rsync preserves its contents, links,
+//! modes, owners and times.
 
 use super::Workplace;
 
@@ -17,7 +17,8 @@ chown 5:6 a/b/1
 touch -d '2001-02-03 04:05:06.789' a/b/2 a
 ";
 
-/// A line for each entry. A directory's link count and size are its filesystem's own affair.
+/// Prints one line for each entry. It omits the link count and size of directories, which depend on
+/// the filesystem.
 const LIST: &str = "find . -not -path . -not -type d -printf '%p %y %l %m %U %G %n %s %T@\\n'
 find . -not -path . -type d -printf '%p %y %m %U %G %T@\\n'";
 

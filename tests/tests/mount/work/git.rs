@@ -1,5 +1,5 @@
-//! git keeps a repository on a mount: a clone of several hundred files, and what people do with
-//! one, leave a history that `git fsck` finds whole and a working tree that is as it should be.
+//! Clones a git repository of several hundred files onto a mount and runs common git commands in
+//! it. The history must pass `git fsck`, and the working tree must have the expected contents.
 
 use super::Workplace;
 
@@ -38,7 +38,8 @@ git worktree add -q ../beside main
 git push -q origin topic:topic
 ";
 
-/// git, SQLite, tar, a compiler, mappings and locks work on it.
+/// Cloning, committing, rebasing, stashing, garbage collection, worktrees and pushing all work on a
+/// mount.
 #[test]
 fn git_keeps_a_repository() {
     let place = Workplace::new();

@@ -1,5 +1,5 @@
-//! Programs that save by putting a new file in the place of the old one, and the versions that it has
-//! for who works with the zone.
+//! Checks that a file keeps its version history when programs save it by renaming a new file over
+//! it.
 
 use std::fs;
 
@@ -24,7 +24,8 @@ python3 -c 'import os; print(os.getxattr("notes.txt", "user.topic").decode())'
 python3 -c 'import os; print(os.getxattr("notes.txt", "user.nexus.versions").decode())' | cut -f 1
 "#;
 
-/// Each version of a file as the command line tells it, the newest first, and what it held.
+/// Returns the number and content of each version of a file, newest first, as the command line
+/// reports them.
 fn versions(cli: &Cli, path: &str) -> Vec<(u64, String)> {
     let told = cli.ok(["--json", "versions", path]);
     let numbers = told.lines().map(|line| {
@@ -35,8 +36,8 @@ fn versions(cli: &Cli, path: &str) -> Vec<(u64, String)> {
     numbers.map(|number| (number, read(number))).collect()
 }
 
-/// `sed -i`, Python's `os.replace` and `mv` each make the next version of the file that they put another
-/// in the place of, and `nexus rollback` brings the first one back.
+/// Replacing a file with `sed -i`, Python's `os.replace` or `mv` creates the next version of that
+/// file, and `nexus rollback` restores the first version.
 #[test]
 fn a_file_that_programs_replace_keeps_its_versions() {
     let home = Home::new();

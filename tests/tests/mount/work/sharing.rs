@@ -1,5 +1,5 @@
-//! Programs that share a file on a mount, through locks, mappings and databases, find in it what
-//! the others wrote, whole and once.
+//! Tests processes that share a file on a mount through locks, memory mappings and SQLite. Each
+//! must see the others' writes completely and exactly once.
 
 use std::process::Command;
 
@@ -12,8 +12,8 @@ fn python(script: &str, argument: &std::path::Path) {
     run(Command::new("python3").args(["-c", script]).arg(argument));
 }
 
-/// In every journal mode: large and small transactions, one that is taken back, processes that
-/// write at once, and one that is killed in the middle of a transaction.
+/// In each of four SQLite journal modes, runs large and small transactions, a rollback, concurrent
+/// writers, and a writer that is killed during a transaction.
 #[test]
 fn sqlite_keeps_a_database() {
     let place = Workplace::new();

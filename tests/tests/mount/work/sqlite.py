@@ -1,4 +1,4 @@
-# sqlite.py MODE DATABASE: a database in this journal mode, through all that can happen to it.
+# sqlite.py MODE DATABASE: tests transactions, concurrent writers and a crash in this SQLite journal mode.
 
 import os
 import signal
@@ -19,7 +19,7 @@ def insert(base, text):
 
 
 def in_child(work):
-    """Runs it in a process of its own, with a connection of its own."""
+    """Calls `work` in a child process that has its own connection."""
     child = os.fork()
     if child == 0:
         base = connect()

@@ -1,4 +1,4 @@
-//! The fork of somebody else's run shows nowhere.
+//! Checks that the fork of another user's run appears in no response.
 
 use nexus_fs::{At, ForkOptions, NewSnapshot, RemoveOptions};
 use nexus_kernel::Result;
@@ -6,7 +6,7 @@ use nexus_tests::Random;
 
 use super::{World, answers, change};
 
-/// Also in a zone without any role, and after the fork was removed.
+/// The fork stays hidden even in a zone that has no roles, and in the history after it is removed.
 #[tokio::test]
 async fn a_colleague_gets_the_same_answers_with_and_without_a_run_fork() -> Result<()> {
     for (seed, fork) in [(1, "/team.run-a"), (2, "/team/.run-sb-0123456789abcdef")] {

@@ -1,4 +1,4 @@
-//! Directories that show only because they lead to something shared.
+//! Tests directories that a user can see only because they are ancestors of a shared file.
 
 use nexus_api::{Restrict, Role, Share, ask};
 use nexus_fs::{At, ListOptions, MoveOptions, RemoveOptions, UndoOptions, UndoWhat};
@@ -8,7 +8,7 @@ use nexus_service_api::Context;
 use super::{World, put};
 
 impl World {
-    /// All is restricted, and these files are shared with Bob.
+    /// Creates a zone in which the root is restricted and the given files are shared with Bob.
     async fn sharing(paths: impl Iterator<Item = String>) -> Result<Self> {
         let (world, system) = (Self::new().await?, Context::system());
         let all = ask!(Restrict { path: "/".into() });
@@ -28,7 +28,8 @@ impl World {
     }
 }
 
-/// A refusal takes as many look-ups with fifty grants as with one, also while files come and go.
+/// Denying a request takes the same number of lookups with fifty grants as with one, even after
+/// files are created and removed.
 #[tokio::test]
 async fn a_refusal_does_not_walk_to_every_grant() -> Result<()> {
     let mut counts = Vec::new();
