@@ -97,7 +97,7 @@ fn the_command_tells_what_differs() {
         "{said}"
     );
     assert!(
-        said.contains("line 2 has `8081` where `8080` is quoted"),
+        said.contains("line 2 has `8081` where the edit has `8080`"),
         "{said}"
     );
 }

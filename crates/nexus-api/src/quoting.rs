@@ -10,8 +10,12 @@ impl std::fmt::Display for EditDifference {
         let (quoted, found) = (shown(&self.quoted), shown(&self.found));
         match (self.quoted.as_str(), self.found.as_str()) {
             (_, "") => write!(f, "line {} doesn't have {quoted}", self.line),
-            ("", _) => write!(f, "line {} has {found}, which isn't quoted", self.line),
-            _ => write!(f, "line {} has {found} where {quoted} is quoted", self.line),
+            ("", _) => write!(f, "line {} has {found}, which the edit lacks", self.line),
+            _ => write!(
+                f,
+                "line {} has {found} where the edit has {quoted}",
+                self.line
+            ),
         }
     }
 }

@@ -245,7 +245,7 @@ impl Bucket {
                 Ok(()) => return Ok(Ok(())),
                 Err(cause) => match FailureReason::of(&cause) {
                     FailureReason::Missing | FailureReason::Precondition => {
-                        refused = Some((number, cause))
+                        refused = Some((number, cause));
                     }
                     _ => return Err(self.failed(cause, RequestClass::Write)),
                 },

@@ -352,7 +352,7 @@ impl Group {
             MessageType::MsgHup => self.campaign_if_safe(),
             MessageType::MsgReadIndex => self.handle_read_index(message),
             MessageType::MsgReadIndexResp if message.reject => {
-                self.handle_read_index_rejection(&message)
+                self.handle_read_index_rejection(&message);
             }
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
                 if self.may_have_promised(&message) => {}

@@ -184,14 +184,8 @@ impl Knowledge {
                     at,
                     ..GlobQuery::default()
                 };
-                return self
-                    .add_files(
-                        caller,
-                        query,
-                        bounded("limit", limit, LIMIT_MAX, LIMIT_MAX)?,
-                        builder,
-                    )
-                    .await;
+                let limit = bounded("limit", limit, LIMIT_MAX, LIMIT_MAX)?;
+                return self.add_files(caller, query, limit, builder).await;
             }
             (None, Some(query), None, None) => {
                 let search = ask!(SearchPassages {

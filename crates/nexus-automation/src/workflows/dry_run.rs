@@ -36,17 +36,13 @@ impl Workflows {
             now,
         );
         let (mut scope, mut steps) = (run.scope(0, &workflow), Vec::new());
-        if !workflow
-            .source
-            .condition
-            .as_ref()
-            .map_or(Ok(true), |condition| condition.holds(&scope))?
-        {
+        let condition = workflow.source.condition.as_ref();
+        if !condition.map_or(Ok(true), |condition| condition.holds(&scope))? {
             (run.state, run.reason) = (
                 RunState::Refused,
                 Some("the workflow's `if` condition is false".into()),
             );
-            return Ok(run.to_api(0, steps));
+            return Ok(run.into_api(0, steps));
         }
         let secrets = workflow.source.secrets.iter();
         scope.set_secrets(secrets.map(|name| (name.clone(), json!("***"))).collect());
@@ -94,7 +90,7 @@ impl Workflows {
                 },
             ));
         }
-        Ok(run.to_api(0, steps))
+        Ok(run.into_api(0, steps))
     }
 }
 

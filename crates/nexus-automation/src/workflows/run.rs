@@ -165,7 +165,7 @@ impl Run {
         }))
     }
 
-    pub(super) fn to_api(self, id: u64, steps: Vec<(String, Finished)>) -> WorkflowRun {
+    pub(super) fn into_api(self, id: u64, steps: Vec<(String, Finished)>) -> WorkflowRun {
         let step = |(name, step): (String, Finished)| RunStep {
             name,
             state: step.state,

@@ -142,7 +142,7 @@ impl Workflows {
         steps: Vec<(String, Finished)>,
     ) -> Result<WorkflowRun> {
         let is_readable = self.is_readable(files, id, &run, sees_all).await?;
-        let mut result = if sees_all { run } else { redacted(run) }.to_api(id, steps);
+        let mut result = if sees_all { run } else { redacted(run) }.into_api(id, steps);
         if !is_readable {
             sources::hide(&mut result);
         }

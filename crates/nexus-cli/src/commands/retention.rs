@@ -18,7 +18,7 @@ wildcard, then the longest pattern. If no policy matches, all history is kept. H
 snapshot or a fork needs is never deleted.
 
 Without a policy for '/**', the operation log and the history of names are kept for ever. With such
-a policy, they are kept for the longest --max-age of any policy.
+a policy, they are kept for the longest --max-age, provided that every policy has a --max-age.
 
 Examples:
   nexus retention set '/**' --max-age 30d

@@ -168,13 +168,13 @@ enum Action {
         #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
         command: Vec<OsString>,
     },
-    /// List a run's points, the checkpoints created after each command that changed something
+    /// List a run's points: the states saved after each command that changed something
     Points { name: Option<String> },
-    /// Return a run to an earlier or later checkpoint; 0 is the start of the run
+    /// Return a run to an earlier or later point; 0 is the start of the run
     Back { name: String, point: usize },
-    /// From inside a run, create a checkpoint and show the changes since the previous one
+    /// From inside a run, create a point and show the changes since the previous one
     Point {
-        /// A label for the checkpoint
+        /// A label for the point
         #[arg(default_value = "point")]
         label: String,
         /// Act as an agent hook: read the event from standard input, and reply in the agent's JSON
@@ -324,12 +324,8 @@ impl Action {
             } => {
                 let mut run = runs.take(&name)?;
                 run.fork().inspect(|_| on_node::point_to_undo());
-                show::outcome(
-                    app,
-                    &name,
-                    &run.undo(skip_conflicts)?,
-                    show::Direction::Undo,
-                )
+                let outcome = run.undo(skip_conflicts)?;
+                show::outcome(app, &name, &outcome, show::Direction::Undo)
             }
             Self::Drop { names, force } => {
                 for name in names {
@@ -355,7 +351,7 @@ impl Action {
                 })
             }
             _ => Err(Error::invalid(
-                "`nexus run point` works only inside a run; a checkpoint is also created \
+                "`nexus run point` works only inside a run; a point is also created \
                  automatically after each command",
             )),
         }

@@ -88,7 +88,7 @@ impl ZoneWorker {
             match zone_request {
                 ZoneRequest::Deliver(envelope, address) => self.deliver(*envelope, address).await,
                 ZoneRequest::RootChanged => {
-                    self.open.iter().for_each(|open| open.replica.tell(|_| {}))
+                    self.open.iter().for_each(|open| open.replica.tell(|_| {}));
                 }
                 ZoneRequest::Hold(reply) => {
                     let held = |open: &Open| open.replica.holding(&open.holds);

@@ -198,9 +198,7 @@ fn several(found: &EditMatch) -> String {
 fn nothing(text: &str, closest: &EditMatch, edit: &Edit) -> String {
     let mut problem = format!("edit {} matches nothing", closest.edit_index);
     let mut add = |part: std::fmt::Arguments<'_>| {
-        problem
-            .write_fmt(part)
-            .expect("writing to a string cannot fail")
+        problem.write_fmt(part).expect("a string can always grow");
     };
     if let Some(line) = closest.already_at {
         add(format_args!(

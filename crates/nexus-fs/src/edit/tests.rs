@@ -239,7 +239,12 @@ fn something_similar_is_found_above_the_threshold() {
 #[test]
 fn a_threshold_of_one_turns_fuzzy_matching_off() {
     let text = "say(\u{201c}it\u{201d},  1)\n";
-    check_refused(text, &[edit("say(\"it\", 1)", "")], 1.0, "is quoted");
+    check_refused(
+        text,
+        &[edit("say(\"it\", 1)", "")],
+        1.0,
+        "where the edit has",
+    );
     let attempt = apply(text, &[edit("say(\u{201c}it\u{201d}, 1)", "x")], 1.0).unwrap();
     assert_eq!(attempt.text.as_deref(), Some("x\n"));
 }

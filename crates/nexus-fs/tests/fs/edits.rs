@@ -37,7 +37,7 @@ async fn a_stale_edit_is_refused() {
     assert!(!second.applied && second.revision.is_none());
     let problem = second.problem.unwrap();
     assert!(
-        problem.contains("line 2 has `8081` where `8080` is quoted"),
+        problem.contains("line 2 has `8081` where the edit has `8080`"),
         "{problem}"
     );
     let left = files.read("/f", At::Latest).await.unwrap().bytes;

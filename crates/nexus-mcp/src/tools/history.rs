@@ -141,13 +141,16 @@ fn shown(record: &Record) -> String {
     if record.changes.len() > CHANGES {
         changes.push(format!("{} more", record.changes.len() - CHANGES));
     }
-    let run = record.session.as_ref().map(|run| format!(" in run {run}"));
+    let session = record
+        .session
+        .as_ref()
+        .map(|name| format!(" in session {name}"));
     format!(
         "operation {}: {}, {}{}: {}",
         record.revision,
         format_rfc3339(record.time),
         record.actor,
-        run.unwrap_or_default(),
+        session.unwrap_or_default(),
         changes.join(", ")
     )
 }

@@ -1,4 +1,4 @@
-//! The agent hook, which an agent's program calls after each tool call. It creates a checkpoint and
+//! The agent hook, which an agent's program calls after each tool call. It creates a point and
 //! reports the changed files to the model.
 //!
 //! Claude Code, Codex CLI and Gemini CLI send the event's name in `hook_event_name`, and read the
@@ -28,7 +28,7 @@ const AGENT_STATE_PATHS: [&str; 5] = [
 
 /// Handles one event. Outside a run it prints nothing, so the hook can stay installed.
 pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
-    // Create the checkpoint even if the event cannot be parsed.
+    // Create the point even if the event cannot be parsed.
     let event: Value =
         serde_json::from_reader(stdin().lock().take(EVENT_BYTES_MAX)).unwrap_or_default();
     let mut labels = ["/tool_input/command", "/tool_name", "/toolName"].into_iter();

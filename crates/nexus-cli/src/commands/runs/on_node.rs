@@ -182,7 +182,7 @@ pub(super) async fn ask(
             }
         }
         _ => {
-            let message = "a run on a node has no checkpoints; use `nexus log` and `nexus restore` with \
+            let message = "a run on a node has no points; use `nexus log` and `nexus restore` with \
                  the revisions of its fork";
             return Err(Error::unsupported(message).with("fork", &fork.path));
         }

@@ -26,25 +26,29 @@ fn another_number_is_never_forgiven() {
     check_never(
         "port = 8081\n",
         "port = 8080",
-        "`8081` where `8080` is quoted",
+        "`8081` where the edit has `8080`",
     );
     check_never(
         "version = \"1.4.0\"\n",
         "version = \"1.3.0\"",
-        "`4` where `3` is quoted",
+        "`4` where the edit has `3`",
     );
     check_never(
         "allow 10.0.0.5;\n",
         "allow 10.0.0.6;",
-        "`5` where `6` is quoted",
+        "`5` where the edit has `6`",
     );
     check_never(
         "the limit is 1,000 bytes for each of the many files\n",
         "the limit is 1,001 bytes for each of the many files",
         "`000` where `001`",
     );
-    check_never("timeout = 30\n", "timeout = 3", "`30` where `3` is quoted");
-    check_never("v1.25\n", "v1.2", "`25` where `2` is quoted");
+    check_never(
+        "timeout = 30\n",
+        "timeout = 3",
+        "`30` where the edit has `3`",
+    );
+    check_never("v1.25\n", "v1.2", "`25` where the edit has `2`");
     check_never("x = 0x1f;\n", "x = 0x1e;", "`0x1f` where `0x1e`");
     check_never("a = 1.5\n", "a = 15", "closest is line 1: `a = 1.5`");
 }
@@ -61,12 +65,12 @@ fn another_name_is_never_forgiven() {
     check_never(
         "for i in range(count):\n",
         "for j in range(count):",
-        "`i` where `j` is quoted",
+        "`i` where the edit has `j`",
     );
     check_never(
         "debug = True\n",
         "debug = False",
-        "`True` where `False` is quoted",
+        "`True` where the edit has `False`",
     );
     check_never(
         "x.length = receive;\n",
@@ -98,13 +102,13 @@ fn another_operator_is_never_forgiven() {
     check_never(
         "if admin and active:\n",
         "if admin or active:",
-        "`and` where `or` is quoted",
+        "`and` where the edit has `or`",
     );
     check_never("if ready {\n", "if !ready {", "doesn't have `!`");
-    check_never("if a <= b {\n", "if a < b {", "`=`, which isn't quoted");
+    check_never("if a <= b {\n", "if a < b {", "`=`, which the edit lacks");
     check_never("x == 1\n", "x = = 1", "closest is line 1");
     check_never("a -b\n", "a - b", "doesn't have \" \"");
-    check_never("ls -la /tmp\n", "ls -l /tmp", "`la` where `l` is quoted");
+    check_never("ls -la /tmp\n", "ls -l /tmp", "`la` where the edit has `l`");
     check_never(
         "curl --insecure x\n",
         "curl --secure x",
@@ -148,7 +152,7 @@ fn another_literal_is_never_forgiven() {
     check_never(
         "print(\"a  b\")\n",
         "print(\"a b\")",
-        "line 1 has \"  \" where \" \" is quoted",
+        "line 1 has \"  \" where the edit has \" \"",
     );
     check_never(
         "print('a,b', c)\n",
@@ -213,7 +217,7 @@ fn a_typing_error_in_a_sentence_is_forgiven_and_told() {
         text,
         &[edit(quote, "")],
         0.99,
-        "`receive` where `recieve` is quoted",
+        "`receive` where the edit has `recieve`",
     );
 }
 
@@ -254,7 +258,7 @@ fn line_numbers_copied_along_are_forgiven() {
         "4\u{2192}    c = 2",
         "quote the lines without their numbers",
     );
-    check_never("4 pears\n", "3\tpears", "`4` where `3` is quoted");
+    check_never("4 pears\n", "3\tpears", "`4` where the edit has `3`");
     check_never(text, "2\tif b:\n4\t    c = 2", "matches nothing");
 }
 
@@ -286,15 +290,20 @@ fn a_refusal_says_how_to_quote_rightly() {
         text,
         &[edit(quote, "x")],
         0.85,
-        "closest are lines 2 to 5; line 2 has `u8` where `u16` is quoted; line 3 has `1` where `2` \
-         is quoted; read the file again",
+        "closest are lines 2 to 5; line 2 has `u8` where the edit has `u16`; line 3 has `1` where \
+         the edit has `2`; read the file again",
     );
     assert_eq!(
         found.original_text,
         "fn f(a: u8) {\n    a + 1;\n    b();\n}"
     );
     let typeset = edit("say(\u{201c}a\u{201d}, 1)", "x");
-    let found = check_refused("say(\"a\", 2)", &[typeset], 0.85, "`2` where `1` is quoted");
+    let found = check_refused(
+        "say(\"a\", 2)",
+        &[typeset],
+        0.85,
+        "`2` where the edit has `1`",
+    );
     assert_eq!(found.differences.len(), 1);
     let left_out = edit("fn f(a: u8) {\n    // ... existing code ...\n}", "x");
     check_refused(text, &[left_out], 0.85, "an ellipsis cannot stand in");
