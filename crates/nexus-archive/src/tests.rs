@@ -1,3 +1,5 @@
+//! Tests the writing and reading of zone archives, including damaged and forged ones.
+
 use bytes::Bytes;
 use nexus_kernel::{Entry, Error, Kind, Result, Revision, Value};
 use proptest::prelude::*;

@@ -1,4 +1,5 @@
-//! Backups of a zone that is a list of rows. The drills with real nodes are in `tests/tests/backup.rs`.
+//! Tests backup and restore with a mock zone that consists of rows and blobs. The tests with real
+//! nodes are in `tests/tests/backup.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,11 +17,11 @@ use crate::{Contents, Manifest, Repository, Source, SourceZone, input};
 
 #[derive(Default)]
 struct Zone {
-    /// How many revisions a restore has left out.
+    /// The number of revision numbers that a restore has skipped.
     skipped: u64,
     rows: BTreeMap<Bytes, Bytes>,
     blobs: BTreeMap<BlobName, Bytes>,
-    /// So many requests for blobs fail, as if one had been collected.
+    /// The number of blob requests that will fail, as if a blob had been garbage-collected.
     conflicts: AtomicUsize,
     sent: Mutex<Vec<BlobName>>,
 }

@@ -1,3 +1,5 @@
+//! Tests the extraction of text from documents, and its division into passages.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the matching and ranking of passages.
+
 use proptest::prelude::*;
 
 use super::*;
@@ -19,7 +21,8 @@ fn by_words(question: &str, limit: usize) -> Wanted {
     }
 }
 
-/// Each file is its name and its passages.
+/// Ranks files, each given as a name and passages. Returns the file and passage index of each
+/// match, best first.
 fn found(files: &[(&str, &[&str])], wanted: &Wanted) -> Vec<(usize, usize)> {
     let files: Vec<_> = files
         .iter()

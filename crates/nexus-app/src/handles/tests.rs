@@ -1,3 +1,5 @@
+//! Tests the table of open file handles that remote clients use.
+
 use bytes::Bytes;
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::{
@@ -12,7 +14,7 @@ use tokio::time::advance;
 use super::lockers;
 use super::*;
 
-/// The least that time goes on by.
+/// The smallest step by which the test clock advances.
 const TICK: Duration = Duration::from_millis(1);
 
 struct Bench {

@@ -1,8 +1,11 @@
+//! Tests the delays before a failed background task is restarted.
+
 use tokio::time::{Instant, sleep};
 
 use super::*;
 
-/// The first pauses of a task that gets going, works for so long, and fails.
+/// Returns the first four restart delays, in milliseconds, of a task that starts successfully, runs
+/// for `working` and then fails.
 async fn pauses_after(working: Duration) -> Vec<u128> {
     let (tasks, (begins, mut begun)) = (Tasks::default(), tokio::sync::mpsc::unbounded_channel());
     tasks.start("failing", move |control| {

@@ -1,4 +1,4 @@
-//! Files of workflows as people write them, rightly and wrongly.
+//! Tests the parsing and validation of workflow files, and the limits on templates and conditions.
 
 use nexus_api::{
     EnableWorkflow, ListWorkflows, RunState, RunWorkflow, StepState, TestWorkflow, ask,
@@ -11,7 +11,7 @@ use crate::world::{World, answer, assert_says};
 const PATH: &str = "/.nexus/workflows/w.yaml";
 const STEP: &str = "steps: [{write: {path: a, content: b}}]";
 
-/// Texts, and what is said of each.
+/// Returns invalid workflow files, each with the phrases that its error must contain.
 #[rustfmt::skip]
 fn wrong() -> Vec<(String, &'static [&'static str])> {
     let step = |step: &str| format!("on: {{manual: true}}\nsteps:\n  - {step}\n");

@@ -1,4 +1,5 @@
-//! The record of a run goes on request, and with a file that it may hold.
+//! Tests that an execution record is deleted on request, and when a file whose content it may hold
+//! is erased.
 
 use nexus_api::{RunWorkflow, ask};
 

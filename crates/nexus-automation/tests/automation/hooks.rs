@@ -1,4 +1,5 @@
-//! Who has a say, and that nothing gets past them.
+//! Tests that hooks and plugins can rewrite, reject and observe operations, and that no API
+//! operation bypasses them.
 
 use std::sync::Arc;
 

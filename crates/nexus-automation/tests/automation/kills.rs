@@ -1,4 +1,5 @@
-//! The node dies at one commit after another: just before it applies, or just after.
+//! Tests crash recovery by simulating a crash of the node at each commit in turn, just before or
+//! just after the commit is applied.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use nexus_testkit::widened;
 
 use crate::world::{Lasting, World, header, pass};
 
-/// Every restart reads it again, so it watches a directory: a glob with a wildcard takes long to compile.
+/// The workflow under test. It is parsed again at every restart, so it watches a directory instead
+/// of a glob with a wildcard, which is slow to compile.
 const WORKFLOW: &str = "
 on: {files: in}
 steps:
@@ -21,10 +23,12 @@ steps:
   - {retry: *again, move: {to: out/}}
   - {retry: *again, tag: {path: '{{ steps.move.path }}', add: done}}
   - {retry: *again, write: {path: last, append: true, content: '{{ event.name }} '}}";
-/// For each world, so that the files that are appended to stay short.
+/// The number of crashes per `World`, limited so that the files that the workflow appends to stay
+/// short.
 const KILLS: u64 = 50;
 
-/// Counts down the moments before and after commits. From zero on, nothing answers.
+/// Counts down once before and once after each commit. When the count reaches zero, every call to
+/// the metastore hangs.
 struct Fuse(Arc<AtomicI64>);
 
 impl Fuse {

@@ -1,4 +1,5 @@
-//! Automation on a zone in memory, with time that passes as soon as all wait for it.
+//! Integration tests of workflows, webhooks and hooks on an in-memory zone. Tokio's clock is
+//! paused, so time advances as soon as every task is waiting.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod definitions;

@@ -1,4 +1,5 @@
-//! Names in templates and conditions that are not there.
+//! Tests how undefined names in templates and conditions are reported, both when a workflow is
+//! enabled and when it executes.
 
 use nexus_api::RunState;
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! A workflow has the rights of whoever enabled it, and tells nobody more than theirs.
+//! Tests that a workflow has only the rights of the user who enabled it, and that its executions
+//! reveal nothing that the viewer may not see.
 
 use nexus_api::{
     EnableWorkflow, ListWorkflows, RunState, RunWorkflow, SetCredential, WorkflowState, ask,

@@ -1,4 +1,4 @@
-//! Which runs there are, and in which order they go.
+//! Tests when workflow executions start, and how they are ordered, retried, cancelled and pruned.
 
 use nexus_api::RunState::{Cancelled, Failed, Queued, Refused, Running, Succeeded, Waiting};
 use nexus_api::{RunWorkflow, StepState, ask};

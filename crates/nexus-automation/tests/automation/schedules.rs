@@ -1,4 +1,4 @@
-//! Times, with clocks that change and jump.
+//! Tests scheduled workflows, including daylight saving changes and jumps of the clock.
 
 use crate::world::{Lasting, World, pass, time};
 
@@ -10,7 +10,8 @@ async fn scheduled(now: &str, on: &str) -> World {
     world
 }
 
-/// As croner's own tests have them for Stockholm, whose clocks change at 01:00 UTC.
+/// The cases come from the `croner` crate's tests for Stockholm, where the clocks change at 01:00
+/// UTC.
 #[tokio::test(start_paused = true)]
 async fn summer_time_neither_drops_a_fixed_time_nor_doubles_it() {
     let cases = [

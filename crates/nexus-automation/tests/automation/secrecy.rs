@@ -1,4 +1,5 @@
-//! Automation lends its rights to no link, names no hidden path, and stores no secret in the clear.
+//! Tests that a symbolic link cannot be used to gain a workflow's rights, that automation reveals
+//! no hidden path, and that secrets are encrypted when the node has a master key.
 
 use nexus_api::{AddHook, CreateWebhook, RotateWebhookSecret, RunState, ask};
 use nexus_kernel::{Durability, Freshness, KeyRange, Scan};
@@ -25,7 +26,8 @@ async fn no_step_follows_a_link_out_of_its_directory_or_to_a_file_of_another() {
     ] {
         eve.symlink(target, link, Durability::Sync).await.unwrap();
     }
-    // Its owner does not make a link safe: whoever may write here could have moved it here.
+    // A trusted owner does not make a link safe, because anyone who may write to this directory
+    // could have moved the link here.
     let moved = world
         .admin
         .symlink("/hr/pay", "/open/moved", Durability::Sync);

@@ -1,4 +1,5 @@
-//! What a receiver gets, whatever it answers.
+//! Tests which events a webhook delivers, and how it handles each kind of response from the
+//! receiver.
 
 use nexus_api::{
     CreateWebhook, Delivery, DeliveryState, ListDeliveries, ReplayWebhook, RotateWebhookSecret, ask,

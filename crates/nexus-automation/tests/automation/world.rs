@@ -1,4 +1,5 @@
-//! A zone with automation, a clock that can be set, and an outside that answers as a test says.
+//! The test fixture: a zone with automation, a settable clock, and mock external services whose
+//! responses each test defines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -1,3 +1,5 @@
+//! Tests the writing and reading of tar archives.
+
 use nexus_client::{Kind, Result, Timestamp};
 use proptest::prelude::*;
 

@@ -1,3 +1,5 @@
+//! Tests the definitions of the command-line arguments.
+
 use clap::{CommandFactory, Parser};
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the formatting of sizes, counts, times, modes and names.
+
 use nexus_client::Timestamp;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the rewriting of shorthand command lines before they are parsed.
+
 use super::*;
 use crate::invocation::command;
 

@@ -1,3 +1,5 @@
+//! Tests the help topics and the size of the overview.
+
 use super::*;
 use crate::invocation::command;
 

@@ -1,3 +1,5 @@
+//! Tests the parsing of paths on the command line.
+
 use super::*;
 
 fn remote(text: &str) -> RemotePath {
@@ -25,7 +27,7 @@ fn what_a_node_must_refuse_still_reaches_it() {
     assert_eq!(remote("//").as_str(), "/");
 }
 
-/// On the command line `PATH@{POINT}` reads a path as it was.
+/// On the command line, `PATH@{POINT}` refers to a path at a point in history.
 #[test]
 fn a_point_is_what_stands_last_in_braces() {
     for (text, path, point) in [

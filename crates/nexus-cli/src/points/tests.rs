@@ -1,8 +1,10 @@
+//! Tests the parsing of points in history on the command line.
+
 use super::*;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000_000_000);
 
-/// How long ago something was goes by the node's clock, not by that of this machine.
+/// An age such as `10m ago` is resolved by the node's clock, not by the client's.
 #[test]
 fn an_age_is_left_to_the_node() {
     for (text, age) in [
@@ -18,7 +20,8 @@ fn an_age_is_left_to_the_node() {
     assert!(at("yesterday ago", NOW).is_err());
 }
 
-/// What is shown with a time is there at that time, and among what happened since.
+/// A displayed time is rounded down to the second. A change shown with that time must be visible at
+/// that time, and must also be included in the changes since that time.
 #[test]
 fn a_time_to_the_second_names_all_of_that_second() {
     let shown = "2023-11-14 22:13:20Z";

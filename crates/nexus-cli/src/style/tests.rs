@@ -1,3 +1,5 @@
+//! Tests the colouring and escaping of diffs.
+
 use super::*;
 
 const DIFF: &str = "@@ -1 +1 @@\n-a\n+\x1b[2J\n";

@@ -1,3 +1,5 @@
+//! Tests the escaping of output for a terminal.
+
 use super::*;
 
 #[test]

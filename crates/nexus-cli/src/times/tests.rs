@@ -1,9 +1,11 @@
+//! Tests the parsing and display of dates and times.
+
 use super::*;
 
 /// 2026-12-22 20:15:03.7 in Berlin.
 const NOW: Timestamp = Timestamp(1_797_966_903_700_000_000);
 
-/// Berlin by its rules, which need no database.
+/// Returns Berlin's time zone from a POSIX rule, so that no time zone database is needed.
 fn berlin() -> TimeZone {
     TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("these are rules")
 }
@@ -13,8 +15,8 @@ fn read(text: &str, of: Nearest) -> Option<String> {
     Some(shown(written.begin()?, berlin()))
 }
 
-/// People write times with and without offset, day and seconds; without an offset the zone of the
-/// machine is meant.
+/// The offset, the date and the seconds are optional. A time without an offset is in the local time
+/// zone.
 #[test]
 fn people_write_times_in_many_ways() {
     for (text, time) in [

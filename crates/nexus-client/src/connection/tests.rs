@@ -1,3 +1,5 @@
+//! Tests that debug output does not reveal API keys.
+
 use nexus_api::{Key, NewKey, PrincipalKind, Rights};
 use nexus_kernel::Timestamp;
 

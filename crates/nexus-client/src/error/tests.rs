@@ -1,3 +1,5 @@
+//! Tests the conversion of gRPC statuses to errors.
+
 use nexus_kernel::{Kind, Outcome};
 use nexus_proto::v1::Fact;
 use tonic::metadata::{BinaryMetadataValue, MetadataMap};

@@ -1,3 +1,5 @@
+//! Tests the conversion between timestamps and system times.
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_kernel::Timestamp;

@@ -1,3 +1,5 @@
+//! Tests how the program name and session of a calling process are determined.
+
 use std::io::{Read, Write};
 use std::process::{Command, Stdio};
 
@@ -29,7 +31,7 @@ fn a_process_is_known_by_its_name_and_environment() {
     process.env("NEXUS_SESSION", "run-7");
     process.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut process = process.spawn().unwrap();
-    // Once it answers it is what it is to be.
+    // Once the child echoes a byte, it has completed `exec` and has its final name and environment.
     let (mut to, mut from) = (
         process.stdin.take().unwrap(),
         process.stdout.take().unwrap(),

@@ -1,3 +1,5 @@
+//! Tests the mapping from errors to `errno` values.
+
 use fuser::Errno;
 use nexus_kernel::Error;
 

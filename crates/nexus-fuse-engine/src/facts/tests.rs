@@ -1,3 +1,5 @@
+//! Tests the extended attribute that lists the versions of a file.
+
 use nexus_kernel::{Revision, Timestamp};
 use nexus_types::{Etag, HashAlgorithm, Version};
 

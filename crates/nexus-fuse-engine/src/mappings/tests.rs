@@ -1,3 +1,5 @@
+//! Tests the detection of shared writable memory mappings of a file.
+
 use nexus_types::Ino;
 
 use super::maps_to_write;

@@ -1,4 +1,4 @@
-//! `fallocate` on a mount.
+//! Tests `fallocate` on a mount.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::Path;

@@ -1,3 +1,5 @@
+//! Tests modes, owners and times on a mount.
+
 use std::fs::{self, File, FileTimes, OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown, symlink};
@@ -26,13 +28,13 @@ fn modes_owners_and_times_are_kept() {
     drop(file);
     let found = fs::metadata(&path).unwrap();
     assert_eq!((found.uid(), found.gid()), (12, 34));
-    // A change of owner takes the bit that lends it.
+    // Changing the owner clears the setuid bit.
     assert_eq!(found.mode() & 0o7777, 0o751);
     assert_eq!(found.accessed().unwrap(), accessed);
     assert_eq!(found.modified().unwrap(), modified);
 }
 
-/// As `cp -p` and archivers do: written, given a time, closed.
+/// `cp -p` and archivers write a file, set its modification time and then close it.
 #[test]
 fn a_time_that_was_set_stays_when_the_file_is_closed() {
     let mounted = Mounted::in_memory();

@@ -1,4 +1,4 @@
-//! Who the log says changed something through a mount.
+//! Tests which program and session the operation log records for changes made through a mount.
 
 use std::fs;
 use std::process::Command;
@@ -15,7 +15,7 @@ fn sh(mounted: &Mounted, script: &str) {
     assert!(status.success(), "{script}");
 }
 
-/// The records of what was done to a path, with the program and the session of each.
+/// Returns the operation log's records for a path. Each includes the program and the session.
 fn log(mounted: &Mounted, path: &str) -> Vec<Record> {
     let query = LogQuery {
         path_prefix: Some(path.into()),

@@ -1,4 +1,4 @@
-//! What is changed past the mount is seen in it, whatever the kernel remembers.
+//! Tests that changes made outside a mount become visible in it, despite the kernel's caches.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 
 use crate::support::{Mounted, eventually, memory_stores, names};
 
-/// Of itself, the kernel would ask again after an hour.
+/// Returns options under which the kernel caches entries for an hour unless they are invalidated.
 fn for_an_hour() -> Options {
     let mut options = Options::default();
     options.cache_for = Duration::from_secs(3_600);

@@ -1,3 +1,5 @@
+//! Tests reading and writing files on a mount.
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};

@@ -1,3 +1,5 @@
+//! Tests directory listings on a mount.
+
 use std::collections::HashSet;
 use std::fs::{self, File};
 
@@ -33,7 +35,7 @@ fn a_directory_is_listed_with_itself_and_the_one_above() {
     assert_eq!(of(&inner, "."), of(&root, "d"));
 }
 
-/// Stores whose zone has `count` empty files in its root.
+/// Returns stores that hold a zone with `count` empty files in its root.
 fn stores_with_files(count: usize) -> Stores {
     let (stores, runtime) = (memory_stores(), runtime());
     let zone = runtime.block_on(open(&stores));

@@ -1,4 +1,4 @@
-//! `flock` and `fcntl` locks, among all mounts of a zone.
+//! Tests `flock` and `fcntl` locks across the mounts of a zone.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::Path;
@@ -23,7 +23,7 @@ const KINDS: [Take; 2] = [
     |file, how| fcntl_lock(file, how),
 ];
 
-/// Does something with a file that is open on two mounts of one zone.
+/// Mounts one zone twice, and calls `work` with the paths of the same file on both mounts.
 fn on_two_mounts(options: &Options, work: impl FnOnce(&Path, &Path)) {
     let mounted = Mounted::with(&memory_stores(), options.clone());
     let directory = TempDir::new().unwrap();
@@ -40,8 +40,8 @@ fn open(path: &Path) -> File {
     opened.unwrap()
 }
 
-/// A lock that a program takes on one mount keeps programs on another from it, until it is given
-/// back or the file is closed.
+/// A lock taken on one mount excludes programs on another mount until the lock is released or the
+/// file is closed.
 #[test]
 fn a_lock_holds_on_all_mounts() {
     on_two_mounts(&Options::default(), |here, there| {

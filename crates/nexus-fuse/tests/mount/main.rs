@@ -1,4 +1,4 @@
-//! A mounted zone as programs see it, through the kernel.
+//! Integration tests that mount a zone through FUSE and use it through system calls.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod allocate;

@@ -1,3 +1,5 @@
+//! Tests mounting and unmounting a zone.
+
 use std::fs;
 use std::sync::Arc;
 
@@ -19,7 +21,7 @@ fn refused(at: &std::path::Path) -> nexus_kernel::Error {
     mount.err().expect("an error")
 }
 
-/// A mount takes an empty directory and nothing else.
+/// The mount point must be an existing empty folder.
 #[test]
 fn a_place_that_is_none_is_refused() {
     let folder = tempfile::tempdir().unwrap();

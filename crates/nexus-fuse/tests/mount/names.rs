@@ -1,3 +1,5 @@
+//! Tests renames, links and other operations on names in a mount.
+
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;

@@ -1,4 +1,5 @@
-//! Random operations on a mount and on a directory of the disk, which say what is right.
+//! Applies the same random operations to a mount and to a local folder, and checks that the results
+//! are the same.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io;

@@ -1,4 +1,5 @@
-//! Files of past states that the kernel reads by itself.
+//! Tests FUSE passthrough, in which the kernel reads files of past states directly from the local
+//! object store.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,12 +23,12 @@ use tempfile::TempDir;
 
 use crate::support::{Mounted, memory_stores, run};
 
-/// One blob, and in a file of its own.
+/// A file size that is stored as a single blob, in its own file on disk.
 const BLOB: usize = 1 << 20;
 const OVERLAYFS_MAGIC: i64 = 0x794c_7630;
 
-/// A store on the disk that counts the blobs that are read from it. It can keep its files to
-/// itself, or hand out a copy.
+/// A local object store that counts blob reads. It can also refuse to expose a blob's file, or
+/// return a copy of the file.
 struct Observed {
     inner: Arc<dyn ObjectStore>,
     gets: AtomicU64,

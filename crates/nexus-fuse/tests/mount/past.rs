@@ -1,4 +1,4 @@
-//! Past states in a mount.
+//! Tests reading past states of a zone through the `.nexus` directory of a mount.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
@@ -23,12 +23,12 @@ fn now(mounted: &Mounted) -> Revision {
     mounted.block_on(session.revision()).unwrap()
 }
 
-/// Where a mount shows the state that it has now.
+/// Returns the path under `.nexus/at` at which the mount shows the current revision.
 fn kept(mounted: &Mounted) -> PathBuf {
     mounted.path(&format!(".nexus/at/{}", now(mounted)))
 }
 
-/// A tree with some of everything in it.
+/// Creates a tree with directories, small files, a large file and a symbolic link.
 fn plant(root: &Path) {
     fs::create_dir_all(root.join("dir/below")).unwrap();
     fs::write(root.join("dir/a"), "one").unwrap();
@@ -39,7 +39,7 @@ fn plant(root: &Path) {
     }
 }
 
-/// The past is there as it was, by its revision, a time or an age, and refuses every change.
+/// A past state can be read by revision, time or age, and rejects every change.
 #[test]
 fn tools_find_the_past_as_it_was() {
     let mounted = Mounted::in_memory();

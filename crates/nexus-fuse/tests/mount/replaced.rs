@@ -1,4 +1,5 @@
-//! Files that are published as everybody does it: written beside, and renamed over the old one.
+//! Tests atomic replacement, in which a program writes a temporary file and renames it over the old
+//! file.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::symlink;
@@ -12,7 +13,7 @@ use crate::support::Mounted;
 
 const TIMES: usize = 500;
 
-/// Uses a file in every way that begins with its name, for as long as `replace` replaces it.
+/// Repeatedly reads, stats and opens a file by its path while `replace` runs.
 fn use_meanwhile(path: &Path, replace: impl FnOnce() + Send) {
     thread::scope(|scope| {
         let writer = scope.spawn(replace);
@@ -27,8 +28,8 @@ fn use_meanwhile(path: &Path, replace: impl FnOnce() + Send) {
     });
 }
 
-/// A file that is replaced by a rename is there all the time: who opens it, or asks for its
-/// attributes, finds the old one or the new one.
+/// A file that is replaced by a rename never appears to be missing: `open` and `stat` find either
+/// the old file or the new one.
 #[test]
 fn a_file_that_is_replaced_is_there_all_the_time() {
     let mounted = Mounted::in_memory();

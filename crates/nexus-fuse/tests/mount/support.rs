@@ -1,4 +1,4 @@
-//! Zones that are mounted for a test.
+//! Helpers that create and mount a zone for a test.
 
 use std::fs;
 use std::io;
@@ -33,8 +33,8 @@ pub(crate) fn local_stores(folder: &Path) -> Stores {
     }
 }
 
-/// A zone on a directory, with a runtime of its own: the test itself is a program that uses
-/// the directory. Unmounted when it goes, also after a failure.
+/// A mounted zone with its own Tokio runtime, so that the test can use the mount as any other
+/// program would. The zone is unmounted on drop, even if the test fails.
 pub(crate) struct Mounted {
     directory: TempDir,
     runtime: Runtime,

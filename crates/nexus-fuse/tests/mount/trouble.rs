@@ -1,4 +1,4 @@
-//! Stores that are full, fail or do not answer.
+//! Tests how a mount behaves when a store is full, fails or does not respond.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -16,10 +16,10 @@ use rustix::io::Errno;
 
 use crate::support::{Mounted, errno, eventually, memory_stores, names};
 
-/// Beyond what lies beside the metadata.
+/// A file size that is too large to be stored inline in the metastore.
 const LARGE: usize = 20_000;
 
-/// A store that can be made to answer no more.
+/// An object store that can be made to stop responding.
 struct Mute {
     inner: Arc<dyn ObjectStore>,
     mute: AtomicBool,

@@ -1,3 +1,5 @@
+//! Tests extended attributes on a mount.
+
 use std::fs::{self, File};
 use std::path::Path;
 

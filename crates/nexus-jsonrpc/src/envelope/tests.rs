@@ -1,3 +1,5 @@
+//! Tests the parsing of JSON-RPC requests.
+
 use proptest::prelude::*;
 
 use super::*;
@@ -9,7 +11,7 @@ fn well_formed(body: &[u8]) -> Request<'_> {
     }
 }
 
-/// The error that this call to `read` gets, with the id it is echoed with.
+/// Checks that this call to `read` fails with `code`, and that the response echoes `id`.
 fn check(body: &[u8], code: i32, id: &str) {
     let (echoed, error) = open(body, "read").err().expect("this call is refused");
     let json = serde_json::to_value(&error).expect("an error is JSON");

@@ -1,3 +1,5 @@
+//! Tests the consistency of the table of JSON-RPC methods.
+
 use super::*;
 
 #[test]
@@ -9,7 +11,7 @@ fn the_table_is_in_order_so_that_every_method_is_found() {
     assert!(find("workspace_snapshots").is_none());
 }
 
-/// A method whose parameters are no struct would escape the check of their names.
+/// A method whose parameters are not a struct would bypass the check for unknown parameter names.
 #[test]
 fn only_the_methods_that_refuse_every_call_declare_no_parameters() {
     let undeclared = METHODS.iter().filter(|it| (it.parameters)().is_none());

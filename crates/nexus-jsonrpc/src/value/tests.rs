@@ -1,3 +1,5 @@
+//! Tests the JSON encoding of bytes and times.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the search index on an in-memory zone.
+
 use std::collections::BTreeMap;
 
 use nexus_api::{GetSearchStatus, ask};

@@ -1,3 +1,5 @@
+//! Tests how long the etags of erased contents are remembered.
+
 use nexus_fs::HashAlgorithm;
 
 use super::*;

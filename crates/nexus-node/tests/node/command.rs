@@ -1,4 +1,4 @@
-//! The real binary: what it prints, what it refuses, how it ends.
+//! Tests the `nexus-node` executable: its output, the arguments that it rejects, and its shutdown.
 
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,7 +17,7 @@ fn nexus_node(folder: &Path) -> Command {
     command
 }
 
-/// Runs it to its end.
+/// Runs `nexus-node` in an empty folder until it exits, and checks that it created no files.
 fn run(arguments: &[&str], environment: &[(&str, &str)]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let mut command = nexus_node(folder.path());
@@ -38,7 +38,8 @@ fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap()
 }
 
-/// It fails, and its complaint contains all of `words`.
+/// Checks that `nexus-node` exits with status 1, and that its standard error contains all of
+/// `words`.
 fn refused(arguments: &[&str], environment: &[(&str, &str)], words: &[&str]) {
     let output = run(arguments, environment);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}");

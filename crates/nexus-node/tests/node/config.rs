@@ -1,4 +1,4 @@
-//! Where settings come from, and what they mean.
+//! Tests the sources of settings, their precedence, and the parsing of their values.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,13 +9,13 @@ use nexus_kernel::Kind;
 use nexus_node::{Config, LogFormat, MountConfig, RawConfig, Sources, StoreUri};
 use nexus_service_api::Rate;
 
-/// One field of every setting, as `config show --json` prints it.
+/// Returns one field of every setting, as `config show --json` prints it.
 pub(crate) fn column(raw: &RawConfig, field: &str) -> Vec<String> {
     let text = |setting: &serde_json::Value| setting[field].as_str().unwrap().to_owned();
     raw.to_json().as_array().unwrap().iter().map(text).collect()
 }
 
-/// What a layer gives: name (or variable) and value.
+/// The settings from one source, as pairs of a name (or environment variable) and a value.
 type Layer<'a> = &'a [(&'a str, &'a str)];
 
 fn load(

@@ -1,4 +1,4 @@
-//! Which drivers a configuration may name.
+//! Tests which store drivers a configuration may name.
 
 use nexus_kernel::Kind;
 use nexus_node::{Config, Node};

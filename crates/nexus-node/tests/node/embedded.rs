@@ -1,4 +1,4 @@
-//! A node inside another program.
+//! Tests a node that is embedded in another program as a library.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ fn config(settings: &[(&str, &str)]) -> Config {
     Config::with(usual.into_iter().chain(settings.iter().copied())).unwrap()
 }
 
-/// One HTTP request on a connection of its own; the status and the body.
+/// Sends one HTTP request on a new connection, and returns the status and the body.
 async fn ask(node: &RunningNode, method: &str, path: &str, key: &str, body: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(node.address()).await.unwrap();
     let length = body.len();

@@ -1,4 +1,4 @@
-//! The node as a program and as a library.
+//! Integration tests of the node, both as an executable and as a library.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod command;

@@ -1,4 +1,4 @@
-//! The expansion of `~` and variables in settings.
+//! Tests the expansion of `~` and environment variables in settings.
 
 use nexus_node::RawConfig;
 use nexus_node::paths::{escape, expand};

@@ -1,8 +1,10 @@
+//! Tests the parsing of bucket URLs.
+
 use nexus_kernel::{Kind, Result};
 
 use super::Address;
 
-/// Reads an address as a driver with one option does.
+/// Parses a bucket URL as a driver would whose only option is `path_style`.
 fn read(address: &str) -> Result<(String, String, Option<bool>)> {
     let uri = address.parse().unwrap();
     let mut address = Address::new(&uri)?;

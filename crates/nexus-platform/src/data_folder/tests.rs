@@ -1,3 +1,5 @@
+//! Tests the creation, locking and format check of the data folder.
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 

@@ -1,3 +1,5 @@
+//! Tests the filtering of log messages by level.
+
 use std::sync::Arc;
 
 use tracing::{Level, Metadata};

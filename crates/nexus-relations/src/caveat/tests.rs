@@ -1,3 +1,5 @@
+//! Tests the evaluation of caveat expressions.
+
 use serde_json::json;
 
 use super::*;
@@ -40,7 +42,8 @@ fn expressions_mean_what_cel_says() {
     }
 }
 
-/// What is missing matters only where the rest does not decide, and is named.
+/// A missing fact matters only if the other facts do not decide the result. The verdict then names
+/// the missing fact.
 #[test]
 fn missing_facts_are_named_where_they_matter() {
     for (test, facts, expected) in [

@@ -1,3 +1,5 @@
+//! Tests permission checks and changes to relationships in the general engine.
+
 use nexus_kernel::{Kind, Timestamp};
 
 use super::*;
@@ -38,7 +40,7 @@ fn sees(engine: &Engine, user: &str, now: Timestamp) -> Decision {
     engine.check(&question).expect("it is a small question")
 }
 
-/// What was revoked is gone with the next question.
+/// A revocation takes effect at the next check.
 #[test]
 fn a_deleted_relationship_no_longer_counts() {
     let mut engine = engine(&[

@@ -1,3 +1,5 @@
+//! Tests permission checks on files, partly by comparison with the general engine.
+
 use nexus_kernel::Kind;
 
 use super::*;
@@ -9,7 +11,7 @@ use crate::{Decision, EVERYONE, Question, Schema};
 const SEEDS: u64 = 25;
 const INODES: usize = 7;
 const NOW: Timestamp = Timestamp::EPOCH;
-/// The last one is in no relationship.
+/// The last principal appears in no relationship.
 const PRINCIPALS: [&str; 4] = ["user:a", "user:b", "agent:a", "user:z"];
 const LEVELS: [(&str, Access); 3] = [
     ("own", Access::Own),
@@ -25,7 +27,8 @@ fn files(definitions: &str, tuples: &[&str]) -> Files {
     files
 }
 
-/// A random tree, known to the general engine by tuples and to `files` by chains.
+/// A random tree. The general engine sees it as parent tuples, and `files` sees it as chains of
+/// ancestors.
 struct World {
     random: Random,
     chains: Vec<Vec<u64>>,

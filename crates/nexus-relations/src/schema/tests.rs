@@ -1,6 +1,9 @@
+//! Tests the parsing of schemas, and the errors for invalid ones.
+
 use super::*;
 
-/// After one line with `definition user {}`: the text, where it is wrong, and a part of what is said.
+/// Invalid schemas, each with the line and column of the error and a part of its message. The test
+/// puts the line `definition user {}` before each schema.
 const MISTAKES: [(&str, usize, usize, &str); 21] = [
     (
         "definition a { relation b: c }",

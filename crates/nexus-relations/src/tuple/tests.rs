@@ -1,3 +1,5 @@
+//! Tests the text notation of relationships.
+
 use super::*;
 
 fn read(text: &str) -> Tuple {
@@ -5,7 +7,7 @@ fn read(text: &str) -> Tuple {
         .unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-/// A relationship that is written out reads back as the same one.
+/// Parsing a relationship and formatting it again gives the same text.
 #[test]
 fn notation_goes_both_ways() {
     for text in [

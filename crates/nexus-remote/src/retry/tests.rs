@@ -1,3 +1,5 @@
+//! Tests the retrying of calls to a node.
+
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -19,7 +21,7 @@ async fn only_a_try_whose_answer_was_lost_may_have_done_it() {
     assert_eq!(told, [false, false, true, true]);
 }
 
-/// A program on a mount waits where its key asks too often; it meets no error.
+/// When a mount's API key exceeds its rate limit, the calling program waits and gets no error.
 #[tokio::test(start_paused = true)]
 async fn a_call_that_came_too_early_is_made_again() {
     let early = || Error::limit("too often").with(RETRY_AFTER_MS, 300);

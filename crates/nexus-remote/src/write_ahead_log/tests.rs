@@ -1,6 +1,8 @@
+//! Tests that the write-ahead log resends the unflushed writes that a node has lost.
+
 use super::*;
 
-/// A node's idea of a file: what it was sent and not flushed is lost with it.
+/// A model of a file on a node. Writes that were not flushed are lost if the node fails.
 #[derive(Default)]
 struct Node {
     stored: Vec<u8>,
@@ -42,7 +44,7 @@ impl Node {
         self.draft = self.stored.clone();
     }
 
-    /// Does all that the journal wants.
+    /// Performs every call and check that the write-ahead log requests, until none is left.
     fn take(&mut self, wal: &mut WriteAheadLog) {
         while self.step(wal) {}
     }

@@ -1,4 +1,4 @@
-//! Who is looked for.
+//! Tests the validation of actor names in requests that filter by actor.
 
 use nexus_proto::v1::undo_client::UndoClient;
 use nexus_proto::v1::undo_request::What;
@@ -8,7 +8,8 @@ use tonic::Code;
 
 use crate::support::{Bearer, Server};
 
-/// An actor without a kind is refused with what to write, not answered as if it had done nothing.
+/// An actor without a kind is rejected with a message that shows the correct form. An empty result
+/// would wrongly suggest that the actor had done nothing.
 #[tokio::test]
 async fn an_actor_without_a_kind_is_refused_by_every_protocol() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! The archive of a zone.
+//! Tests the export of a zone as an archive.
 
 use bytes::Bytes;
 use futures::stream;
@@ -31,7 +31,8 @@ fn names(names: Vec<Bytes>) -> Part {
     Part::Blobs(BlobNames { names })
 }
 
-/// An archive of one row and one blob, of which no blob is there.
+/// Returns the resume position of an archive that has one row and names one blob, which has not
+/// been received yet.
 fn resume() -> ExportResume {
     ExportResume {
         revision: 1,

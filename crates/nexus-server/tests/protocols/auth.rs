@@ -1,4 +1,4 @@
-//! Who may come in.
+//! Tests authentication and the management of API keys.
 
 use http::StatusCode;
 use nexus_service_api::{Context, KeyService, PrincipalKind, Rights};
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::support::Server;
 
-/// Without a key there is no access, through any door.
+/// Requests without a valid API key are rejected.
 #[tokio::test]
 async fn no_key_no_access_on_any_door() {
     let server = Server::start().await;
@@ -37,7 +37,7 @@ async fn no_key_no_access_on_any_door() {
     }
 }
 
-/// A revoked key is refused from then on; a changed one has effect with the next request.
+/// Revoking or changing a key takes effect at the next request.
 #[tokio::test]
 async fn a_revoked_key_is_refused_from_then_on() {
     let server = Server::start().await;

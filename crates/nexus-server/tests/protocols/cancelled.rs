@@ -1,4 +1,4 @@
-//! Calls that their client gives up.
+//! Tests calls that the client cancels.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn framed(part: Part) -> Bytes {
         .into()
 }
 
-/// The error is what the library makes of a reset stream.
+/// The test injects the error that the gRPC library reports for a reset stream.
 #[tokio::test]
 async fn a_write_that_is_cancelled_between_two_messages_changes_nothing() {
     let (app, _, key) = app(Arc::new(KeyAuthorizer::new("root")), Limits::default()).await;

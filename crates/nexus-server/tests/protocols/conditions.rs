@@ -1,4 +1,4 @@
-//! Conditions on files, and files that change while they are read.
+//! Tests conditional HTTP requests, and reads of files that change concurrently.
 
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -25,7 +25,8 @@ async fn ask(server: &Server, method: &str, headers: &[(&str, &str)], body: &str
     server.send(request, body.to_owned()).await
 }
 
-/// A condition in a header is heeded or refused, never passed over; it comes before a range.
+/// A conditional header is either honoured or rejected, never ignored. It is evaluated before a
+/// `Range` header.
 #[tokio::test]
 async fn a_condition_that_a_change_does_not_heed_is_refused() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! Connections as a client may misuse them, byte by byte.
+//! Uses raw TCP connections to test how the server handles slow and misbehaving clients.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use crate::support::Server;
 
-/// A connection on which a test says what it likes.
+/// A TCP connection on which a test can send arbitrary bytes.
 struct Raw(TcpStream);
 
 impl Raw {
@@ -23,7 +23,8 @@ impl Raw {
         self.0.write_all(text.as_bytes()).await.unwrap();
     }
 
-    /// The next answer's head, or the rest of what comes if there is none.
+    /// Reads the next response's status line and headers. If the connection ends first, returns the
+    /// bytes received so far.
     async fn head(&mut self) -> String {
         let mut heard = Vec::new();
         while !heard.ends_with(b"\r\n\r\n") {
@@ -36,8 +37,8 @@ impl Raw {
     }
 }
 
-/// Who came in with a key that has ended meanwhile manages no keys, also where the change had to
-/// wait.
+/// A request cannot manage keys if its own key was revoked after authentication, even if the
+/// request was already waiting.
 #[tokio::test]
 async fn a_key_that_is_revoked_before_the_body_has_come_makes_no_key() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! What each kind of error is called in each protocol.
+//! Tests the mapping from error kinds to the status codes of each protocol.
 
 use http::StatusCode;
 use nexus_kernel::{Error, Kind};

@@ -1,4 +1,5 @@
-//! The change feed over HTTP: pages, server-sent events, lines, and a WebSocket.
+//! Tests the change feed over HTTP: as pages, as server-sent events, as JSON lines and over a
+//! WebSocket.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ async fn revision(server: &Server) -> u64 {
     answer["revision"].as_u64().unwrap()
 }
 
-/// One commit that makes these files.
+/// Creates these files in one commit, and returns its revision.
 async fn batch(server: &Server, paths: &[&str]) -> u64 {
     let steps: Vec<_> = paths
         .iter()

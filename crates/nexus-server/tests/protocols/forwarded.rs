@@ -1,4 +1,5 @@
-//! A server that has no files, and forwards every operation over gRPC to a second server that has the zone.
+//! Tests a server that has no zone of its own, and forwards every operation over gRPC to a second
+//! server that has the zone.
 
 use std::collections::HashMap;
 use std::ops::Deref;
@@ -24,7 +25,8 @@ use crate::support;
 mod mcp;
 mod remote;
 
-/// Its URL is that of the forwarding server. Its zone and its keys are those of the second one.
+/// A pair of servers. The URL is that of the forwarding server; the zone and the keys are those of
+/// the second server.
 struct Server {
     front: support::Server,
     _owner: support::Server,

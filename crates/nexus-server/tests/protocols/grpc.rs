@@ -1,4 +1,4 @@
-//! gRPC.
+//! Tests the gRPC API.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! A connection must show its protocol in time.
+//! Tests that a connection is closed unless it sends enough bytes to identify its protocol before
+//! the handshake timeout.
 
 use std::io;
 use std::time::Duration;
@@ -13,7 +14,8 @@ fn connection() -> (DuplexStream, HandshakeTimeout<DuplexStream>) {
     (client, HandshakeTimeout::new(server, WITHIN))
 }
 
-/// Says this, byte by byte, and then nothing; tells how the other side sees that.
+/// Sends `said` one byte at a time and then stays silent. Returns the error that the server side
+/// gets, or `Ok` if the connection stays open.
 async fn after(said: &[u8]) -> Result<(), io::ErrorKind> {
     let (mut client, mut server) = connection();
     for byte in said {

@@ -1,4 +1,4 @@
-//! Files by inode numbers.
+//! Tests the gRPC service that accesses files by inode number and handle.
 
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::write_piece::What;
@@ -15,7 +15,7 @@ async fn client(server: &Server) -> Client {
     InodesClient::with_interceptor(server.channel().await, Bearer(server.admin.clone()))
 }
 
-/// Makes a file and opens it; answers its inode and handle.
+/// Creates and opens a file, and returns its inode number and handle.
 async fn make(client: &mut Client) -> (u64, u64) {
     let request = MakeRequest {
         parent: 1,

@@ -1,4 +1,4 @@
-//! JSON-RPC: the protocol itself, versions and keys.
+//! Tests the JSON-RPC protocol itself, and its methods for file versions.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! JSON-RPC: files.
+//! Tests the JSON-RPC methods for files and directories.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Keys over JSON-RPC.
+//! Tests the JSON-RPC methods that manage API keys.
 
 use serde_json::json;
 
@@ -22,7 +22,7 @@ async fn keys_are_made_shown_once_listed_changed_and_revoked() {
         (&found["user_id"], found.get("api_key")),
         (&json!("bob"), None)
     );
-    // The client from PyPI looks for it under this name.
+    // The Python client on PyPI expects the result under `key`.
     assert_eq!(found["key"]["user_id"], "bob");
     let listed = server
         .rpc_ok("admin_list_keys", json!({ "user_id": "bob" }))

@@ -1,4 +1,4 @@
-//! Locks and fences.
+//! Tests locks and fencing tokens.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn grpc(server: &Server) -> LocksClient<InterceptedService<Channel, Bearer
     LocksClient::with_interceptor(server.channel().await, Bearer(server.admin.clone()))
 }
 
-/// Waits until so many wait for a lock.
+/// Waits until `count` callers are queued for the lock on `resource`.
 async fn until_waiting(server: &Server, resource: &str, count: usize) {
     let wait = async {
         loop {

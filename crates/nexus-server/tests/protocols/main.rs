@@ -1,4 +1,4 @@
-//! The doors of a real server on a free port, over stores in memory.
+//! Integration tests of every protocol, against a real server on a free port with in-memory stores.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod actors;
@@ -36,5 +36,5 @@ mod system_files;
 mod uploads;
 mod wrong_json;
 
-// `mcp` uses the `Server` of the module that includes it; `forwarded` has another.
+// `mcp` uses the `Server` of the module that includes it; `forwarded` defines a different one.
 use support::Server;

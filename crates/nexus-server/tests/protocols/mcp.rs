@@ -1,5 +1,5 @@
-//! The MCP door, as agents' programs call it. `forwarded` runs all of these tests again, against a server that forwards
-//! every operation to another.
+//! Tests the MCP endpoint as an agent's client calls it. The `forwarded` module repeats all of
+//! these tests against a server that forwards every operation to another server.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -23,7 +23,7 @@ mod system_files;
 #[path = "mcp/watching.rs"]
 mod watching;
 
-/// A session of a program, by a version of the protocol that has sessions.
+/// An agent's MCP connection, using a protocol version that has the `Mcp-Session-Id` header.
 struct Agent<'s> {
     server: &'s Server,
     address: &'static str,

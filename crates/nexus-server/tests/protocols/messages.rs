@@ -1,4 +1,4 @@
-//! Messages of gRPC that are larger than their call takes.
+//! Tests the size limits of gRPC request messages.
 
 use futures::stream;
 use nexus_proto::v1::admin_client::AdminClient;
@@ -21,9 +21,9 @@ use tonic::{Code, Status};
 
 use crate::support::{Bearer, Server};
 
-/// More than fits into a message that names a few things.
+/// A size just above the limit for calls whose requests contain only names.
 const LARGE: usize = (1 << 20) + 1;
-/// Less than that, and more than any name.
+/// A size below that limit, but longer than any valid name.
 const FITTING: usize = 1 << 19;
 
 fn detail(status: &Status) -> ErrorDetail {
@@ -36,7 +36,8 @@ fn is_too_large(status: &Status) -> bool {
     detail.message.starts_with("the message is larger")
 }
 
-/// Answers of one call of each service that takes names only, each with a text of so many bytes.
+/// Makes one call to each service whose requests contain only names, passing a string of length
+/// `bytes`. Returns the errors.
 async fn refusals(server: &Server, bytes: usize) -> Vec<(&'static str, Status)> {
     let channel = server.channel().await;
     let text = || "x".repeat(bytes);

@@ -1,4 +1,4 @@
-//! Health, metrics, and what is around every request.
+//! Tests health checks, metrics, and the middleware that handles every request.
 
 use http::StatusCode;
 use nexus_proto::v1::RevisionRequest;

@@ -1,4 +1,4 @@
-//! Acting for somebody else.
+//! Tests requests made on behalf of another principal.
 
 use futures::stream;
 use http::HeaderValue;
@@ -12,7 +12,7 @@ use crate::support::{Answer, Server};
 
 const HEADER: &str = "x-nexus-on-behalf-of";
 
-/// Asks with another key, or for somebody else.
+/// Sets a header on a request, such as another API key or the principal to act for.
 fn with(
     mut request: http::request::Builder,
     name: &'static str,

@@ -1,4 +1,5 @@
-//! Every parameter and header is honoured, or refused by name before anything changes.
+//! Tests that every parameter and header is either honoured, or rejected by name before anything
+//! changes.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -13,7 +14,8 @@ fn text(answer: &Answer) -> &str {
     std::str::from_utf8(&answer.body).unwrap()
 }
 
-/// Parameters with which a method would change `/dir/a`, as far as it takes them.
+/// Returns parameters that would make a method change `/dir/a`, limited to the `names` that the
+/// method accepts.
 fn harmful(names: &[Value]) -> Value {
     let mut all = json!({
         "path": "/dir/a", "paths": ["/dir/a"], "content": "x", "chunks": "x", "recursive": true,

@@ -1,4 +1,4 @@
-//! The parsers of headers, parameters and messages, without a server.
+//! Tests the parsers for headers, parameters and messages, without starting a server.
 
 mod conditions;
 mod halves;

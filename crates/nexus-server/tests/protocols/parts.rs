@@ -1,4 +1,5 @@
-//! The log and the feed, for a client of gRPC that takes no more than is usual: 4 MiB.
+//! Tests that the operation log and the change feed work with a gRPC client that has the default
+//! message size limit of 4 MiB.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use nexus_fs::{BatchStep, MkdirOptions};
@@ -9,7 +10,8 @@ use tonic::Code;
 
 use crate::support::Server;
 
-/// Makes a commit for each count, of so many directories with paths of 4 KB. Answers the revision and place of each change.
+/// Makes one commit for each entry of `counts`, creating that many directories with paths of about
+/// 4 KB. Returns the revision and sequence number of each change.
 async fn commit(server: &Server, counts: &[u32]) -> Vec<(u64, u32)> {
     let files = server.zone.session(Context::system());
     let top = format!("/{}", "d".repeat(250)).repeat(15);

@@ -1,4 +1,4 @@
-//! A point of the past, through every door and in every call that reads.
+//! Tests that read operations accept a point in history.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use crate::json_rpc::bytes;
 use crate::support::Server;
 
-/// A file that was `old` and is `new`, another that is only there since; and the points that
-/// name the state in between.
+/// Starts a server, changes `/a` from `old` to `new`, and creates `/b`. Also returns several ways
+/// to name the point before those changes.
 async fn changed() -> (Server, Vec<String>) {
     let server = Server::start().await;
     server.put("/a", "old").await;
@@ -25,7 +25,7 @@ async fn changed() -> (Server, Vec<String>) {
     (server, points)
 }
 
-/// Every method of JSON-RPC that reads takes a point, and so does every read of REST.
+/// Every JSON-RPC method that reads accepts a point in history, and so does every REST read.
 #[tokio::test]
 async fn json_rpc_reads_the_past_with_every_method_that_reads() {
     let (server, points) = changed().await;

@@ -1,4 +1,4 @@
-//! How often a key may ask, through each door.
+//! Tests the rate limit of API keys in each protocol.
 
 use http::StatusCode;
 use nexus_proto::v1::StatRequest;
@@ -8,7 +8,8 @@ use tonic::Code;
 
 use crate::support::{Answer, Server};
 
-/// Most requests until one is refused; each takes less than the second after which another may pass.
+/// The maximum number of requests to send before one must be rejected. Each request takes less than
+/// the second after which the limit admits another.
 const TRIES_MAX: usize = 100;
 
 const RATE: Rate = Rate {
@@ -16,7 +17,8 @@ const RATE: Rate = Rate {
     burst: 3,
 };
 
-/// A key that asks too often is told through every door how long to wait; other keys are served.
+/// Every protocol reports how long a key that exceeds its rate limit must wait. Other keys are not
+/// affected.
 #[tokio::test]
 async fn a_key_that_asks_too_often_is_told_to_wait_by_every_protocol() {
     let server = Server::with_rate(RATE).await;

@@ -1,4 +1,4 @@
-//! REST beside the content of files.
+//! Tests the REST API, except the routes for file contents, which `rest_content` covers.
 
 use http::StatusCode;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Files under their addresses.
+//! Tests the REST routes under `/api/v2/files`, which read and write file contents.
 
 use http::StatusCode;
 

@@ -1,4 +1,4 @@
-//! Subscribers of the change feed share the work of encoding it.
+//! Tests that subscribers to the change feed share one encoding of each commit.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ async fn a_commit_is_encoded_once_for_all_who_are_told_the_same() {
     let mut one = zone.call(Watch::default()).await.unwrap();
     let mut other = zone.call(Watch::default()).await.unwrap();
     let files = server.zone.session(Context::system());
-    // A subscriber that is ahead of the shared reader reads for itself, which a busy machine can cause.
+    // On a busy machine, a subscriber can get ahead of the shared reader and read the log itself,
+    // so the test tries several commits.
     for number in 0..20 {
         let path = format!("/{number}");
         let (one, other, made) = tokio::join!(
@@ -39,7 +40,8 @@ async fn a_commit_is_encoded_once_for_all_who_are_told_the_same() {
     panic!("each subscriber encoded every commit for itself");
 }
 
-/// The shared bytes are the messages that generated code would send, and a filter selects among the same messages.
+/// The shared bytes are the messages that the generated code would send, and a filter selects from
+/// the same messages.
 #[tokio::test]
 async fn a_watch_gets_the_records_of_the_feed() {
     let server = Server::start().await;

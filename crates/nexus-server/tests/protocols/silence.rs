@@ -1,4 +1,5 @@
-//! What streams of events send while nothing happens. The clock is paused, so no socket is used.
+//! Tests the keep-alive messages of idle event streams. The clock is paused, so the tests call the
+//! router directly instead of using a socket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ async fn follow(query: &str, accept: &str) -> (Session, BodyDataStream) {
     (files, answer.await.unwrap().into_body().into_data_stream())
 }
 
-/// A silent stream is filled every ten seconds.
+/// An idle stream sends a keep-alive message with the current position every ten seconds.
 #[tokio::test(start_paused = true)]
 async fn a_silence_is_filled_and_says_where_the_reader_is() {
     let (files, mut events) = follow("?pattern=/asked-for", "text/event-stream").await;

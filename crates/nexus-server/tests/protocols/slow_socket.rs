@@ -1,5 +1,5 @@
-//! WebSockets whose clients take nothing, over connections in memory that hold little. The clock
-//! stands still while anything is to be done, so nobody waits.
+//! Tests WebSocket clients that read slowly or not at all, over in-memory connections with small
+//! buffers. Tokio's clock is paused, so the timeouts take no real time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
 use crate::support::app;
 
-/// Less than a page of many events.
+/// The buffer size of a connection, which is smaller than a page with many events.
 const CONNECTION_BYTES: usize = 4 << 10;
 
 struct Node {
@@ -33,7 +33,7 @@ struct Node {
 }
 
 impl Node {
-    /// With as many commits to tell of.
+    /// Creates a node whose change feed has `count` commits to deliver.
     async fn with_commits(count: usize) -> Self {
         let (app, _, secret) = app(Arc::new(KeyAuthorizer::new("root")), Limits::default()).await;
         let files = app.zone.session(Context::system());

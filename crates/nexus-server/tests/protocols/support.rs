@@ -1,4 +1,4 @@
-//! A server, and clients of each of its doors.
+//! A test server, with a client for each of its protocols.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ use tonic::transport::Channel;
 
 pub(crate) struct Server {
     pub(crate) url: String,
-    /// An admin's key.
+    /// An administrator's API key.
     pub(crate) admin: String,
     pub(crate) keys: Keys,
     pub(crate) zone: Zone,

@@ -1,4 +1,5 @@
-//! No route stores an entry that would hide `/__sys__`.
+//! Tests that the files under `/__sys__` are read-only, and that no route can store an entry that
+//! would hide them.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! Uploads that are gone on with: tus 1.0.
+//! Tests resumable uploads, which use the tus 1.0 protocol.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +12,7 @@ use crate::support::{Answer, Server};
 
 const MIB: usize = 1 << 20;
 
-/// A client of the protocol, with a key.
+/// A tus client with an API key.
 struct Tus<'a> {
     server: &'a Server,
     key: String,
@@ -42,7 +42,7 @@ impl<'a> Tus<'a> {
         self.server.send(begin, "").await
     }
 
-    /// The address of a new upload to `path`.
+    /// Starts an upload to `path`, and returns the upload's URL.
     async fn begun(&self, size: usize, path: &str) -> String {
         let begun = self.begin(size, &[("path", path)]).await;
         assert_eq!(begun.status, StatusCode::CREATED, "{begun:?}");

@@ -1,4 +1,4 @@
-//! What is said of JSON that a door cannot use.
+//! Tests that errors about invalid JSON requests do not mention Rust types.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 
 use crate::support::Server;
 
-/// What a type of the program may be called in a message of the parser.
+/// The names by which serde's error messages refer to Rust types.
 const TYPES: [&str; 14] = [
     "struct", "enum", "tuple", "variant", "sequence", "a map", "u8", "u16", "u32", "u64", "usize",
     "i32", "i64", "f64",
 ];
 
-/// What was said to a request in words that only the program's source explains.
+/// Collects error messages that mention a Rust type.
 #[derive(Default)]
 struct Odd {
     found: Vec<String>,
-    /// Messages that have passed. Most come many times, and searching them is slow.
+    /// Messages that already passed the check. Most occur many times, and searching them is slow.
     plain: BTreeSet<String>,
 }
 
@@ -26,7 +26,7 @@ impl Odd {
         if self.plain.contains(said) {
             return;
         }
-        // That is a parameter of JSON-RPC.
+        // `tuple_id` is a JSON-RPC parameter, not a Rust type.
         let words = said.replace("`tuple_id`", "");
         if TYPES.iter().any(|name| words.contains(name)) {
             self.found.push(format!("{request}: {said}"));

@@ -1,3 +1,5 @@
+//! Tests the parsing of actor names.
+
 use super::*;
 
 #[test]

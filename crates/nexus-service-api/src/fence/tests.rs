@@ -1,3 +1,5 @@
+//! Tests the parsing and formatting of fences.
+
 use nexus_kernel::Kind;
 
 use super::*;

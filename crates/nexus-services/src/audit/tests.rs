@@ -1,10 +1,13 @@
+//! Tests the size limit of the audit trail.
+
 use nexus_api::ask;
 use nexus_kernel::Timestamp;
 
 use super::*;
 use crate::authorizer::KeyAuthorizer;
 
-/// The trail of refusals is bounded, and a flood by strangers pushes out nobody else's.
+/// The audit trail of refused requests is bounded. A flood of anonymous requests evicts only
+/// anonymous entries.
 #[tokio::test]
 async fn strangers_push_out_only_their_own() {
     let folder = tempfile::tempdir().unwrap();

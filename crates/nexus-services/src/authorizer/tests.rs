@@ -1,3 +1,5 @@
+//! Tests which actions the rights and the prefix of an API key allow.
+
 use std::sync::Arc;
 
 use nexus_kernel::Kind;
@@ -31,7 +33,7 @@ fn at(path: &str) -> Target<'_> {
     Target { path, inodes: &[1] }
 }
 
-/// Exactly `allowed` may be done at `path`.
+/// Checks that the caller may perform the actions in `allowed` at `path`, and no others.
 async fn check(who: &Context, path: &str, allowed: &[Action]) {
     for action in ACTIONS {
         let answer = guard().authorize(who, action, at(path)).await;

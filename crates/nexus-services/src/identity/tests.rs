@@ -1,4 +1,4 @@
-//! What `KeyService` promises, held against `Keys` over settings in memory.
+//! Tests that `Keys`, backed by in-memory settings, fulfils the contract of `KeyService`.
 
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, Expect, KeyService, KeyUpdate, PrincipalKind, Rights, Settings};

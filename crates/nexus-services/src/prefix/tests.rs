@@ -1,3 +1,5 @@
+//! Tests the parsing of path prefixes, and the comparison of paths with them.
+
 use nexus_kernel::Kind;
 
 use super::{Place, parse, place};

@@ -1,3 +1,5 @@
+//! Tests the rate limits of API keys.
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
@@ -18,15 +20,15 @@ fn node(store: &Arc<impl CacheStore>) -> Rates {
     Rates::new(Some(RATE), store.clone())
 }
 
-/// How many of `asked` requests at once pass.
+/// Makes `asked` requests at the same instant, and returns how many are admitted.
 fn passes(rates: &Rates, key: &str, asked: usize) -> usize {
     (0..asked)
         .filter(|_| rates.admit(key, None).is_ok())
         .count()
 }
 
-/// A key may make a burst of requests, and after it as many a second as its rate says; others
-/// are not held back by it.
+/// A key may make a burst of requests, and is then limited to its rate per second. Other keys are
+/// not affected.
 #[tokio::test(start_paused = true)]
 async fn a_key_may_make_a_burst_and_then_its_rate() {
     let rates = node(&Arc::new(NoCacheStore));

@@ -1,3 +1,5 @@
+//! Tests timeouts that are extended while a request makes progress.
+
 use std::future::pending;
 
 use futures::StreamExt;
@@ -11,13 +13,13 @@ fn attempts() -> Attempts {
     Attempts::new(90 * SECOND, 30 * SECOND)
 }
 
-/// Sends so many pieces of a body, with a pause after each.
+/// Sends a body in `pieces` pieces, pausing after each.
 async fn send(pieces: usize, pause: Duration) {
     let body = Progress::current().body(vec![vec![0; pieces * PIECE_BYTES].into()]);
     body.for_each(|_| sleep(pause)).await;
 }
 
-/// Repeats a failing attempt as a driver does. Returns how many seconds that took.
+/// Retries a failing attempt as a driver does, and returns the number of seconds until it gives up.
 async fn seconds_to_give_up<F: Future>(attempt: impl Fn() -> F) -> u64 {
     let (began, mut attempts) = (Instant::now(), attempts());
     while Instant::now() < attempts.until() {
@@ -32,7 +34,7 @@ async fn a_moving_request_outlasts_its_deadline_and_so_does_the_wait_for_it() {
     let request = async {
         let slow = async {
             send(20, 20 * SECOND).await;
-            // The end of the body leaves the send buffer.
+            // Simulate the time in which the end of the body leaves the send buffer.
             sleep(35 * SECOND).await;
         };
         attempts().run(slow).await

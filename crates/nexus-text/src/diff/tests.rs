@@ -1,6 +1,8 @@
+//! Tests that the diff algorithm produces correct and minimal changes.
+
 use super::{EXACT_CHANGES_MAX, FILTER_FROM, Replacement, diff_tokens, equal_pairs};
 
-/// The length of the longest common subsequence, by the textbook's table.
+/// Returns the length of the longest common subsequence, computed by dynamic programming.
 fn longest_common(old: &[&str], new: &[&str]) -> usize {
     let mut row = vec![0; new.len() + 1];
     for token in old {

@@ -1,6 +1,8 @@
+//! Tests the three-way merge of lines.
+
 use super::{Merged, as_text, merge_lines};
 
-/// Each case: the text before, ours, theirs, and what comes of it.
+/// Each case gives the base text, our version, their version and the result of the merge.
 #[test]
 fn lines_that_one_side_changed_are_taken_and_others_are_marked() {
     let clean = |text: &str| Merged::Clean(text.to_owned());
@@ -23,7 +25,8 @@ fn lines_that_one_side_changed_are_taken_and_others_are_marked() {
     }
 }
 
-/// Long texts that differ in little are merged, and those that differ in much are not even tried.
+/// Long texts with few differences are merged. If there are too many differences, no merge is
+/// attempted.
 #[test]
 fn texts_that_differ_in_too_much_are_not_merged() {
     const LINES: usize = 2_000;
@@ -36,7 +39,8 @@ fn texts_that_differ_in_too_much_are_not_merged() {
         lines.collect()
     };
     let base = text(0..0, "");
-    // Each changed line is one that goes and one that comes, among the lines of both texts.
+    // Each changed line counts as one deletion and one insertion, and each of those costs a step
+    // per line of both texts.
     let most = STEPS_MAX as usize / (2 * LINES) / 2;
     let cases = [
         (0..1, LINES - 1..LINES, true),

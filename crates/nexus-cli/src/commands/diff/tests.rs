@@ -1,3 +1,5 @@
+//! Tests the operands and the output of `nexus diff`.
+
 use clap::Parser;
 
 use super::*;

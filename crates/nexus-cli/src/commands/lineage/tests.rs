@@ -1,3 +1,5 @@
+//! Tests the drawing of tree branches in lineage output.
+
 use super::branches;
 
 #[test]

@@ -1,3 +1,5 @@
+//! Tests the formatting of directory listings.
+
 use nexus_client::{Revision, Stat, Timestamp};
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the traversal of local folders for uploads.
+
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::symlink;

@@ -1,3 +1,5 @@
+//! Tests the writing of downloaded entries to a local folder.
+
 use std::net::TcpListener;
 
 use nexus_client::FileKind::{Directory, Symlink};
@@ -5,7 +7,7 @@ use nexus_client::{Kind, Revision, Timestamp};
 
 use super::*;
 
-/// A writer whose node never answers: links and directories need no answer.
+/// Returns a writer whose node never responds. Creating links and directories needs no response.
 async fn writer(listener: &TcpListener, top: &Path) -> DiskWriter {
     let address = listener.local_addr().unwrap();
     let client = Client::connect(&format!("http://{address}"), "key").await;

@@ -1,3 +1,5 @@
+//! Tests the URLs that record where an uploaded file came from.
+
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;

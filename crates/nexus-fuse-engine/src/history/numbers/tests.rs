@@ -1,3 +1,5 @@
+//! Tests the encoding of past states and virtual directories in inode numbers.
+
 use nexus_types::Ino;
 
 use super::{INO_MAX, Node, STATE_MAX, VirtualDir, in_part, ino_of, part_of, system_ino};

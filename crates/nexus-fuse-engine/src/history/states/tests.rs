@@ -1,3 +1,5 @@
+//! Tests the table of past states that a mount has looked up.
+
 use nexus_kernel::{Kind, Revision, Timestamp};
 use nexus_types::Ino;
 
@@ -11,8 +13,8 @@ fn number(ino: Ino) -> StateNumber {
     }
 }
 
-/// What is in a fork has a number beyond those that fit beside a state's, and is told apart from
-/// what has the same lower bits.
+/// An inode in a fork has a number too large to be combined with a state number. It must still be
+/// distinguished from other inodes that have the same low bits.
 #[test]
 fn each_part_of_a_state_has_a_number_of_its_own() {
     let states = States::new(Timestamp(0));
@@ -29,13 +31,14 @@ fn each_part_of_a_state_has_a_number_of_its_own() {
             panic!("{shown} is of no past state");
         };
         assert_eq!(states.get(state, low).unwrap().1, ino);
-        // Found again from any other part, it is the same to the kernel.
+        // The kernel gets the same inode number whichever part the lookup starts from.
         assert_eq!(states.shown(state, ino).unwrap(), shown);
         assert_eq!(states.shown(number(root), ino).unwrap(), shown);
     }
 }
 
-/// However many are looked up, the kernel's stay, and no more than so many besides.
+/// States that the kernel still references are kept, however many others are looked up. The number
+/// of other states is limited.
 #[test]
 fn states_are_held_while_the_kernel_knows_them() {
     let states = States::new(Timestamp(0));

@@ -1,3 +1,5 @@
+//! Tests the mapping from `readdir` offsets to positions in a listing.
+
 use super::{DOTS, Positions};
 
 fn told(count: u64) -> Positions {

@@ -1,7 +1,9 @@
+//! Tests `ByInode` against a `HashMap`.
+
 use super::*;
 use crate::reference::random::Random;
 
-/// No file's tuples are overlooked, whichever inodes share a bit, come and go.
+/// No file's tuples are lost as inodes are inserted and removed, even if inodes share a bit.
 #[test]
 fn it_is_a_map_while_it_grows_and_shrinks() {
     let (mut map, mut model, mut random) = (ByInode::for_about(0), HashMap::new(), Random(0));

@@ -1,10 +1,12 @@
+//! Tests `Sorted` against a `BTreeSet`.
+
 use super::*;
 
-/// Grows over the limit of an array and back, like a set of the standard library.
+/// The set behaves like a `BTreeSet` as it grows beyond one chunk and shrinks again.
 #[test]
 fn it_is_a_sorted_set_at_every_size() {
     for count in [1, 2, CHUNK_MAX as u64 + 1, 1_000] {
-        // Upwards, downwards and scattered.
+        // Insert the keys in ascending, descending and scattered order.
         for step in [1, 1_008, 7_919] {
             let keys = Vec::from_iter((0..count).map(|at| at * step % 1_009));
             fill_and_empty(&keys, 0);

@@ -1,4 +1,5 @@
-//! What the remote dispatcher passes on, and what it brings back.
+//! Tests which parts of a request the remote dispatcher forwards, and which results and errors it
+//! returns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,8 @@ async fn context_of(server: &Server, key: &str) -> Context {
     Context::new(Arc::new(server.keys.authenticate(key).await.unwrap()))
 }
 
-/// The zone as the holder of `key` reaches it from another node. `amend` adds what the request says.
+/// Returns a client through which the holder of `key` reaches the zone from another node. `amend`
+/// adds the request's details to the context.
 async fn remote(server: &Server, key: &str, amend: impl FnOnce(&mut Context)) -> ZoneClient {
     let client = Client::connect(&server.url, key).await.unwrap();
     let remote = Remote::new(Arc::new(SystemClock), move |_| Ok(client.clone()));

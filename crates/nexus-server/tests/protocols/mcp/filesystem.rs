@@ -1,5 +1,5 @@
-//! What the tools of the reference filesystem server do better here; the rest is compared with that server in
-//! tests/tests/mcp/reference.rs.
+//! Tests where the filesystem tools deliberately differ from MCP's reference filesystem server.
+//! `tests/tests/mcp/reference.rs` compares the remaining behaviour with that server.
 
 use futures::future::join_all;
 use nexus_service_api::{PrincipalKind, Rights};
@@ -12,8 +12,8 @@ async fn agent(server: &Server) -> Agent<'_> {
     Agent::start_at(server, "/mcp/filesystem", key.await).await
 }
 
-/// A program made for the filesystem server keeps what others wrote after it had read a file that it writes whole,
-/// or is refused.
+/// When a client overwrites a file, changes that others made since the client read it are merged
+/// in, or the write is rejected.
 #[tokio::test]
 async fn write_file_keeps_what_others_wrote_since_it_was_read() {
     let server = Server::start().await;
@@ -26,7 +26,8 @@ async fn write_file_keeps_what_others_wrote_since_it_was_read() {
     let merged = write("A\nb\nc\n").await.unwrap();
     assert!(merged.contains("changes that others made"), "{merged}");
     assert_eq!(text(&server, "/plan").await, "A\nb\nC\n");
-    // Neither that, nor a look at a line, nor an edit has shown it theirs.
+    // The agent still has not seen the other writer's change: the merge, a partial read and an edit
+    // do not count as reading the file.
     agent
         .call("read_text_file", json!({ "path": "/plan", "head": 1 }))
         .await

@@ -1,10 +1,10 @@
-//! The memory tool, with the answers of its documentation.
+//! Tests that the memory tool returns the responses that its documentation specifies.
 
 use nexus_service_api::{PrincipalKind, Rights};
 
 use super::{Agent, Server, text};
 
-/// What a model asks, and what it is told.
+/// A sequence of requests from a model, each with the expected response.
 const STORY: &[(&str, &str)] = &[
     (
         r#"{"command": "view", "path": "/memories"}"#,

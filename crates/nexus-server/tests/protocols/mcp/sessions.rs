@@ -1,4 +1,4 @@
-//! How sessions end.
+//! Tests how MCP connections are closed and evicted.
 
 use http::StatusCode;
 use nexus_mcp::SESSIONS_MAX;
@@ -32,7 +32,8 @@ async fn abandoned_sessions_are_evicted_and_cost_other_keys_nothing() {
     assert_eq!(ping(&abandoned).await, StatusCode::NOT_FOUND);
 }
 
-/// Version 1 of the official Python client warns of any status but 200, 204 and 405.
+/// Version 1 of the official Python client logs a warning for any status other than 200, 204 and
+/// 405.
 #[tokio::test]
 async fn ending_a_session_answers_204() {
     let server = Server::start().await;

@@ -1,4 +1,4 @@
-//! `/__sys__` in the file tools.
+//! Tests how the MCP file tools handle the system files under `/__sys__`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Resources that a session watches.
+//! Tests subscriptions to MCP resources.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::{Agent, Server, put, request};
 
 const LONG: Duration = Duration::from_secs(30);
 
-/// The next message of a stream.
+/// Returns the next message from an event stream.
 async fn told(stream: &mut Response<Incoming>) -> Value {
     let next = async {
         loop {

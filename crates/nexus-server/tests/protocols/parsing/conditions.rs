@@ -1,4 +1,4 @@
-//! Conditional requests.
+//! Tests the parsing of conditional request headers.
 
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE};
 use http::{HeaderMap, HeaderName, HeaderValue};

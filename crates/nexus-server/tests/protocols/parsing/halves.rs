@@ -1,4 +1,4 @@
-//! Unpaired surrogates in the JSON of MCP messages.
+//! Tests the replacement of unpaired UTF-16 surrogates in the JSON of MCP messages.
 
 use nexus_server::for_tests::replaced;
 

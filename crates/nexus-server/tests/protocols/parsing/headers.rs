@@ -1,4 +1,4 @@
-//! Credentials, names and timeouts in headers.
+//! Tests the parsing of credentials, names and timeouts in headers.
 
 use http::HeaderMap;
 use nexus_kernel::Timestamp;

@@ -1,4 +1,4 @@
-//! The `Range` header.
+//! Tests the parsing of the `Range` header.
 
 use http::header::RANGE;
 use http::{HeaderMap, HeaderValue};

@@ -1,10 +1,10 @@
-//! The parameter `wait` of the change feed.
+//! Tests the parsing of the change feed's `wait` parameter.
 
 use std::time::Duration;
 
 use nexus_server::for_tests::parse_wait;
 
-/// Times to wait for are seconds or milliseconds, up to a minute.
+/// A wait is given in seconds or milliseconds, and is at most one minute.
 #[test]
 fn a_wait_is_up_to_a_minute() {
     for (text, millis) in [

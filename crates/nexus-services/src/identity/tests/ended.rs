@@ -1,4 +1,4 @@
-//! Administrators whose own key has ended.
+//! Tests that administrators cannot manage keys after their own key is revoked or expires.
 
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, CreatedKey, KeyService, KeyUpdate, Rights};
@@ -6,7 +6,8 @@ use nexus_service_api::{Context, CreatedKey, KeyService, KeyUpdate, Rights};
 use super::system;
 use super::world::{DAY, World, admin, agent, context_of};
 
-/// An administrator who came in with a key, as a request keeps it while its body arrives.
+/// Authenticates with `key` and returns the context, which a request keeps while its body is still
+/// arriving.
 async fn came_in_with(world: &World, key: &CreatedKey) -> Context {
     context_of(&world.keys.authenticate(&key.secret).await.unwrap())
 }

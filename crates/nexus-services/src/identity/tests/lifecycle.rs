@@ -1,4 +1,4 @@
-//! Revoking, expiring and changing keys.
+//! Tests the revocation, expiry and updating of API keys.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What no key can be, and how many there can be.
+//! Tests the validation of new API keys, and the limit on their number.
 
 use nexus_kernel::{Kind, Timestamp};
 use nexus_service_api::{KeyService, KeyUpdate, NewKey, PrincipalKind, Rights};
@@ -6,7 +6,7 @@ use nexus_service_api::{KeyService, KeyUpdate, NewKey, PrincipalKind, Rights};
 use super::world::{DAY, World, admin, agent};
 use super::{KEYS_MAX, system};
 
-/// `spoil` makes an otherwise good key impossible.
+/// Checks that a valid key is rejected after `spoil` has modified it.
 async fn refused(spoil: impl FnOnce(&mut NewKey)) {
     let world = World::new().await;
     world.clock.set(DAY);

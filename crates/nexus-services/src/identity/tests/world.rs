@@ -1,4 +1,5 @@
-//! Settings in memory that can fail, a clock that stands, and keys over both.
+//! The test fixture: in-memory settings that can be made to fail, a manual clock, and a `Keys`
+//! service that uses both.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -20,7 +21,7 @@ use crate::identity::{KeyParts, Keys};
 
 pub(super) const DAY: i64 = 86_400_000_000_000;
 
-/// Keys and what they stand on.
+/// A `Keys` service and its dependencies.
 pub(super) struct World {
     pub(super) settings: Arc<FakeSettings>,
     pub(super) clock: Arc<FakeClock>,
@@ -28,12 +29,12 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Without any key.
+    /// Creates a fixture with no keys.
     pub(super) async fn empty() -> Self {
         Self::over(FakeSettings::default().into()).await.unwrap()
     }
 
-    /// With a first admin key.
+    /// Creates a fixture with an initial admin key.
     pub(super) async fn new() -> Self {
         let world = Self::empty().await;
         world.keys.bootstrap().await.unwrap();

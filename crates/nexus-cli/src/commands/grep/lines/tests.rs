@@ -1,3 +1,5 @@
+//! Tests the formatting of matches by `nexus grep`.
+
 use super::*;
 
 fn found(path: &str, line: u64, content: &str, before: &[&str], after: &[&str]) -> GrepMatch {

@@ -1,3 +1,5 @@
+//! Tests the detection of URLs that refer to the local machine.
+
 use super::*;
 
 #[test]

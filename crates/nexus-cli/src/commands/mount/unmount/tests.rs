@@ -1,3 +1,5 @@
+//! Tests the detection of mounted zones in the mount table.
+
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 

@@ -1,3 +1,5 @@
+//! Tests how `nexus watch` groups changes into batches.
+
 use nexus_client::{Change, ChangeKind, FileKind, Revision, Timestamp};
 
 use super::*;
