@@ -1,4 +1,5 @@
-//! What `fixtures.json` says.
+//! Loads the tools, resources and prompts that `fixtures.json` defines for the MCP conformance
+//! suite.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -9,16 +10,17 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(crate) static FIXTURES: LazyLock<Fixtures> = LazyLock::new(|| {
-    serde_json::from_str(include_str!("fixtures.json")).expect("the file fits the type")
+    serde_json::from_str(include_str!("fixtures.json"))
+        .expect("fixtures.json should match the `Fixtures` type")
 });
 
 #[derive(Deserialize)]
 pub(crate) struct Fixtures {
-    /// Tools that always answer the same.
+    /// Tools that always return the same result.
     pub(crate) tools: BTreeMap<String, Value>,
-    /// Tools that ask the client something while they run.
+    /// Tools that send a request to the client while they run.
     pub(crate) asks: BTreeMap<String, Ask>,
-    /// Tools, and one prompt, that answer what they need to know first, round by round.
+    /// Tools, and one prompt, that request input from the client over one or more rounds.
     pub(crate) rounds: BTreeMap<String, Vec<Value>>,
     pub(crate) resources: BTreeMap<String, Value>,
     pub(crate) prompts: BTreeMap<String, Prompt>,
@@ -36,12 +38,12 @@ pub(crate) struct Prompt {
     pub(crate) messages: Value,
 }
 
-/// A value of the protocol from its JSON.
+/// Deserialises an MCP value from JSON.
 pub(crate) fn model<T: DeserializeOwned>(json: Value) -> T {
-    serde_json::from_value(json).expect("the fixtures are of the protocol")
+    serde_json::from_value(json).expect("the fixtures should be valid MCP values")
 }
 
-/// The same with `{name}` replaced by the argument of that name.
+/// Like [`model`], but first replaces each `{name}` with the argument of that name.
 pub(crate) fn filled<T: DeserializeOwned>(template: &Value, arguments: Option<&JsonObject>) -> T {
     let mut text = template.to_string();
     for (name, value) in arguments.into_iter().flatten() {

@@ -1,10 +1,11 @@
-//! Serves the MCP door without a key, with what the conformance suite of the protocol calls by name besides.
-//! `cargo xtask conformance` runs the suite on it.
+//! An MCP server for the conformance suite. It serves the Nexus tools without authentication, plus
+//! the fixtures that the suite calls by name. `cargo xtask conformance` runs the suite against it.
 //!
-//! The door answers whatever is its own; the fixtures, most of them in `fixtures.json`, are for what Nexus has no
-//! use for, such as sampling, and show that it is served as the protocol says.
+//! The real MCP server handles every request that it supports. The fixtures, most of which are in
+//! `fixtures.json`, cover features that Nexus does not use, such as sampling, and show that those
+//! are served as the protocol specifies.
 
-#![expect(clippy::print_stdout, reason = "it tells where it listens")]
+#![expect(clippy::print_stdout, reason = "the server prints its URL")]
 
 use std::sync::Arc;
 
@@ -34,10 +35,14 @@ async fn main() {
     };
     let authorizer = Arc::new(KeyAuthorizer::new("root"));
     let zone = Zone::open(stores, authorizer, ZoneConfig::default()).await;
-    let doors = doors(zone.expect("a zone in memory opens"), Profile::Files, None);
+    let doors = doors(
+        zone.expect("an in-memory zone should open"),
+        Profile::Files,
+        None,
+    );
     let changes = Changes::new(16);
     let server = move || Ok(Server::new(doors()?, changes.clone()));
-    // The node's own needs no list of names: whoever has no key is refused.
+    // A real node needs no list of allowed hosts, because it rejects requests without a key.
     let config = config(CancellationToken::new()).with_allowed_hosts(["localhost", "127.0.0.1"]);
     let service =
         StreamableHttpService::new(server, Arc::new(LocalSessionManager::default()), config);

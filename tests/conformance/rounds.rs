@@ -1,4 +1,5 @@
-//! Answers that first ask for more, and keep what they know in a state that the client carries.
+//! Fixtures that request more input from the client over several rounds. They keep their progress
+//! in a signed state that the client sends back.
 
 use rmcp::ErrorData;
 use rmcp::model::{
@@ -8,10 +9,10 @@ use serde_json::{Value, json};
 
 use crate::fixtures::{FIXTURES, model};
 
-/// Signs the states, of which no other process has to know.
+/// The key that signs the states. No other process needs it.
 const KEY: &[u8; 32] = b"states of the conformance suite!";
 
-/// What a tool still has to know; none when it knows all.
+/// Returns the input that a tool still needs, or `None` if it has everything.
 pub(crate) fn next(
     name: &str,
     responses: Option<&InputResponses>,
@@ -38,7 +39,7 @@ pub(crate) fn next(
     let mut requests: InputRequests = model(round.clone());
     if name == "test_input_required_result_capabilities" {
         requests.retain(|_, request| can(client, request));
-        // Who declared other abilities has answered what it could.
+        // A client that lacks some capabilities has already supplied all the input that it can.
         if requests.is_empty() || responses.is_some() {
             return Ok(None);
         }

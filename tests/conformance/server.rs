@@ -1,6 +1,10 @@
-//! The door, with the fixtures in front.
+//! An MCP handler that serves the conformance fixtures and forwards everything else to the real MCP
+//! server.
 
-#![expect(deprecated, reason = "the suite asks for what older versions have")]
+#![expect(
+    deprecated,
+    reason = "the suite tests features of older protocol versions"
+)]
 
 use nexus_mcp::Door;
 use rmcp::model::{
@@ -20,7 +24,7 @@ use crate::fixtures::{FIXTURES, filled, model};
 use crate::rounds;
 
 type Context = RequestContext<RoleServer>;
-/// Which list has changed.
+/// A channel that announces which list has changed.
 pub(crate) type Changes = broadcast::Sender<&'static str>;
 
 const TOOLS: &str = "test_trigger_tool_change";

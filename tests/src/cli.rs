@@ -1,4 +1,4 @@
-//! The real `nexus` command.
+//! Runs the real `nexus` command in end-to-end tests.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -10,7 +10,8 @@ use tempfile::TempDir;
 use crate::node::bare;
 use crate::tools::binary;
 
-/// The `nexus` command with a node and a key in its environment, in a working folder of its own.
+/// A runner for the `nexus` command. It puts a node's URL and an API key in the environment, and
+/// has its own temporary working folder.
 pub struct Cli {
     folder: TempDir,
     url: String,
@@ -18,7 +19,7 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// For the node at `url`, with this key.
+    /// Creates a runner that connects to the node at `url` with `key`.
     #[must_use]
     pub fn new(url: &str, key: &str) -> Self {
         let folder = TempDir::with_prefix("nexus-cli-").expect("the temporary folder is writable");
@@ -29,13 +30,13 @@ impl Cli {
         }
     }
 
-    /// The folder that relative paths of the local disk start from.
+    /// Returns the working folder, against which relative local paths are resolved.
     #[must_use]
     pub fn folder(&self) -> &std::path::Path {
         self.folder.path()
     }
 
-    /// The command with these arguments, not yet started.
+    /// Builds the command with these arguments, without starting it.
     pub fn command<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Command {
         let mut command = bare(&binary("nexus"), self.folder());
         command
@@ -45,13 +46,13 @@ impl Cli {
         command
     }
 
-    /// Runs it to its end, whatever that is.
+    /// Runs the command and returns its output, whether it succeeds or fails.
     #[track_caller]
     pub fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Output {
         self.run_with_input(arguments, b"")
     }
 
-    /// Runs it to its end with `input` on its standard input.
+    /// Runs the command with `input` on its standard input, and returns its output.
     #[track_caller]
     pub fn run_with_input<A: AsRef<OsStr>>(
         &self,
@@ -64,22 +65,25 @@ impl Cli {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("the binary that was just found starts");
-        let mut stdin = child.stdin.take().expect("it is piped");
+            .expect("the `nexus` binary should start");
+        let mut stdin = child.stdin.take().expect("stdin is piped");
         thread::scope(|scope| {
-            // Fails where the command does not want all of it, which is its right.
+            // The write fails if the command does not read all of its input, which is allowed.
             scope.spawn(move || stdin.write_all(input));
-            child.wait_with_output().expect("a child can be waited for")
+            child
+                .wait_with_output()
+                .expect("waiting for the child process should succeed")
         })
     }
 
-    /// What it prints, having succeeded.
+    /// Runs the command, asserts that it succeeds, and returns its standard output.
     #[track_caller]
     pub fn ok<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> String {
         succeeded(&self.run(arguments))
     }
 
-    /// What it prints, having succeeded with `input` on its standard input.
+    /// Runs the command with `input` on its standard input, asserts that it succeeds, and returns
+    /// its standard output.
     #[track_caller]
     pub fn ok_with_input<A: AsRef<OsStr>>(
         &self,
@@ -89,13 +93,13 @@ impl Cli {
         succeeded(&self.run_with_input(arguments, input))
     }
 
-    /// What it complains of, having failed.
+    /// Runs the command, asserts that it fails, and returns its standard error.
     #[track_caller]
     pub fn fails<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> String {
         let output = self.run(arguments);
         assert!(
             !output.status.success(),
-            "it succeeded: {}",
+            "the command should have failed, but it printed: {}",
             text(&output.stdout)
         );
         text(&output.stderr)

@@ -1,4 +1,4 @@
-//! Real nodes that keep one zone together.
+//! Runs a cluster of real nodes in end-to-end tests.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::node::bare;
 use crate::{Cli, Home, Http, Polling, Process, WAIT_MAX, binary, run};
 
-/// Nodes by their numbers. Each has an address of the loopback network to itself, so that it finds its ports free again.
+/// A cluster whose members are identified by index. Each member has its own loopback address, so
+/// that its ports are still free when it restarts.
 pub struct Cluster {
     members: Vec<Member>,
     key: String,
@@ -21,7 +22,7 @@ struct Member {
 }
 
 impl Cluster {
-    /// So many nodes, which all vote by now.
+    /// Starts a cluster of `nodes` members and waits until all of them are voters.
     #[must_use]
     pub fn of(nodes: usize) -> Self {
         let mut cluster = Self::founded_in(Home::new(), None);
@@ -31,7 +32,8 @@ impl Cluster {
         cluster
     }
 
-    /// One node. `key` is the admin key of the data that the home has, if it has any.
+    /// Starts a one-member cluster in `home`. If `home` already contains data, `key` is the admin
+    /// key for that data.
     #[must_use]
     pub fn founded_in(home: Home, key: Option<&str>) -> Self {
         let mut cluster = Self {
@@ -45,13 +47,13 @@ impl Cluster {
             .lines()
             .find_map(|line| line.strip_prefix("admin key: "));
         key.or(made)
-            .expect("a new zone gets a key")
+            .expect("`cluster init` should print an admin key for a new zone")
             .clone_into(&mut cluster.key);
         cluster.start(first);
         cluster
     }
 
-    /// A data folder that is no member's yet.
+    /// Registers a data folder that has not joined the cluster yet, and returns its index.
     pub fn add(&mut self, home: Home) -> usize {
         static HOSTS: AtomicU32 = AtomicU32::new(1);
         let [_, a, b, c] =
@@ -64,13 +66,14 @@ impl Cluster {
         self.members.len() - 1
     }
 
-    /// One more node, invited by that one, once it votes.
+    /// Adds a member with an invitation from member `by`, waits until it is a voter, and returns
+    /// its index.
     #[track_caller]
     pub fn join(&mut self, by: usize) -> usize {
         self.join_with(by, &[])
     }
 
-    /// The same, with options of `join`.
+    /// Like [`join`](Self::join), with extra options for `nexus-node cluster join`.
     #[track_caller]
     pub fn join_with(&mut self, by: usize, options: &[&str]) -> usize {
         let (token, new) = (
@@ -85,7 +88,7 @@ impl Cluster {
         new
     }
 
-    /// `nexus-node cluster`, on the data folder of a node.
+    /// Builds a `nexus-node cluster` command for a member's data folder.
     #[must_use]
     pub fn command(&self, node: usize, arguments: &[&str]) -> Command {
         let home = &self.members[node].home;
@@ -98,91 +101,100 @@ impl Cluster {
         command
     }
 
-    /// Where the others reach it.
+    /// Returns the address at which other members reach this member.
     #[must_use]
     pub fn address(&self, node: usize) -> String {
         format!("{}:12027", self.members[node].host)
     }
 
-    /// Where clients reach it.
+    /// Returns the address at which clients reach this member.
     #[must_use]
     pub fn doors(&self, node: usize) -> String {
         format!("{}:12026", self.members[node].host)
     }
 
-    /// Where its data is.
+    /// Returns the folder that holds this member's data.
     #[must_use]
     pub fn home(&self, node: usize) -> &Home {
         &self.members[node].home
     }
 
-    /// Returns when it listens.
+    /// Starts a member and waits until it listens.
     #[track_caller]
     pub fn start(&mut self, node: usize) {
         self.start_with(node, &[]);
     }
 
-    /// The same, with settings in its environment.
+    /// Like [`start`](Self::start), with extra environment variables.
     #[track_caller]
     pub fn start_with(&mut self, node: usize, environment: &[(&str, &str)]) {
         let process = self.home(node).launch_at(&self.doors(node), environment);
-        process.wait_for_line("where it listens", WAIT_MAX, |line| {
+        process.wait_for_line("its listening address", WAIT_MAX, |line| {
             line.find("listening on")
         });
         self.members[node].process = Some(process);
     }
 
-    /// Of a node that runs.
+    /// Returns the process of a running member.
     #[must_use]
     pub fn process(&self, node: usize) -> &Process {
-        self.members[node].process.as_ref().expect("it runs")
+        self.members[node]
+            .process
+            .as_ref()
+            .expect("the member should be running")
     }
 
-    /// The same, to be ended.
+    /// Takes the process of a running member, so that the caller can stop it.
     pub fn take(&mut self, node: usize) -> Process {
-        self.members[node].process.take().expect("it runs")
+        self.members[node]
+            .process
+            .take()
+            .expect("the member should be running")
     }
 
-    /// The command, at a node.
+    /// Returns a `nexus` command runner that connects to one member.
     #[must_use]
     pub fn cli(&self, node: usize) -> Cli {
         Cli::new(&format!("http://{}", self.doors(node)), &self.key)
     }
 
-    /// The command, at whichever node answers.
+    /// Returns a `nexus` command runner that connects to any reachable member.
     #[must_use]
     pub fn cli_at_any(&self) -> Cli {
         Cli::new(&self.url(), &self.key)
     }
 
-    /// It names all nodes.
+    /// Returns the URLs of all members, separated by commas.
     #[must_use]
     pub fn url(&self) -> String {
         let urls = (0..self.members.len()).map(|node| format!("http://{}", self.doors(node)));
         urls.collect::<Vec<_>>().join(",")
     }
 
-    /// Of an administrator.
+    /// Returns the admin key.
     #[must_use]
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// HTTP, at a node.
+    /// Returns an HTTP client for one member.
     #[must_use]
     pub fn http(&self, node: usize) -> Http {
         Http::new(&self.doors(node), &self.key)
     }
 
-    /// Asks a node until it tells of a member that is so; answers which.
+    /// Polls the cluster status on member `asked` until some member satisfies `is_so`, and returns
+    /// that member's index.
     #[track_caller]
     fn wait_for(&self, asked: usize, is_so: impl Fn(usize, &Value) -> bool) -> usize {
         let polling = Polling::by_process();
         loop {
             let status: Value =
                 serde_json::from_str(&run(&mut self.command(asked, &["status", "--json"])))
-                    .expect("it is JSON");
-            let members = status["members"].as_array().expect("there are members");
+                    .expect("the status should be JSON");
+            let members = status["members"]
+                .as_array()
+                .expect("the status should list the members");
             let is_it = |node: &usize| {
                 members
                     .iter()
@@ -195,7 +207,7 @@ impl Cluster {
         }
     }
 
-    /// Until the status that a node prints has these words.
+    /// Waits until the cluster status printed by member `asked` contains `words`.
     #[track_caller]
     pub fn wait_for_status(&self, asked: usize, words: &str) {
         let polling = Polling::by_process();
@@ -208,14 +220,15 @@ impl Cluster {
         }
     }
 
-    /// Who leads, once a node knows.
+    /// Waits until member `asked` knows the leader, and returns the leader's index.
     #[track_caller]
     #[must_use]
     pub fn leader(&self, asked: usize) -> usize {
         self.wait_for(asked, |_, member| member["role"] == "leader")
     }
 
-    /// Until a node votes, and has all that is committed.
+    /// Waits until member `asked` reports that `node` is a reachable voter and has every committed
+    /// entry.
     #[track_caller]
     pub fn wait_until_up_to_date(&self, asked: usize, node: usize) {
         self.wait_for(asked, |other, member| {

@@ -1,4 +1,5 @@
-//! HTTP over a socket of our own, so that a test may also send what no client would.
+//! A minimal HTTP client on a raw socket, so that tests can also send requests that a normal client
+//! would refuse to send.
 
 use std::io::{self, BufRead, BufReader, Lines, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +12,7 @@ mod body;
 
 use body::Body;
 
-/// A node's HTTP door, with a key or without. Every request has a connection of its own.
+/// An HTTP client for one node, with an optional API key. Each request opens a new connection.
 #[derive(Clone, Debug)]
 pub struct Http {
     address: String,
@@ -19,7 +20,7 @@ pub struct Http {
 }
 
 impl Http {
-    /// The node at `address`, asked with this key.
+    /// Creates a client for the node at `address` that authenticates with `key`.
     #[must_use]
     pub fn new(address: &str, key: &str) -> Self {
         Self {
@@ -28,13 +29,13 @@ impl Http {
         }
     }
 
-    /// The same node, asked with another key.
+    /// Returns a client for the same node with a different key.
     #[must_use]
     pub fn with_key(&self, key: &str) -> Self {
         Self::new(&self.address, key)
     }
 
-    /// The same node, asked without a key.
+    /// Returns a client for the same node that sends no key.
     #[must_use]
     pub fn without_key(&self) -> Self {
         Self {
@@ -43,7 +44,7 @@ impl Http {
         }
     }
 
-    /// A request, not yet sent.
+    /// Builds a request without sending it.
     pub fn request(&self, method: &str, target: &str) -> Request {
         let request = Request {
             address: self.address.clone(),
@@ -59,13 +60,13 @@ impl Http {
         }
     }
 
-    /// Asks for something.
+    /// Sends a `GET` request.
     #[track_caller]
     pub fn get(&self, target: &str) -> Answer {
         self.request("GET", target).send()
     }
 
-    /// Writes a file, making the directories it is in.
+    /// Writes a file, creating its parent directories.
     #[track_caller]
     pub fn write(&self, path: &str, content: impl Into<Vec<u8>>) -> Answer {
         self.request("PUT", &format!("{}?parents=true", file(path)))
@@ -91,7 +92,7 @@ impl Http {
         self.request("DELETE", &file(path)).send()
     }
 
-    /// Calls a method of the JSON-RPC door; answers the whole envelope.
+    /// Calls a JSON-RPC method and returns the whole response envelope.
     #[track_caller]
     pub fn rpc(&self, method: &str, params: &Value) -> Value {
         let call =
@@ -99,14 +100,16 @@ impl Http {
         self.post(&format!("/api/nfs/{method}"), &call).json()
     }
 
-    /// The newest revision of the zone.
+    /// Returns the latest revision of the zone.
     #[track_caller]
     pub fn revision(&self) -> u64 {
         let body = self.get("/api/v2/revision").ok().json();
-        body["revision"].as_u64().expect("it is a number")
+        body["revision"]
+            .as_u64()
+            .expect("the revision should be a number")
     }
 
-    /// Sends these bytes and reads what comes back, a well-formed answer.
+    /// Sends raw bytes and reads the response, which must be well formed.
     #[track_caller]
     pub fn raw(&self, request: &[u8]) -> Answer {
         let answer = || {
@@ -118,7 +121,7 @@ impl Http {
     }
 }
 
-/// A request, not yet sent.
+/// A request that has not been sent yet.
 #[derive(Debug)]
 #[must_use]
 pub struct Request {
@@ -146,24 +149,26 @@ impl Request {
             .body(body.to_string())
     }
 
-    /// Sends it and reads the whole answer.
+    /// Sends the request and reads the whole response.
     #[track_caller]
     pub fn send(self) -> Answer {
         self.try_send().expect(ANSWERS)
     }
 
-    /// Sends it and reads the whole answer, from a node that may go away meanwhile.
+    /// Sends the request and reads the whole response, without panicking if the node stops in the
+    /// meantime.
     ///
     /// # Errors
     ///
-    /// Whatever keeps the answer from coming.
+    /// Returns any I/O error that prevents a complete response.
     pub fn try_send(self) -> io::Result<Answer> {
         let length = self.body.len() as u64;
         let body = io::Cursor::new(self.body);
         exchange(&self.address, &self.head, length, body)?.whole()
     }
 
-    /// Sends it and reads the answer up to its body, which may have no end.
+    /// Sends the request and reads only the response's status and headers, because the body may be
+    /// an endless stream.
     #[track_caller]
     pub fn open(self) -> Reply {
         let length = self.body.len() as u64;
@@ -171,7 +176,7 @@ impl Request {
         exchange(&self.address, &self.head, length, body).expect(ANSWERS)
     }
 
-    /// Sends it with a body of `length` bytes that is made as it goes.
+    /// Sends the request with a body of `length` bytes that is streamed from `body`.
     #[track_caller]
     pub fn send_stream(self, length: u64, body: impl Read) -> Answer {
         // `io::copy` alone would write 8 KiB at a time.
@@ -180,13 +185,14 @@ impl Request {
         reply.and_then(Reply::whole).expect(ANSWERS)
     }
 
-    /// Sends it, announces a body of `length` bytes, sends none of that, and reads the answer.
+    /// Sends the request with a `Content-Length` of `length` but no body, and reads the response.
     #[track_caller]
     pub fn announce(self, length: u64) -> Answer {
         self.send_stream(length, io::empty())
     }
 
-    /// Sends it, and of a body of `length` bytes only what is set; then hangs up.
+    /// Sends the request with a `Content-Length` of `length` and only the body that was set, and
+    /// then closes the connection.
     #[track_caller]
     pub fn break_off(self, length: u64) {
         let head = format!("{}Content-Length: {length}\r\n\r\n", self.head);
@@ -198,13 +204,13 @@ impl Request {
     }
 }
 
-const ANSWERS: &str = "the node answers";
+const ANSWERS: &str = "the node should respond";
 
 fn exchange(address: &str, head: &str, length: u64, mut body: impl Read) -> io::Result<Reply> {
     let mut stream = connect(address)?;
     let full_head = format!("{head}Content-Length: {length}\r\n\r\n");
     stream.write_all(full_head.as_bytes())?;
-    // A node that refuses a body may stop reading it, and its answer tells why.
+    // A node that rejects a body may stop reading it. The response then gives the reason.
     let _ = io::copy(&mut body, &mut stream);
     Reply::read(stream, !head.starts_with("HEAD "))
 }
@@ -217,7 +223,7 @@ fn connect(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// An answer whose body is still to be read.
+/// A response whose body has not been read yet.
 #[derive(Debug)]
 pub struct Reply {
     /// The HTTP status.
@@ -245,13 +251,13 @@ impl Reply {
         })
     }
 
-    /// The lines of the body, each as it comes.
+    /// Returns the lines of the body as they arrive.
     #[must_use]
     pub fn lines(self) -> Lines<BufReader<impl Read>> {
         BufReader::new(self.body).lines()
     }
 
-    /// The body, as it comes.
+    /// Returns a reader that streams the body.
     #[must_use]
     pub fn into_body(self) -> impl Read {
         self.body
@@ -274,18 +280,18 @@ fn line(stream: &mut impl BufRead) -> io::Result<String> {
     Ok(line.trim_end().to_owned())
 }
 
-/// A whole answer.
+/// A complete response.
 #[derive(Debug)]
 pub struct Answer {
     /// The HTTP status.
     pub status: u16,
     headers: Vec<(String, String)>,
-    /// Its bytes.
+    /// The response body.
     pub body: Vec<u8>,
 }
 
 impl Answer {
-    /// Itself, having succeeded.
+    /// Asserts that the status is 2xx and returns the response.
     #[track_caller]
     pub fn ok(self) -> Self {
         assert!(
@@ -297,44 +303,45 @@ impl Answer {
         self
     }
 
-    /// The value of a header, or nothing.
+    /// Returns the value of a header, or an empty string if it is missing. `name` must be in lower
+    /// case.
     #[must_use]
     pub fn header(&self, name: &str) -> &str {
         let found = self.headers.iter().find(|(other, _)| other == name);
         found.map_or("", |(_, value)| value)
     }
 
-    /// The body as text.
+    /// Returns the body as text.
     #[must_use]
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON.
+    /// Parses the body as JSON.
     #[track_caller]
     #[must_use]
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
-            .unwrap_or_else(|error| panic!("{} is no JSON: {error}", self.text()))
+            .unwrap_or_else(|error| panic!("{} is not valid JSON: {error}", self.text()))
     }
 
-    /// The body as one JSON value a line.
+    /// Parses the body as one JSON value per line.
     #[track_caller]
     #[must_use]
     pub fn lines(&self) -> Vec<Value> {
         let text = self.text();
-        let value = |line| serde_json::from_str(line).expect("every line is JSON");
+        let value = |line| serde_json::from_str(line).expect("every line should be JSON");
         text.lines().map(value).collect()
     }
 }
 
-/// The address of a file, with everything in its path encoded that has to be.
+/// Returns the REST route of a file, with its path percent-encoded.
 #[must_use]
 pub fn file(path: &str) -> String {
     format!("/api/v2/files{}", encode(path))
 }
 
-/// Text as it stands in an address.
+/// Percent-encodes `text` for use in a URL, leaving `/` as it is.
 #[must_use]
 pub fn encode(text: &str) -> String {
     let byte = |byte: u8| match byte {

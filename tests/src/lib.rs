@@ -1,8 +1,9 @@
-//! The harness of the tests of the whole: it starts the real `nexus-node`, drives it through the
-//! real `nexus` command and over the wire, and stops it, gently or not.
+//! The harness for end-to-end tests. It starts the real `nexus-node`, drives it through the real
+//! `nexus` command and the network protocols, and then stops or kills it.
 //!
-//! Nothing here waits for a time: it waits for a line of output, for the end of a process or for an
-//! answer, for so long and no longer, and a wait that fails shows all that the process said.
+//! The harness never relies on a fixed delay. It waits for a line of output, a process exit or a
+//! response, and every wait has a timeout. When a wait for a process fails, the panic message
+//! includes everything that the process printed.
 
 mod cli;
 mod cluster;

@@ -1,4 +1,4 @@
-//! A zone as a directory of the system.
+//! Mounts a zone through FUSE in end-to-end tests.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,22 +10,23 @@ use crate::node::{Home, bare};
 use crate::process::{Process, WAIT_MAX};
 use crate::tools::{SYSTEM_PATH, binary};
 
-/// `nexus-node mount`, and the directory that it serves. Killed when dropped; what a kill leaves
-/// of the mount goes with the next mount at the same place, or with its [`Home`].
+/// A running `nexus-node mount` and its mount point. Dropping the value kills the process. The
+/// stale mount that this leaves is removed by the next mount at the same path, or when the [`Home`]
+/// is dropped.
 pub struct Mounted {
     process: Process,
     root: PathBuf,
 }
 
 impl Home {
-    /// Mounts the zone, beside the data, and waits until it is there.
+    /// Mounts the zone next to the data folder and waits until the mount is ready.
     #[track_caller]
     #[must_use]
     pub fn mount(&self) -> Mounted {
         self.mount_with(&[])
     }
 
-    /// Mounts the zone with more options of the command.
+    /// Mounts the zone with extra options for `nexus-node mount`.
     #[track_caller]
     #[must_use]
     pub fn mount_with(&self, options: &[&str]) -> Mounted {
@@ -33,18 +34,21 @@ impl Home {
         self.wait_for_mount(self.launch_mount(node, options))
     }
 
-    /// Mounts the zone by way of a program that sets something up and then becomes the node.
+    /// Mounts the zone through a wrapper program that prepares the environment and then executes
+    /// the node.
     #[track_caller]
     #[must_use]
     pub fn mount_through(&self, wrapper: &[&str]) -> Mounted {
         self.wait_for_mount(self.launch_mount_through(wrapper))
     }
 
-    /// The same, and leaves it to the test whether it comes up.
+    /// Starts a mount through a wrapper program, without waiting for it to become ready.
     #[track_caller]
     #[must_use]
     pub fn launch_mount_through(&self, wrapper: &[&str]) -> Process {
-        let (program, arguments) = wrapper.split_first().expect("a wrapper is a program");
+        let (program, arguments) = wrapper
+            .split_first()
+            .expect("the wrapper should name a program");
         let mut command = bare(Path::new(program), self.folder());
         command.args(arguments).arg(binary("nexus-node"));
         command.env("PATH", SYSTEM_PATH);
@@ -55,7 +59,7 @@ impl Home {
     fn launch_mount(&self, mut node: Command, options: &[&str]) -> Process {
         let root = self.mount_point();
         match std::fs::create_dir(&root) {
-            // Also where a dead mount is, which the node has to take away by itself.
+            // A stale mount also gives `AlreadyExists`. The node must remove such a mount itself.
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                 panic!("{}: {error}", root.display())
             }
@@ -68,7 +72,7 @@ impl Home {
     #[track_caller]
     fn wait_for_mount(&self, process: Process) -> Mounted {
         process.wait_for_line(
-            "that it is mounted (as root, with /dev/fuse)",
+            "its `mounted on` line (mounting needs root and /dev/fuse)",
             WAIT_MAX,
             |line| line.starts_with("mounted on ").then_some(()),
         );
@@ -78,50 +82,50 @@ impl Home {
         }
     }
 
-    /// Where the zone is mounted.
+    /// Returns the path at which the zone is mounted.
     #[must_use]
     pub fn mount_point(&self) -> PathBuf {
         self.folder().join("mount")
     }
 }
 
-/// What is left there once everybody is gone.
+/// Detaches any mount that is left at `mount_point` after its process has exited.
 pub(crate) fn take_away(mount_point: &Path) {
-    // An error says that nothing is mounted there.
+    // An error means that nothing is mounted there.
     let _ = unmount(mount_point, UnmountFlags::DETACH);
 }
 
 impl Mounted {
-    /// The directory.
+    /// Returns the mount point.
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// A path in it.
+    /// Returns the path of `name` inside the mount.
     #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
-    /// The process, for what it said and for its id.
+    /// Returns the node's process, which gives access to its output and its ID.
     #[must_use]
     pub fn process(&self) -> &Process {
         &self.process
     }
 
-    /// Ends the node as a loss of power would. The mount stays, and answers nobody.
+    /// Kills the node with SIGKILL. The mount stays in place but no longer responds.
     #[track_caller]
     pub fn kill(self) {
         self.process.kill();
     }
 
-    /// Unmounts, and waits until the node has ended well.
+    /// Unmounts the zone and waits until the node has exited successfully.
     #[track_caller]
     pub fn unmount(self) {
-        // Goes through once the last file is closed: a test beside us that has just forked may
-        // hold ours for a moment.
-        unmount(&self.root, UnmountFlags::DETACH).expect("it is mounted");
+        // A lazy unmount completes when the last file is closed. A concurrent test that has just
+        // forked may briefly hold this test's files open.
+        unmount(&self.root, UnmountFlags::DETACH).expect("the zone should be mounted");
         self.process.wait_for_success(WAIT_MAX);
     }
 }

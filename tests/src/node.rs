@@ -1,4 +1,4 @@
-//! The real node.
+//! Runs the real `nexus-node` in end-to-end tests.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -13,17 +13,17 @@ use crate::mounted::take_away;
 use crate::process::{Process, WAIT_MAX};
 use crate::tools::{SYSTEM_PATH, binary};
 
-/// A folder that a node keeps its data in. It outlives the node, so that a test can start another
-/// one in it.
+/// A temporary folder for a node's data. It outlives the node, so that a test can restart the node
+/// on the same data.
 pub struct Home {
     folder: TempDir,
     admin_key: OnceLock<String>,
 }
 
 impl Home {
-    /// An empty one.
+    /// Creates an empty folder.
     #[must_use]
-    #[expect(clippy::new_without_default, reason = "it makes a folder on the disk")]
+    #[expect(clippy::new_without_default, reason = "it creates a folder on disk")]
     pub fn new() -> Self {
         let folder = TempDir::with_prefix("nexus-test-").expect("the temporary folder is writable");
         Self {
@@ -32,54 +32,57 @@ impl Home {
         }
     }
 
-    /// Has data from elsewhere, with this admin key: a node says one only when it makes it.
+    /// Records the admin key for data that was copied in from elsewhere. A node prints the key only
+    /// when it creates it.
     pub fn knows_admin_key(&self, key: &str) {
         let known = self.admin_key.set(key.to_owned());
-        known.expect("no node has started here yet");
+        known.expect("the admin key should not be known yet");
     }
 
-    /// The folder that the node runs in, and that its data is below.
+    /// Returns the node's working folder, which contains the data folder.
     #[must_use]
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Where the node's data is.
+    /// Returns the node's data folder.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.folder().join("data")
     }
 
-    /// Starts a node and waits until it answers.
+    /// Starts a node and waits until it listens.
     #[track_caller]
     pub fn start(&self) -> Node<'_> {
         self.start_with(&[])
     }
 
-    /// Starts a node with more environment (`NEXUS_…`) and waits until it answers.
+    /// Starts a node with extra `NEXUS_…` environment variables and waits until it listens.
     #[track_caller]
     pub fn start_with(&self, environment: &[(&str, &str)]) -> Node<'_> {
         self.wait_for(self.launch(environment))
     }
 
-    /// Starts a node by way of a program that sets something up and then becomes the node, and
-    /// waits until it answers.
+    /// Starts a node through a wrapper program that prepares the environment and then executes the
+    /// node. Waits until the node listens.
     #[track_caller]
     pub fn start_through(&self, wrapper: &[&str]) -> Node<'_> {
-        let (program, arguments) = wrapper.split_first().expect("a wrapper is a program");
+        let (program, arguments) = wrapper
+            .split_first()
+            .expect("the wrapper should name a program");
         let mut command = bare(Path::new(program), self.folder());
         command.args(arguments).arg(binary("nexus-node"));
         command.env("PATH", SYSTEM_PATH);
         self.wait_for(Process::start(self.arguments(&mut command, ANY_PORT)))
     }
 
-    /// Starts a node and leaves it to the test whether it comes up.
+    /// Starts a node without waiting for it to become ready.
     #[track_caller]
     pub fn launch(&self, environment: &[(&str, &str)]) -> Process {
         self.launch_at(ANY_PORT, environment)
     }
 
-    /// Starts a node that is to listen at `address`, and leaves it to the test whether it comes up.
+    /// Starts a node that listens on `address`, without waiting for it to become ready.
     #[track_caller]
     pub fn launch_at(&self, address: &str, environment: &[(&str, &str)]) -> Process {
         let mut command = bare(&binary("nexus-node"), self.folder());
@@ -100,8 +103,8 @@ impl Home {
 
     #[track_caller]
     fn wait_for(&self, process: Process) -> Node<'_> {
-        let url = process.wait_for_line("where it listens", WAIT_MAX, listening_at);
-        // Printed at the first start only, before the node listens.
+        let url = process.wait_for_line("its listening address", WAIT_MAX, listening_at);
+        // The node prints the key only at its first start, before it listens.
         let key = self
             .admin_key
             .get_or_init(|| process.wait_for_line("the admin key", WAIT_MAX, admin_key));
@@ -117,7 +120,7 @@ impl Drop for Home {
 
 const ANY_PORT: &str = "127.0.0.1:0";
 
-/// A node that answers; killed when dropped.
+/// A running node. Dropping the value kills the process.
 pub struct Node<'home> {
     process: Process,
     url: String,
@@ -125,20 +128,20 @@ pub struct Node<'home> {
 }
 
 impl Node<'_> {
-    /// `http://127.0.0.1:PORT`.
+    /// Returns the node's URL, such as `http://127.0.0.1:PORT`.
     #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// `127.0.0.1:PORT`.
+    /// Returns the node's address, such as `127.0.0.1:PORT`.
     #[must_use]
     pub fn address(&self) -> &str {
         let parts = self.url.split_once("://");
-        parts.expect("the node said so when it started").1
+        parts.expect("the node's URL should have a scheme").1
     }
 
-    /// What it has printed of its certificate.
+    /// Returns the fingerprint of the TLS certificate, which the node prints at startup.
     #[must_use]
     #[track_caller]
     pub fn fingerprint(&self) -> String {
@@ -147,67 +150,67 @@ impl Node<'_> {
             .wait_for_line("its fingerprint", WAIT_MAX, said)
     }
 
-    /// The admin key of the first start.
+    /// Returns the admin key that the node printed at its first start.
     #[must_use]
     pub fn key(&self) -> &str {
         self.key
     }
 
-    /// The process, for what it said and for its id.
+    /// Returns the node's process, which gives access to its output and its ID.
     #[must_use]
     pub fn process(&self) -> &Process {
         &self.process
     }
 
-    /// The `nexus` command, pointed at this node with the admin key.
+    /// Returns a `nexus` command runner for this node that uses the admin key.
     #[must_use]
     pub fn cli(&self) -> Cli {
         Cli::new(&self.url, self.key)
     }
 
-    /// The `nexus` command, pointed at this node with another key.
+    /// Returns a `nexus` command runner for this node that uses `key`.
     #[must_use]
     pub fn cli_with(&self, key: &str) -> Cli {
         Cli::new(&self.url, key)
     }
 
-    /// The HTTP door, with the admin key.
+    /// Returns an HTTP client that uses the admin key.
     #[must_use]
     pub fn http(&self) -> Http {
         Http::new(self.address(), self.key)
     }
 
-    /// The gRPC door, with the admin key, over a connection of its own.
+    /// Returns a gRPC client that uses the admin key, on a new connection.
     pub async fn client(&self) -> Client {
         self.client_with(self.key).await
     }
 
-    /// The gRPC door, with another key.
+    /// Returns a gRPC client that uses `key`, on a new connection.
     pub async fn client_with(&self, key: &str) -> Client {
         let client = Client::connect(&self.url, key).await;
-        client.expect("a node that listens can be reached")
+        client.expect("connecting to a listening node should succeed")
     }
 
-    /// Ends it as a loss of power would.
+    /// Kills the node with SIGKILL, to simulate a crash.
     #[track_caller]
     pub fn kill(self) {
         self.process.kill();
     }
 
-    /// Asks it to end and waits for that.
+    /// Sends SIGTERM to the node and waits until it exits.
     #[track_caller]
     pub fn stop(self) -> ExitStatus {
         self.process.terminate()
     }
 
-    /// Waits until it has ended, having been asked to.
+    /// Waits until the node exits. The caller must already have requested the shutdown.
     #[track_caller]
     pub fn wait_for_end(self) -> ExitStatus {
         self.process.wait_for_end(WAIT_MAX)
     }
 }
 
-/// A command that sees nothing of the environment that the tests happen to run in.
+/// Builds a command that does not inherit the environment of the test process.
 pub(crate) fn bare(program: &Path, home: &Path) -> Command {
     let mut command = Command::new(program);
     command

@@ -1,11 +1,11 @@
-//! Pauses between questions, where nothing announces the awaited state.
+//! Paces polling loops, for tests that wait for a state that no event announces.
 
 use std::time::{Duration, Instant};
 
 use crate::process::WAIT_MAX;
 
-/// Paces a loop that asks until the answer is right, and bounds it by [`WAIT_MAX`].
-/// Without pauses such a loop takes the processor from the node that it waits for.
+/// Paces a polling loop and limits it to [`WAIT_MAX`]. Without pauses, the loop would take CPU time
+/// from the node that it is waiting for.
 #[derive(Debug)]
 pub struct Polling {
     began: Instant,
@@ -13,19 +13,20 @@ pub struct Polling {
 }
 
 impl Polling {
-    /// For a loop that sends a request, or does less.
+    /// Returns a pacer for a loop that sends one request per attempt, or does something cheaper.
     #[must_use]
     pub fn by_request() -> Self {
         Self::every(Duration::from_millis(20))
     }
 
-    /// For a loop that starts a process.
+    /// Returns a pacer for a loop that starts a process per attempt.
     #[must_use]
     pub fn by_process() -> Self {
         Self::every(Duration::from_millis(200))
     }
 
-    /// For a loop whose question costs a system call, and whose answer may soon change again.
+    /// Returns a pacer for a loop that makes one system call per attempt, and waits for a state
+    /// that may be short-lived.
     #[must_use]
     pub fn by_system_call() -> Self {
         Self::every(Duration::from_millis(1))
@@ -38,7 +39,7 @@ impl Polling {
         }
     }
 
-    /// Waits until `holds` returns true. Panics with `what` if the time is over.
+    /// Waits until `holds` returns true. On timeout, panics with `what` in the message.
     #[track_caller]
     pub fn until(self, what: &str, mut holds: impl FnMut() -> bool) {
         while !holds() {
@@ -46,9 +47,12 @@ impl Polling {
         }
     }
 
-    /// Pauses before the next try. Returns false if the time is over.
+    /// Pauses before the next attempt. Returns `false` if the timeout has expired.
     #[must_use]
-    #[expect(clippy::disallowed_methods, reason = "the caller waits for a state")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the caller is polling for a state"
+    )]
     pub fn pause(&self) -> bool {
         std::thread::sleep(self.interval);
         self.began.elapsed() < WAIT_MAX

@@ -1,4 +1,4 @@
-//! A child process whose output can be waited for.
+//! Runs a child process and lets a test wait for its output or its exit.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -6,10 +6,11 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long anything here is waited for. Far above what any step takes, for machines under load.
+/// The timeout for waits in the harness. It is far longer than any step needs, to allow for heavily
+/// loaded machines.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// A running program, killed when dropped.
+/// A running program. Dropping the value kills the process.
 pub struct Process {
     name: String,
     child: Child,
@@ -17,7 +18,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program and collects what it prints on both of its outputs.
+    /// Starts a program and collects its standard output and standard error.
     #[track_caller]
     pub fn start(command: &mut Command) -> Self {
         let name = command.get_program().to_string_lossy().into_owned();
@@ -28,8 +29,8 @@ impl Process {
             .spawn()
             .unwrap_or_else(|error| panic!("could not start {name}: {error}"));
         let output = Arc::new(Output::default());
-        output.collect(child.stdout.take().expect("it is piped"));
-        output.collect(child.stderr.take().expect("it is piped"));
+        output.collect(child.stdout.take().expect("stdout is piped"));
+        output.collect(child.stderr.take().expect("stderr is piped"));
         Self {
             name,
             child,
@@ -37,7 +38,8 @@ impl Process {
         }
     }
 
-    /// Waits until `found` finds something in a line of output, past or to come.
+    /// Waits until `found` returns a value for some line of output, including lines that were
+    /// printed earlier.
     #[track_caller]
     pub fn wait_for_line<T>(
         &self,
@@ -48,7 +50,7 @@ impl Process {
         self.wait_for_log(what, wait, |said| said.iter().find_map(|line| found(line)))
     }
 
-    /// Waits until `found` finds something in all that was said so far.
+    /// Waits until `found` returns a value for the whole output so far.
     #[track_caller]
     pub fn wait_for_log<T>(
         &self,
@@ -61,54 +63,59 @@ impl Process {
         });
         match found(&lines.said) {
             Some(value) => value,
-            None if lines.is_over() => panic!("{} ended without {what}; {lines}", self.name),
-            None => panic!("{} has not said {what} in {wait:?}; {lines}", self.name),
+            None if lines.is_over() => {
+                panic!("{} exited without printing {what}; {lines}", self.name)
+            }
+            None => panic!(
+                "{} did not print {what} within {wait:?}; {lines}",
+                self.name
+            ),
         }
     }
 
-    /// Everything said so far.
+    /// Returns all output so far.
     #[must_use]
     pub fn log(&self) -> String {
         self.output.lines().said.join("\n")
     }
 
-    /// The process id.
+    /// Returns the process ID.
     #[must_use]
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Ends it as a loss of power would: SIGKILL. When this returns it is gone.
+    /// Kills the process with SIGKILL and waits until it has exited.
     #[track_caller]
     pub fn kill(mut self) {
         self.child
             .kill()
-            .expect("a child that was not waited for can be killed");
-        self.child.wait().expect("a killed child ends");
+            .expect("killing a child that has not been reaped should succeed");
+        self.child.wait().expect("a killed child should exit");
     }
 
-    /// Asks it to end, with SIGTERM, and waits for that.
+    /// Sends SIGTERM and waits until the process exits.
     #[track_caller]
     pub fn terminate(self) -> ExitStatus {
         self.ask_to_end();
         self.wait_for_end(WAIT_MAX)
     }
 
-    /// Asks it to end, with SIGTERM, and does not wait.
+    /// Sends SIGTERM without waiting.
     #[track_caller]
     pub fn ask_to_end(&self) {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM)
-            .expect("a child that was not waited for can be signalled");
+            .expect("signalling a child that has not been reaped should succeed");
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits until the process exits, and returns its exit status.
     #[track_caller]
     pub fn wait_for_end(mut self, wait: Duration) -> ExitStatus {
         self.end_in(wait)
     }
 
-    /// Waits until it has ended by itself, and well; answers all that it said.
+    /// Waits until the process exits, asserts that it succeeded, and returns its output.
     #[track_caller]
     pub fn wait_for_success(mut self, wait: Duration) -> String {
         let status = self.end_in(wait);
@@ -117,19 +124,19 @@ impl Process {
         said
     }
 
-    /// Waits until it has ended by itself, however it did; answers all that it said.
+    /// Waits until the process exits with any status, and returns its output.
     #[track_caller]
     pub fn wait_for_last_words(mut self, wait: Duration) -> String {
         self.end_in(wait);
         self.log()
     }
 
-    /// Ends it with SIGKILL; answers all that it had said.
+    /// Kills the process with SIGKILL and returns its output.
     #[track_caller]
     pub fn kill_for_last_words(mut self) -> String {
         self.child
             .kill()
-            .expect("a child that was not waited for can be killed");
+            .expect("killing a child that has not been reaped should succeed");
         self.end_in(WAIT_MAX);
         self.log()
     }
@@ -139,19 +146,19 @@ impl Process {
         let lines = self.output.wait_until(wait, Lines::is_over);
         assert!(
             lines.is_over(),
-            "{} did not end in {wait:?}; {lines}",
+            "{} did not exit within {wait:?}; {lines}",
             self.name
         );
         drop(lines);
         self.child
             .wait()
-            .expect("a child that closed its outputs ends")
+            .expect("a child that closed its output streams should exit")
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already; nobody is left to care.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -170,7 +177,8 @@ struct Lines {
 }
 
 impl Lines {
-    /// Whether both outputs are closed: the process has ended, or is about to.
+    /// Returns whether both output streams are closed, which means that the process has exited or
+    /// is about to.
     fn is_over(&self) -> bool {
         self.readers == 0
     }
@@ -178,16 +186,18 @@ impl Lines {
 
 impl std::fmt::Display for Lines {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "it said:\n{}", self.said.join("\n"))
+        write!(out, "its output was:\n{}", self.said.join("\n"))
     }
 }
 
 impl Output {
     fn lines(&self) -> MutexGuard<'_, Lines> {
-        self.lines.lock().expect("nobody panics while holding it")
+        self.lines
+            .lock()
+            .expect("no thread panics while holding the lock")
     }
 
-    /// Reads a stream to its end, in a thread of its own.
+    /// Reads a stream to its end on a separate thread.
     fn collect(self: &Arc<Self>, stream: impl Read + Send + 'static) {
         self.lines().readers += 1;
         let output = Arc::clone(self);
@@ -204,7 +214,8 @@ impl Output {
         });
     }
 
-    /// The lines as they are once `done`, or once the time is over.
+    /// Waits until `done` returns true or the timeout expires, and returns the output at that
+    /// moment.
     fn wait_until(&self, wait: Duration, done: impl Fn(&Lines) -> bool) -> MutexGuard<'_, Lines> {
         let deadline = Instant::now() + wait;
         let mut lines = self.lines();
@@ -216,7 +227,7 @@ impl Output {
             (lines, _) = self
                 .changed
                 .wait_timeout(lines, left)
-                .expect("nobody panics while holding it");
+                .expect("no thread panics while holding the lock");
         }
     }
 }

@@ -1,21 +1,21 @@
-//! Choices and contents that follow from a seed.
+//! Seeded random numbers and file contents for reproducible tests.
 
 use std::io::{self, Read};
 
 use bytes::Bytes;
 
-/// `SplitMix64`: the same seed gives the same choices, on every machine.
+/// A `SplitMix64` generator. The same seed gives the same sequence on every machine.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
 impl Random {
-    /// The choices that follow from `seed`.
+    /// Creates a generator from `seed`.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Any number.
+    /// Returns the next random number.
     pub fn number(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -23,13 +23,14 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `end`.
+    /// Returns a random number less than `end`.
     pub fn below(&mut self, end: usize) -> usize {
         let end = end as u64;
-        usize::try_from(self.number() % end).expect("it is below a usize")
+        usize::try_from(self.number() % end)
+            .expect("the result is less than `end`, which is a usize")
     }
 
-    /// So many bytes, none like the other.
+    /// Returns `length` random bytes.
     #[must_use]
     pub fn content(&mut self, length: usize) -> Bytes {
         let mut bytes = vec![0; length];
@@ -48,7 +49,8 @@ impl Random {
     }
 }
 
-/// Bytes without end, made as they are read. What comes does not depend on how it is read.
+/// An endless stream of random bytes, generated on demand. The bytes do not depend on the sizes of
+/// the reads.
 impl Read for Random {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let whole = buffer.len() / 8 * 8;
@@ -57,11 +59,16 @@ impl Read for Random {
     }
 }
 
-/// How much of some random work to do: as much as CI has time for, or under `cargo xtask wide` a multiple.
+/// Returns the amount of work for a randomised test: `count` multiplied by the `NEXUS_WIDE`
+/// environment variable, if that is set. `cargo xtask wide` sets the variable.
 #[must_use]
-#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a developer requests more work through the environment"
+)]
 pub fn widened(count: usize) -> usize {
     count
-        * std::env::var("NEXUS_WIDE")
-            .map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
+        * std::env::var("NEXUS_WIDE").map_or(1, |times| {
+            times.parse().expect("NEXUS_WIDE should be a number")
+        })
 }

@@ -1,4 +1,4 @@
-//! Programs that work and come to an end.
+//! Runs programs and shell scripts to completion in end-to-end tests.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,21 +6,22 @@ use std::time::Duration;
 
 use crate::process::Process;
 
-/// How long a program may work, on the slowest machine: beyond, it hangs. Less than what the test
-/// runner gives a test, so that what the program said is shown.
+/// How long a program may run, even on the slowest machine, before it is considered hung. This is
+/// less than the test runner's timeout, so that the failure can show the program's output.
 pub const WORK_MAX: Duration = Duration::from_secs(240);
 
-/// Runs a program to its end, which has to come and to be a good one; what it said.
+/// Runs a program, asserts that it succeeds within [`WORK_MAX`], and returns its output.
 #[track_caller]
 pub fn run(command: &mut Command) -> String {
     Process::start(command).wait_for_success(WORK_MAX)
 }
 
-/// Runs a shell script in a directory; what it said. The first command that fails ends it.
+/// Runs a shell script in `directory` and returns its output. The script stops at the first command
+/// that fails.
 #[track_caller]
 pub fn sh(directory: &Path, script: &str) -> String {
     let mut shell = Command::new("sh");
-    // What git is told by its environment is about the checkout that the tests run in.
+    // Inherited git variables would refer to the checkout that contains the tests.
     for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE"] {
         shell.env_remove(name);
     }

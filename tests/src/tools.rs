@@ -1,20 +1,21 @@
-//! Where the programs are that the tests start.
+//! Locates the programs that the tests start.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Where programs find what they call, that are started without our environment.
+/// The `PATH` for programs that are started with a cleared environment.
 pub(crate) const SYSTEM_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// A binary of this workspace, built in the profile that the tests were built in.
+/// Returns the path of a workspace binary that was built with the same profile as the tests.
 #[track_caller]
 #[must_use]
 pub fn binary(name: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("the system knows what it runs");
+    let test =
+        std::env::current_exe().expect("the path of the test executable should be available");
     let profile = test
         .ancestors()
         .nth(2)
-        .expect("it lies in target/<profile>/deps");
+        .expect("the test executable is in target/<profile>/deps");
     let binary = profile.join(name);
     assert!(
         binary.exists(),
@@ -24,7 +25,7 @@ pub fn binary(name: &str) -> PathBuf {
     binary
 }
 
-/// A Python that can import `nexus_client`.
+/// Returns the path of a Python interpreter that can import `nexus_client`.
 #[track_caller]
 #[must_use]
 pub fn python_with_client() -> PathBuf {
@@ -36,7 +37,7 @@ pub fn python_with_client() -> PathBuf {
     python
 }
 
-/// `rg`, ours or the system's.
+/// Returns the path of `rg`, from `.tools` or else from the `PATH`.
 #[track_caller]
 #[must_use]
 pub fn ripgrep() -> PathBuf {
@@ -47,7 +48,7 @@ pub fn ripgrep() -> PathBuf {
         .expect("ripgrep is missing: run `cargo xtask setup` first")
 }
 
-/// A program that `cargo xtask setup` installs with cargo.
+/// Returns the path of a program that `cargo xtask setup` installs with cargo.
 #[track_caller]
 #[must_use]
 pub fn suite(name: &str) -> PathBuf {
@@ -59,7 +60,7 @@ pub fn suite(name: &str) -> PathBuf {
     program
 }
 
-/// Where `cargo xtask setup` installs.
+/// Returns the `.tools` folder, into which `cargo xtask setup` installs.
 #[must_use]
 pub fn installed_tools() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(".tools")

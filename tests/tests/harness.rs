@@ -46,7 +46,10 @@ fn a_line_that_was_said_before_is_found_again() {
 fn a_program_that_ends_without_the_line_shows_what_it_said() {
     let process = shell("echo the disk is full >&2");
     let message = panic_of(|| drop(process.wait_for_line("ready", WAIT_MAX, ready)));
-    assert!(message.contains("ended without ready"), "{message}");
+    assert!(
+        message.contains("exited without printing ready"),
+        "{message}"
+    );
     assert!(message.contains("the disk is full"), "{message}");
 }
 
@@ -55,7 +58,10 @@ fn a_program_that_never_says_the_line_is_given_up() {
     let process = shell(FOR_EVER);
     let wait = Duration::from_millis(20);
     let message = panic_of(|| drop(process.wait_for_line("ready", wait, ready)));
-    assert!(message.contains("has not said ready in 20ms"), "{message}");
+    assert!(
+        message.contains("did not print ready within 20ms"),
+        "{message}"
+    );
 }
 
 #[test]

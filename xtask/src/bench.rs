@@ -1,13 +1,13 @@
-//! Figures of the whole, beside their baselines.
+//! The `bench` command, which runs the end-to-end benchmarks and their baselines.
 
 use anyhow::Result;
 
 use crate::rivals;
 use crate::shell::{Cargo, run as command};
 
-/// Builds the binaries and the benchmark for speed, then measures. The first argument may be the
-/// one group to measure: `bench mount` is `bench --only mount`. A plain `bench permissions` goes on
-/// to the engine and its rivals.
+/// Builds the programs and the benchmark in release mode, and runs the benchmark. The first
+/// argument may name a single group: `bench mount` means `bench --only mount`. With no other
+/// arguments, `bench permissions` also benchmarks the permission engine against other engines.
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
     cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));

@@ -1,4 +1,5 @@
-//! What a change has to pass.
+//! The `ci` command, which runs every check that a change must pass, and the commands that run all
+//! tests or the plugin tests.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +10,18 @@ use crate::shell::{BY_CLIPPY, Cargo, Steps, output, run, run_quietly, succeeds};
 use crate::workspace::{Package, Target, Workspace};
 use crate::{privileges, setup, slowest, tidy};
 
-/// Formatting, tidy, bans, lints and tests, the cheap ones first.
+/// Runs the formatting check, tidy, dependency bans, lints and tests, with the cheapest first.
 pub(crate) fn everything(cargo: Cargo) -> Result<()> {
     let workspace = Workspace::read()?;
     let build = build_command(&workspace);
     let mut steps = Steps::default();
     setup::beside(&mut steps, |steps| {
-        // `cargo fmt` resolves nothing, so it knows no `--locked`.
+        // `cargo fmt` does not resolve dependencies, so it does not accept `--locked`.
         steps.step("fmt", || Cargo { locked: false }.run("fmt --all --check"));
         steps.step("tidy", tidy::check);
         if succeeds("cargo", ["deny", "--version"]) {
-            // Its advisory database is a download; licences and bans need none.
+            // Advisories are skipped because they need a downloaded database. The other checks do
+            // not.
             steps.step("deny", || {
                 Cargo { locked: false }.run("deny check bans licenses sources")
             });
@@ -32,7 +34,8 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
     steps.finish()
 }
 
-/// Every test of the workspace, and first what they need. `options` go to nextest.
+/// Installs what the tests need and runs every test in the workspace. `options` are passed to
+/// nextest.
 pub(crate) fn test(cargo: Cargo, options: &[String]) -> Result<()> {
     let build = build_command(&Workspace::read()?);
     let mut steps = Steps::default();
@@ -43,7 +46,7 @@ pub(crate) fn test(cargo: Cargo, options: &[String]) -> Result<()> {
     steps.finish()
 }
 
-/// What `ci` leaves out, since wasmtime takes minutes to build.
+/// Runs the WebAssembly plugin tests. `ci` omits them because wasmtime takes minutes to build.
 pub(crate) fn plugins(cargo: Cargo) -> Result<()> {
     let mut steps = Steps::default();
     let tests = format!(
@@ -63,8 +66,8 @@ pub(crate) fn plugins(cargo: Cargo) -> Result<()> {
     steps.finish()
 }
 
-/// One build of the programs and the tests: built apart, their dependencies would be resolved with
-/// other features and compiled twice.
+/// Returns one cargo command that builds both the programs and the tests. Separate builds would
+/// resolve different features for the dependencies and compile them twice.
 ///
 /// Every target is compiled, and so linted. A program that no test starts is compiled only as a
 /// test harness if it has one. There its `main` is unreachable, so no code is generated for it.
@@ -100,7 +103,8 @@ fn test_steps(steps: &mut Steps, cargo: Cargo, options: &[String]) {
     });
 }
 
-/// Cargo repeats the warnings of what is built already. Denied while compiling, one would keep the tests from running.
+/// Fails if the build has warnings, which cargo replays for targets that are already built. Denying
+/// warnings during the build itself would let one warning prevent the tests from running.
 fn deny_warnings(cargo: Cargo, build: &str) -> Result<()> {
     let arguments = format!("{build} --quiet --message-format=json");
     let mut warnings = BTreeSet::new();

@@ -1,4 +1,5 @@
-//! The conformance suite of the Model Context Protocol, run on the door for agents' programs.
+//! The `conformance` command, which runs the Model Context Protocol (MCP) conformance suite against
+//! the MCP server.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -7,14 +8,15 @@ use anyhow::{Context, Result};
 
 use crate::shell::{Cargo, Steps, root, run as command};
 
-/// The suite, and the Node.js that it needs.
+/// The npm packages for the suite and for the Node.js version that it needs.
 const PACKAGES: [&str; 2] = [
     "@modelcontextprotocol/conformance@0.2.0-alpha.12",
     "node@24",
 ];
 const VERSIONS: [&str; 2] = ["2025-11-25", "2026-07-28"];
 
-/// Installs the suite into `.tools/` where it is missing, and runs what each version requires of a server.
+/// Installs the suite into `.tools/` if it is missing, and tests the server against the
+/// requirements of each protocol version.
 pub(crate) fn run(cargo: Cargo) -> Result<()> {
     cargo.run("build -p nexus-tests --example conformance")?;
     let folder = root().join(".tools/conformance");
@@ -33,7 +35,12 @@ pub(crate) fn run(cargo: Cargo) -> Result<()> {
         .spawn()
         .context("could not start the server")?;
     let mut url = String::new();
-    let told = BufReader::new(server.stdout.take().context("its output is piped")?);
+    let told = BufReader::new(
+        server
+            .stdout
+            .take()
+            .context("the server's standard output is not piped")?,
+    );
     let told = { told }.read_line(&mut url);
     let mut steps = Steps::default();
     for version in VERSIONS {
@@ -49,6 +56,6 @@ pub(crate) fn run(cargo: Cargo) -> Result<()> {
     }
     server.kill().context("could not stop the server")?;
     server.wait().context("could not wait for the server")?;
-    told.context("the server did not say where it listens")?;
+    told.context("could not read the server's URL from its output")?;
     steps.finish()
 }

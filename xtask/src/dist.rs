@@ -1,4 +1,5 @@
-//! What is released: an archive, a Debian package, and a folder to build a container from.
+//! The `dist` command, which builds the release files: an archive, a Debian package, and a folder
+//! from which to build a container image.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,7 +19,7 @@ const DRIVERS: [&str; 12] = [
     "wasm",
 ];
 
-/// The beginnings of the names of glibc's own libraries, and of the one that it depends on.
+/// The name prefixes of glibc's libraries and of `libgcc_s`, which glibc depends on.
 const OF_GLIBC: [&str; 7] = [
     "ld-linux",
     "libc.",
@@ -29,12 +30,12 @@ const OF_GLIBC: [&str; 7] = [
     "libgcc_s.",
 ];
 
-/// Packs the programs in `from`, or builds them with every driver.
+/// Packages the programs in `from`. Without `from`, first builds them with every driver.
 pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
     let from = match from {
         Some(from) => from
             .canonicalize()
-            .with_context(|| format!("there is no {}", from.display()))?,
+            .with_context(|| format!("could not open {}", from.display()))?,
         None => {
             let features = DRIVERS
                 .map(|driver| format!("nexus-node/driver-{driver}"))
@@ -80,16 +81,22 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
             out.as_os_str(),
         ],
     )?;
-    println!("in {}, for glibc {glibc} or later", out.display());
+    println!(
+        "wrote the release files to {}; they need glibc {glibc} or later",
+        out.display()
+    );
     Ok(())
 }
 
 fn write(file: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
-    fs::create_dir_all(file.parent().context("a file is in a folder")?)?;
+    fs::create_dir_all(
+        file.parent()
+            .context("the file's path has no parent folder")?,
+    )?;
     fs::write(file, bytes).with_context(|| format!("could not write {}", file.display()))
 }
 
-/// All that is installed, as it lies below `/usr`.
+/// Writes every file to be installed into `usr`, in the layout of `/usr`.
 fn lay_out(from: &Path, usr: &Path) -> Result<()> {
     fs::create_dir_all(usr.join("bin"))?;
     for name in PROGRAMS {
@@ -135,7 +142,8 @@ fn lay_out(from: &Path, usr: &Path) -> Result<()> {
     )
 }
 
-/// The oldest glibc that the programs run with; they may need no other library.
+/// Returns the oldest glibc version that the programs can run with. Fails if they need any other
+/// shared library.
 fn glibc_needed(programs: &Path) -> Result<String> {
     let mut versions = BTreeSet::new();
     for name in PROGRAMS {
@@ -146,7 +154,10 @@ fn glibc_needed(programs: &Path) -> Result<String> {
         if let Some(library) =
             libraries.find(|library| !OF_GLIBC.iter().any(|own| library.starts_with(own)))
         {
-            bail!("{name} needs {library}, which not every machine has; link that statically");
+            bail!(
+                "{name} needs {library}, which is not installed on every machine; link it \
+                 statically"
+            );
         }
         let minors = headers
             .split("GLIBC_2.")

@@ -1,12 +1,13 @@
-//! Real nodes in network namespaces, by the program in `tests/nemesis`.
+//! The `cluster` and `nemesis` commands, which run real nodes in network namespaces with the
+//! program in `tests/nemesis`.
 
 use anyhow::Result;
 
 use crate::shell::{Cargo, run as command};
 
-/// Builds what is needed, and runs `what`: `cluster` or `nemesis`.
+/// Builds the required programs and runs the subcommand `what`, which is `cluster` or `nemesis`.
 pub(crate) fn run(cargo: Cargo, what: &str, arguments: &[String]) -> Result<()> {
-    // The node takes many minutes to build, which nobody should wait for who has one or wants help.
+    // Building the node takes many minutes, so skip it if the user supplies one or only wants help.
     let needs_no_node = |word: &String| word.starts_with("--program") || word == "--help";
     if !arguments.iter().any(needs_no_node) {
         cargo

@@ -1,8 +1,9 @@
-//! Tests that need privileges which not every machine grants.
+//! Detects which tests cannot run because the machine does not grant the privileges that they need.
 
 use crate::shell::{Steps, succeeds};
 
-/// A nextest filter for the tests that this machine can run. The report names the others.
+/// Returns a nextest filter for the tests that the current machine can run, and lists the skipped
+/// groups in the report.
 pub(crate) fn runnable_tests(steps: &mut Steps) -> String {
     let mut filter = "all()".to_owned();
     for tests in NEEDY.iter().filter(|tests| !(tests.can_run)()) {
@@ -12,13 +13,13 @@ pub(crate) fn runnable_tests(steps: &mut Steps) -> String {
     filter
 }
 
-/// Tests that take more than every machine lets us do.
+/// A group of tests that needs special privileges.
 struct NeedyTests {
     name: &'static str,
     can_run: fn() -> bool,
-    /// What the report says where they can't.
+    /// The reason that the report gives when the group is skipped.
     why: &'static str,
-    /// Them alone, as nextest selects.
+    /// The nextest filter that selects exactly this group.
     filter: &'static str,
 }
 
@@ -26,24 +27,27 @@ const NEEDY: [NeedyTests; 3] = [
     NeedyTests {
         name: "mount",
         can_run: can_mount,
-        why: "this machine does not let us mount: it takes root and /dev/fuse",
+        why: "this machine does not allow FUSE mounts; the tests need root and /dev/fuse",
         filter: "binary(mount)|package(nexus-node)&test(mount)|package(nexus-tests)&test(/^mount::/)",
     },
     NeedyTests {
         name: "runs",
         can_run: can_make_sandboxes,
-        why: "this machine does not let us make sandboxes: their tests take root, /dev/fuse and user namespaces",
+        why: "this machine does not allow `nexus run` to isolate a command; the tests need \
+             root, /dev/fuse and user namespaces",
         filter: "package(nexus-tests)&test(/^(runs|marker)::/)",
     },
     NeedyTests {
         name: "writeback",
         can_run: can_make_disks,
-        why: "this machine does not let us make disks that fail: it takes root, loop devices and mkfs.ext4",
+        why: "this machine does not allow creating disks that fail; the tests need root, loop \
+             devices and mkfs.ext4",
         filter: "package(nexus-tests)&test(/^writeback::/)",
     },
 ];
 
-/// Whether this machine lets us mount: a container may have neither the device nor the right.
+/// Returns whether FUSE mounts are possible. A container may lack both `/dev/fuse` and the
+/// permission to mount.
 pub(crate) fn can_mount() -> bool {
     let device = std::fs::OpenOptions::new()
         .read(true)
@@ -60,10 +64,10 @@ fn can_make_sandboxes() -> bool {
         )
 }
 
-/// Whether this machine lets us make a disk out of a file, and mount it.
+/// Returns whether a file can be formatted and mounted as a loop device.
 fn can_make_disks() -> bool {
     let script = r#"file=$(mktemp) && trap 'rm "$file"' EXIT
         truncate -s 4M "$file" && mkfs.ext4 -q "$file" && mount -o loop "$file" /mnt"#;
-    // The mount is gone with its namespace, and the device with the mount.
+    // The mount disappears with its namespace, and the loop device with the mount.
     succeeds("unshare", ["--mount", "sh", "-c", script])
 }

@@ -1,10 +1,12 @@
-//! The index of what is promised: each test whose comment says so, with that sentence.
+//! The `promises` command, which lists the project's guarantees. A guarantee is the doc comment of
+//! the test that proves it.
 
 use anyhow::{Context, Result};
 
 use crate::shell::{output, root};
 
-/// Prints the promises that have all of these words, in whatever case; all of them without words.
+/// Prints the guarantees that contain all of `words`, ignoring case. With no words, prints every
+/// guarantee.
 pub(crate) fn list(words: &[String]) -> Result<()> {
     let root = root();
     let files = output("git", ["ls-files", "*.rs"])?;
@@ -12,7 +14,7 @@ pub(crate) fn list(words: &[String]) -> Result<()> {
     let mut told = 0;
     for file in files.lines() {
         let text = std::fs::read_to_string(root.join(file));
-        let text = text.with_context(|| format!("reading {file}"))?;
+        let text = text.with_context(|| format!("could not read {file}"))?;
         let promises = promises(&text).into_iter();
         let wanted: Vec<Promise> = promises.filter(|one| one.has(&words)).collect();
         if !wanted.is_empty() {
@@ -27,7 +29,7 @@ pub(crate) fn list(words: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// What a test proves, in the words of its comment.
+/// A guarantee: the doc comment of a test, and the test's name.
 #[derive(Debug, PartialEq, Eq)]
 struct Promise {
     sentence: String,
@@ -62,7 +64,7 @@ fn promises(text: &str) -> Vec<Promise> {
     found
 }
 
-/// The name of the function that begins on this line.
+/// Returns the name of the function that this line declares, if any.
 fn function(line: &str) -> Option<&str> {
     let line = line.strip_prefix("async ").unwrap_or(line);
     let (name, _) = line.strip_prefix("fn ")?.split_once('(')?;

@@ -1,4 +1,5 @@
-//! The test suites of SpiceDB and OpenFGA, run on the engine of permissions.
+//! The `relations` command, which runs the test suites of SpiceDB and OpenFGA against the
+//! permission engine.
 
 use std::path::Path;
 
@@ -6,8 +7,8 @@ use anyhow::{Context, Result};
 
 use crate::shell::{Cargo, output, root, run as command};
 
-/// Prints all files of both suites as one JSON document, which spares the workspace a reader of YAML. JSON has no
-/// infinite numbers, so those become strings.
+/// A Python script that prints all files of both suites as one JSON document, so that the workspace
+/// needs no YAML parser for them. JSON cannot represent infinite numbers, so those become strings.
 const TO_JSON: &str = "
 import json, pathlib, sys, yaml
 def read(suite):

@@ -16,11 +16,12 @@ const END_TO_END: &str = "nexus-tests";
 /// The module of those tests that starts the programs in `tests/released`.
 const RELEASED: &str = "released::";
 
-/// Cargo resolves features from the selected packages. This package turns on every feature that
-/// `--workspace` does, and has no library, so that `--lib` builds nothing of it.
+/// Cargo resolves features from the selected packages. This package enables every feature that
+/// `--workspace` does. It has no library, so `--lib` builds nothing from it.
 const ALL_FEATURES: &str = "-p nexus-features";
 
-/// What some filters select. All builds have the features of the whole workspace.
+/// The targets and tests that a list of filters selects. Every build uses the features of the whole
+/// workspace.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
     /// `-p` options for the libraries whose unit tests run.
@@ -55,7 +56,8 @@ impl Selection {
         Ok(selection)
     }
 
-    /// `tests` returns the names of a target's tests that contain a part.
+    /// Adds what one filter selects. `tests` returns the names of a target's tests that contain a
+    /// given substring.
     fn add(
         &mut self,
         filter: &str,
@@ -121,8 +123,9 @@ impl Selection {
         }
     }
 
-    /// Options of `cargo build` for the programs that the tests start. The integration tests are
-    /// named too: they build in parallel, and cargo applies the features of dev-dependencies only then.
+    /// Returns the `cargo build` options for the programs that the tests start. The options also
+    /// name the integration tests, so that those build in parallel and cargo enables the features
+    /// of dev-dependencies.
     pub(crate) fn programs(&self) -> Option<String> {
         let programs = joined(&self.programs)?;
         let tests = self
@@ -132,8 +135,8 @@ impl Selection {
         Some(format!("--workspace {programs} {}", joined(tests)?))
     }
 
-    /// Options of `cargo test`, for one call each. `--lib` applies to every selected package, so
-    /// the libraries need a call of their own.
+    /// Returns the options for each `cargo test` invocation. `--lib` applies to every selected
+    /// package, so the libraries need a separate invocation.
     pub(crate) fn builds(&self) -> Vec<String> {
         let targets = joined(&self.targets).map(|targets| format!("--workspace {targets}"));
         let libraries = joined(&self.libraries);
@@ -141,19 +144,19 @@ impl Selection {
         targets.into_iter().chain(libraries).collect()
     }
 
-    /// Options of `cargo test` for the doctests of the crates that were selected whole.
+    /// Returns the `cargo test` options for the doctests of the crates that were selected in full.
     pub(crate) fn doctests(&self) -> Option<String> {
         joined(&self.doctests).map(|packages| format!("{packages} {ALL_FEATURES} --doc"))
     }
 
-    /// The nextest filter for the selected tests.
+    /// Returns the nextest filter for the selected tests.
     pub(crate) fn filter(&self) -> String {
         Vec::from_iter(self.tests.iter().map(String::as_str)).join(" | ")
     }
 }
 
-/// Splits a filter into a crate or test target, and a part of a test's name. The part is empty
-/// for all tests.
+/// Splits a filter into a crate or test target, and a substring of a test's name. An empty
+/// substring selects all tests.
 fn parse<'a>(filter: &'a str, workspace: &Workspace) -> Result<(Option<&'a str>, &'a str)> {
     let is_scope = |scope: &str| {
         let mut targets = workspace.targets();
@@ -191,7 +194,7 @@ fn scopes(workspace: &Workspace) -> String {
     )
 }
 
-/// The options as one string, if there are any.
+/// Joins the options with spaces. Returns `None` if there are none.
 fn joined<'a>(options: impl IntoIterator<Item = &'a String>) -> Option<String> {
     let options: Vec<_> = options.into_iter().map(String::as_str).collect();
     (!options.is_empty()).then(|| options.join(" "))

@@ -1,4 +1,5 @@
-//! What the tests need beside cargo, installed into `.tools/`.
+//! The `setup` command, which installs the tools that the tests need, into `.tools/` or with
+//! apt-get.
 
 use std::path::{Path, PathBuf};
 
@@ -10,33 +11,35 @@ use crate::shell::{Steps, output, root, run, succeeds};
 /// The test runner. A version on the `PATH` is used if it can read `.config/nextest.toml`.
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 
-/// The client that the JSON-RPC door has to satisfy as it is.
+/// The published Python client, which must work unmodified with the JSON-RPC server.
 const PYTHON_CLIENT: &str = "nexus-fs-python==0.1.4";
 
 const PYTHON_PACKAGE_IS_THERE: &str = "import importlib.metadata as m, sys; \
      name, version = sys.argv[1].split('=='); sys.exit(m.version(name) != version)";
 
-/// What makes clients of `openapi.json`: for Python, and for TypeScript with what that runs on.
+/// The tools that generate clients from `openapi.json`: one for Python, and one for TypeScript with
+/// its runtime library.
 const PYTHON_GENERATOR: &str = "openapi-python-client==0.29.1";
 const TYPESCRIPT_GENERATOR: [(&str, &str); 2] = [
     ("openapi-typescript", "7.13.0"),
     ("openapi-fetch", "0.17.0"),
 ];
 
-/// The server of Azure Blob Storage that the tests of its driver start.
+/// The version of Azurite, the Azure Blob Storage emulator that the Azure driver's tests start.
 const AZURITE: &str = "3.35.0";
 
-/// The provider of OpenID Connect that tests sign in at. Version 9 asks for Node 22.
+/// The version of the OpenID Connect provider that the sign-in tests use. Version 9 requires
+/// Node.js 22.
 const OIDC_PROVIDER: &str = "8.8.1";
 
-/// The public verifiers of Standard Webhooks.
+/// The published libraries that verify Standard Webhooks signatures.
 const PYTHON_VERIFIER: &str = "standardwebhooks==1.1.0";
 const NODE_VERIFIER: &str = "1.1.1";
 
-/// Suites for filesystems, which the tests of the mount run.
+/// The filesystem test suites that the mount tests run.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
-/// Programs that the tests of the mount put to work, called as their Debian packages are.
+/// The programs that the mount tests use. Each has the same name as its Debian package.
 const PROGRAMS: [&str; 4] = ["make", "npm", "rsync", "strace"];
 
 /// Runs `work` and the step "setup" at the same time, since much of setup is waiting for downloads.
@@ -52,41 +55,45 @@ pub(crate) fn beside(steps: &mut Steps, work: impl FnOnce(&mut Steps)) {
     });
 }
 
-/// Installs what is missing; what is there already costs one call each.
+/// Installs the missing tools. Checking a tool that is already installed takes one command.
 pub(crate) fn install() -> Result<()> {
     let tools = root().join(".tools");
     std::fs::create_dir_all(&tools).context("could not create .tools")?;
     nextest()?;
     python_package(&tools.join("python"), PYTHON_CLIENT)
-        .with_context(|| format!("{PYTHON_CLIENT} is missing: the JSON-RPC test drives it"))?;
-    ripgrep(&tools).context("ripgrep is missing: the tests of grep compare with it")?;
-    installed_program("curl").context("the tests of released routes call them with it")?;
-    models().context("search by meaning is tested with them")?;
-    redis().context("nexus-driver-redis is tested on it")?;
-    installed_server("nats-server").context("nexus-driver-nats is tested on it")?;
-    postgres().context("nexus-driver-sql is tested on it")?;
-    installed_server("pgbouncer").context("nexus-driver-sql is tested through it")?;
+        .with_context(|| format!("{PYTHON_CLIENT} is missing; the JSON-RPC test needs it"))?;
+    ripgrep(&tools).context("ripgrep is missing; the grep tests compare their results with it")?;
+    installed_program("curl")
+        .context("curl is missing; the tests of released HTTP routes need it")?;
+    models().context("the embedding models are missing; the semantic search tests need them")?;
+    redis().context("Redis is missing; the tests of nexus-driver-redis need it")?;
+    installed_server("nats-server")
+        .context("nats-server is missing; the tests of nexus-driver-nats need it")?;
+    postgres().context("PostgreSQL is missing; the tests of nexus-driver-sql need it")?;
+    installed_server("pgbouncer")
+        .context("PgBouncer is missing; the tests of nexus-driver-sql need it")?;
     npm_package(&tools, "azurite", AZURITE).with_context(|| {
-        format!("azurite {AZURITE} is missing: nexus-driver-azure is tested on it")
+        format!("azurite {AZURITE} is missing; the tests of nexus-driver-azure need it")
     })?;
     npm_package(&tools, "oidc-provider", OIDC_PROVIDER).with_context(|| {
-        format!("oidc-provider {OIDC_PROVIDER} is missing: signing in is tested on it")
+        format!("oidc-provider {OIDC_PROVIDER} is missing; the sign-in tests need it")
     })?;
-    let verifying = "the signatures of webhooks are checked by it";
+    let verifying = "standardwebhooks is missing; the webhook signature tests need it";
     python_package(&tools.join("python"), PYTHON_VERIFIER).context(verifying)?;
     npm_package(&tools, "standardwebhooks", NODE_VERIFIER).context(verifying)?;
-    let generating = "the tests of generated clients need it";
+    let generating =
+        "an OpenAPI client generator is missing; the tests of generated clients need it";
     python_package(&tools.join("openapi"), PYTHON_GENERATOR).context(generating)?;
     for (name, version) in TYPESCRIPT_GENERATOR {
         npm_package(&tools, name, version).context(generating)?;
     }
     if can_mount() {
-        mount_tools(&tools).context("the tests of the mount need it")?;
+        mount_tools(&tools).context("a tool that the mount tests need is missing")?;
     }
     Ok(())
 }
 
-/// The path of nextest, which is installed into `.tools` first if it is missing or too old.
+/// Returns the path of nextest, after installing it into `.tools` if it is missing or too old.
 pub(crate) fn nextest() -> Result<PathBuf> {
     let tools = root().join(".tools");
     let ours = tools.join("bin/cargo-nextest");
@@ -98,13 +105,14 @@ pub(crate) fn nextest() -> Result<PathBuf> {
         return Ok(program.to_owned());
     }
     println!("{NEXTEST}: installing into .tools");
-    // It mostly waits for tests, and an optimised build would take much longer.
+    // A debug build is enough: nextest mostly waits for tests, and an optimised build takes much
+    // longer.
     cargo_install(&tools, &["--debug", "--no-default-features", NEXTEST])
         .with_context(|| format!("cargo could not install {NEXTEST}, which runs the tests"))?;
     Ok(ours)
 }
 
-/// Into `.tools/models`.
+/// Downloads the embedding models into `.tools/models`.
 pub(crate) fn models() -> Result<()> {
     let (tools, script) = (root().join(".tools"), root().join("deploy/fetch-model.sh"));
     let python = tools.join("python/bin/python");
@@ -124,7 +132,7 @@ pub(crate) fn models() -> Result<()> {
 fn python_package(venv: &Path, package: &str) -> Result<()> {
     let python = venv.join("bin/python");
     if succeeds(&python, ["-c", PYTHON_PACKAGE_IS_THERE, package]) {
-        println!("{package}: there");
+        println!("{package}: already installed");
         return Ok(());
     }
     println!("{package}: installing into .tools");
@@ -157,7 +165,7 @@ fn create_venv(venv: &Path) -> Result<()> {
             ],
         )
     };
-    // Debian's python3 comes without the module that makes environments.
+    // Debian ships the `venv` module in a separate package.
     create()
         .or_else(|_| apt_install("python3-venv").and_then(|()| create()))
         .context(
@@ -168,7 +176,7 @@ fn create_venv(venv: &Path) -> Result<()> {
 
 fn ripgrep(tools: &Path) -> Result<()> {
     if succeeds(tools.join("bin/rg"), ["--version"]) || succeeds("rg", ["--version"]) {
-        println!("ripgrep: there");
+        println!("ripgrep: already installed");
         return Ok(());
     }
     println!("ripgrep: installing");
@@ -180,25 +188,26 @@ fn ripgrep(tools: &Path) -> Result<()> {
         )
 }
 
-/// Valkey does as well, where it is there.
+/// Installs Redis unless Redis or Valkey is already installed.
 fn redis() -> Result<()> {
     if succeeds("valkey-server", ["--version"]) {
-        println!("valkey-server: there");
+        println!("valkey-server: already installed");
         return Ok(());
     }
     installed_program("redis-server")
 }
 
-/// Debian's folder for servers is on the `PATH` of root only.
+/// Installs a server program if it is missing. Also looks in `/usr/sbin`, which Debian puts only on
+/// root's `PATH`.
 fn installed_server(name: &str) -> Result<()> {
     if succeeds(Path::new("/usr/sbin").join(name), ["--version"]) {
-        println!("{name}: there");
+        println!("{name}: already installed");
         return Ok(());
     }
     installed_program(name)
 }
 
-/// Debian keeps the server's programs off the `PATH`.
+/// Installs PostgreSQL if it is missing. Debian installs the server's programs outside the `PATH`.
 fn postgres() -> Result<()> {
     let mut versions = Path::new("/usr/lib/postgresql")
         .read_dir()
@@ -208,7 +217,7 @@ fn postgres() -> Result<()> {
     if versions.any(|version| version.path().join("bin/initdb").exists())
         || succeeds("initdb", ["--version"])
     {
-        println!("postgresql: there");
+        println!("postgresql: already installed");
         return Ok(());
     }
     println!("postgresql: installing");
@@ -220,7 +229,7 @@ fn npm_package(tools: &Path, name: &str, version: &str) -> Result<()> {
     let package = folder.join(format!("node_modules/{name}/package.json"));
     let wanted = format!("\"version\": \"{version}\"");
     if std::fs::read_to_string(package).is_ok_and(|package| package.contains(&wanted)) {
-        println!("{name} {version}: there");
+        println!("{name} {version}: already installed");
         return Ok(());
     }
     installed_program("npm")?;
@@ -250,7 +259,8 @@ fn mount_tools(tools: &Path) -> Result<()> {
         })?;
     }
     if !succeeds("ip", ["-V"]) {
-        apt_install("iproute2").context("two namespaces of the network are wired with `ip`")?;
+        apt_install("iproute2")
+            .context("`ip` is missing; the tests need it to connect two network namespaces")?;
     }
     Ok(())
 }
@@ -260,17 +270,17 @@ fn suite(tools: &Path, name: &str, version: &str) -> Result<()> {
     let is_there = succeeds(&program, ["--version"])
         && output(&program, ["--version"])?.trim() == format!("{name} {version}");
     if is_there {
-        println!("{name} {version}: there");
+        println!("{name} {version}: already installed");
         return Ok(());
     }
     println!("{name} {version}: installing into .tools");
-    // It runs for seconds; compiling it to run fast would take minutes.
+    // A debug build is enough: the suite runs for seconds, and an optimised build takes minutes.
     cargo_install(tools, &["--debug", &format!("{name}@{version}")])
 }
 
 fn installed_program(name: &str) -> Result<()> {
     if succeeds(name, ["--version"]) {
-        println!("{name}: there");
+        println!("{name}: already installed");
         return Ok(());
     }
     println!("{name}: installing");
@@ -279,11 +289,13 @@ fn installed_program(name: &str) -> Result<()> {
 
 fn apt_install(package: &str) -> Result<()> {
     let install = ["install", "--no-install-recommends", "--yes", package];
-    // The lists of a fresh machine may be empty or old; fetching them is the slow part.
+    // A new machine's package lists may be empty or stale. Updating them is slow, so try without
+    // first.
     apt(&install).or_else(|_| apt(&["update"]).and_then(|()| apt(&install)))
 }
 
-/// Without root, only where sudo asks for no password: a test run must not wait for a person.
+/// Runs `apt-get`. For a user other than root, this works only if sudo needs no password, because
+/// tests must not wait for input.
 fn apt(arguments: &[&str]) -> Result<()> {
     let apt = [
         "env",

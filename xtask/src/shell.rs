@@ -1,4 +1,4 @@
-//! Running other programs, and saying how it went.
+//! Helpers that run other programs and report the result of each step.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -7,41 +7,43 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
-/// Clippy is a compiler with more lints. `cargo clippy` would go through all code and its dependencies once more.
-/// Cargo shares a build only between commands that name the same wrapper.
+/// The cargo option that compiles with clippy, so that one build also lints. A separate
+/// `cargo clippy` would process all code and dependencies again. Cargo shares build artefacts only
+/// between commands that use the same wrapper.
 pub(crate) const BY_CLIPPY: &str = "--config build.rustc-workspace-wrapper='clippy-driver'";
 
-/// The root of the checkout.
+/// Returns the root of the checkout.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .expect("xtask lies in the root")
+        .expect("xtask is in the root of the checkout")
         .to_path_buf()
 }
 
-/// How cargo is to be called.
+/// The options that apply to every cargo invocation.
 #[derive(Clone, Copy)]
 pub(crate) struct Cargo {
     pub(crate) locked: bool,
 }
 
 impl Cargo {
-    /// `cargo <arguments>`, with `--locked` where that was asked for. `arguments` has no `--`.
+    /// Runs `cargo <arguments>`, adding `--locked` if requested. `arguments` must not contain `--`.
     pub(crate) fn run(self, arguments: &str) -> Result<()> {
         run("cargo", self.words(arguments))
     }
 
-    /// The words of `arguments`, and `--locked` where that was asked for.
+    /// Splits `arguments` into words and appends `--locked` if requested.
     pub(crate) fn words(self, arguments: &str) -> impl Iterator<Item = &str> {
         let locked = self.locked.then_some("--locked");
         arguments.split_whitespace().chain(locked)
     }
 }
 
-/// Tells nextest how many tests to run at once.
+/// The environment variable that sets how many tests nextest runs at once.
 const TEST_THREADS: &str = "NEXTEST_TEST_THREADS";
 
-/// Runs a program in the root of the checkout, its output going where ours goes.
+/// Runs a program in the root of the checkout. The program inherits standard output and standard
+/// error.
 pub(crate) fn run<A: AsRef<OsStr>>(
     program: impl AsRef<OsStr>,
     arguments: impl IntoIterator<Item = A>,
@@ -72,7 +74,7 @@ pub(crate) fn run_quietly<A: AsRef<OsStr>>(
     Ok(())
 }
 
-/// What a program prints on its standard output.
+/// Runs a program and returns its standard output.
 pub(crate) fn output<A: AsRef<OsStr>>(
     program: impl AsRef<OsStr>,
     arguments: impl IntoIterator<Item = A>,
@@ -85,10 +87,11 @@ pub(crate) fn output<A: AsRef<OsStr>>(
     if !output.status.success() {
         bail!("{line} failed: {}", output.status);
     }
-    String::from_utf8(output.stdout).with_context(|| format!("{line} printed no UTF-8"))
+    String::from_utf8(output.stdout)
+        .with_context(|| format!("the output of {line} is not valid UTF-8"))
 }
 
-/// Whether a program starts and succeeds, in silence.
+/// Returns whether a program starts and succeeds. Its output is discarded.
 pub(crate) fn succeeds<A: AsRef<OsStr>>(
     program: impl AsRef<OsStr>,
     arguments: impl IntoIterator<Item = A>,
@@ -101,7 +104,7 @@ pub(crate) fn succeeds<A: AsRef<OsStr>>(
         .is_ok_and(|status| status.success())
 }
 
-/// The command, and how a person would type it.
+/// Builds a command, and returns it together with its command line for messages.
 fn command<A: AsRef<OsStr>>(
     program: impl AsRef<OsStr>,
     arguments: impl IntoIterator<Item = A>,
@@ -120,8 +123,9 @@ fn command<A: AsRef<OsStr>>(
     (command, line)
 }
 
-/// `cargo run` describes xtask's own package in some variables. Build scripts such as ring's track
-/// them, so a child cargo that inherited them would rebuild what `cargo build` has built.
+/// Removes the variables in which `cargo run` describes xtask's own package. Build scripts such as
+/// ring's track them, so a child cargo that inherited them would rebuild what `cargo build` has
+/// built.
 fn remove_package_variables(command: &mut Command, inherited: impl Iterator<Item = OsString>) {
     for name in inherited {
         let text = name.to_string_lossy();
@@ -131,7 +135,8 @@ fn remove_package_variables(command: &mut Command, inherited: impl Iterator<Item
     }
 }
 
-/// Runs named steps one after the other, all of them, so that one run shows all that is wrong.
+/// Runs named steps in order. It continues after a failure, so that one invocation reports every
+/// problem.
 #[derive(Default)]
 pub(crate) struct Steps {
     report: Vec<String>,
@@ -156,22 +161,22 @@ impl Steps {
         ));
     }
 
-    /// Whether every step so far has succeeded.
+    /// Returns whether every step so far has succeeded.
     pub(crate) fn all_passed(&self) -> bool {
         self.failed.is_empty()
     }
 
-    /// Says in the report that something is not checked on this machine.
+    /// Notes in the report that a check is skipped on the current machine.
     pub(crate) fn left_out(&mut self, name: &str, why: &str) {
         self.report.push(format!("{name:<10} left out: {why}"));
     }
 
-    /// Prints the time of each step, and fails if one of them did.
+    /// Prints the result and duration of each step, and fails if any step failed.
     pub(crate) fn finish(self) -> Result<()> {
         println!("──\n{}", self.report.join("\n"));
         if !self.failed.is_empty() {
             bail!(
-                "failed: {}; what went wrong is above",
+                "failed steps: {}; see the errors above",
                 self.failed.join(", ")
             );
         }

@@ -1,4 +1,5 @@
-//! The crates and tests that took longest in a run of `ci`, so that growth is noticed.
+//! Reports the crates and tests that took longest in `ci`, so that developers notice when they get
+//! slower.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,13 +11,13 @@ use serde::Deserialize;
 use crate::shell::root;
 use crate::workspace::Workspace;
 
-/// Where `.config/nextest.toml` has nextest write its report.
+/// The path of nextest's report, as configured in `.config/nextest.toml`.
 const TEST_REPORT: &str = "target/nextest/default/junit.xml";
 
-/// Seconds, by the name of a crate or test.
+/// Durations in seconds, by the name of a crate or test.
 type Times = BTreeMap<String, f64>;
 
-/// Removes the report of an earlier run, which a run that fails to start would leave in place.
+/// Removes the previous test report, which would otherwise be read if nextest failed to start.
 pub(crate) fn forget_tests() -> Result<()> {
     let report = root().join(TEST_REPORT);
     if report.exists() {
@@ -42,7 +43,8 @@ fn read(report: &Path) -> Result<String> {
     std::fs::read_to_string(report).with_context(|| format!("could not read {}", report.display()))
 }
 
-/// Stable cargo reports its timings only as a web page, which has them as JSON in a script.
+/// Extracts the build time of each crate. Stable cargo reports timings only as a web page, which
+/// embeds them as JSON in a script.
 fn crates(page: &str) -> Option<Times> {
     #[derive(Deserialize)]
     struct Unit {
@@ -79,7 +81,7 @@ fn ten_slowest(what: &str, times: Times) -> String {
     let mut times = Vec::from_iter(times);
     times.sort_by(|a, b| b.1.total_cmp(&a.1));
     for (name, seconds) in times.iter().take(10) {
-        writeln!(table, "{seconds:>7.1} s  {name}").expect("a string takes any text");
+        writeln!(table, "{seconds:>7.1} s  {name}").expect("writing to a String cannot fail");
     }
     table
 }

@@ -20,7 +20,7 @@ pub(crate) struct Tests {
     pub(crate) doctests: Vec<String>,
 }
 
-/// The tests of the target whose root module is the file `root`.
+/// Returns the tests of the target whose root module is the file `root`.
 pub(crate) fn tests(root: &str, read: Read<'_>) -> Tests {
     let mut tests = Tests::default();
     let root = Path::new(root);
@@ -29,10 +29,11 @@ pub(crate) fn tests(root: &str, read: Read<'_>) -> Tests {
 }
 
 impl Tests {
-    /// `folder` has the files of the child modules. `prefix` is the module's path with a final `::`.
+    /// Collects the tests of one module and its children. `folder` contains the files of the child
+    /// modules. `prefix` is the module's path with a final `::`.
     fn scan(&mut self, file: &Path, folder: &Path, prefix: &str, read: Read<'_>) {
         let path = normalized(file);
-        // A module without a file is the compiler's to report.
+        // Skip a module whose file is missing. The compiler reports that error.
         let Some(text) = read(&path) else { return };
         if has_doctest(&text) {
             self.doctests.push(path);
@@ -84,7 +85,7 @@ pub(crate) fn is_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// The name that this line declares with `keyword`, and the rest of the line.
+/// Returns the name that this line declares with `keyword`, and the rest of the line.
 fn declared<'a>(code: &'a str, keyword: &str) -> Option<(&'a str, &'a str)> {
     let (word, rest) = code.split_once(' ')?;
     match word {
@@ -100,7 +101,7 @@ fn invoked_contract(code: &str) -> Option<&str> {
     name.chars().all(is_name).then_some(name)
 }
 
-/// Whether a doc comment has a code block that rustdoc would compile.
+/// Returns whether a doc comment has a code block that rustdoc would compile.
 fn has_doctest(text: &str) -> bool {
     let (mut fenced, mut after_blank) = (false, false);
     for line in text.lines().map(str::trim_start) {
@@ -126,7 +127,7 @@ fn has_doctest(text: &str) -> bool {
     false
 }
 
-/// The path without `..`.
+/// Returns the path with its `..` components resolved.
 fn normalized(path: &Path) -> String {
     let mut normal = PathBuf::new();
     for part in path.components() {

@@ -1,4 +1,4 @@
-//! Builds and runs some of the tests. The build is a part of the one that `ci` makes.
+//! Builds and runs a subset of the tests. The build reuses the artefacts of the full `ci` build.
 
 use std::path::Path;
 
@@ -28,27 +28,28 @@ const WIDE: [&str; 12] = [
 
 const SIMULATION: &str = "nexus-driver-raft/nothing_acknowledged_is_lost";
 
-/// The tests that the filters select. `options` go to nextest.
+/// Runs the tests that the filters select. `options` are passed to nextest.
 pub(crate) fn test(cargo: Cargo, filters: &[String], options: &[String]) -> Result<()> {
     let filters: Vec<_> = filters.iter().map(String::as_str).collect();
     let options: Vec<_> = options.iter().map(String::as_str).collect();
     build_and_run(cargo, &filters, None, &options)
 }
 
-/// The randomised tests, with `times` as much work and no time limit.
+/// Runs the randomised tests with `times` times as much work and no time limit.
 pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     let variable = format!("NEXUS_WIDE={times}");
     build_and_run(cargo, &WIDE, Some(&variable), &["--profile", "long"])
 }
 
-/// The simulation of clusters with these seeds, and no time limit.
+/// Runs the cluster simulation with these seeds and no time limit.
 pub(crate) fn simulation(cargo: Cargo, seeds: &str) -> Result<()> {
     let variable = format!("NEXUS_SIM_SEEDS={seeds}");
     let options = ["--profile", "long", "--no-capture"];
     build_and_run(cargo, &[SIMULATION], Some(&variable), &options)
 }
 
-/// `variable` is a `NAME=value` for the environment of the tests.
+/// Builds and runs the selected tests. `variable` is a `NAME=value` pair to add to their
+/// environment.
 fn build_and_run(
     cargo: Cargo,
     filters: &[&str],
@@ -98,8 +99,8 @@ fn read(path: &str) -> Option<String> {
     std::fs::read_to_string(root().join(path)).ok()
 }
 
-/// Builds the selection, and lists its test programs in the file `binaries`, so that one run of
-/// nextest covers several calls of cargo.
+/// Builds the selection and lists its test programs in the file `binaries`, so that one nextest
+/// invocation can cover several cargo builds.
 fn build(cargo: Cargo, nextest: &Path, selection: &Selection, binaries: &Path) -> Result<()> {
     if let Some(programs) = selection.programs() {
         cargo.run(&format!("build --profile test {programs} {BY_CLIPPY}"))?;
@@ -117,7 +118,7 @@ fn build(cargo: Cargo, nextest: &Path, selection: &Selection, binaries: &Path) -
         .with_context(|| format!("could not write {}", binaries.display()))
 }
 
-/// Objects and arrays are united. Any other value is replaced.
+/// Merges `more` into `all`. Objects and arrays are combined, and any other value is replaced.
 fn merge(all: &mut Value, more: Value) {
     match (all, more) {
         (Value::Object(all), Value::Object(more)) => {

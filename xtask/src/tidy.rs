@@ -1,4 +1,5 @@
-//! The rules of the tree that no compiler checks. Each finding says why its rule exists.
+//! The `tidy` command, which checks the repository's rules that the compiler does not enforce. Each
+//! finding explains the reason for its rule.
 
 mod audience;
 mod circles;
@@ -20,7 +21,7 @@ use anyhow::{Context, Result, bail};
 use crate::shell::{output, root};
 use crate::workspace::Workspace;
 
-/// Checks the whole tree and prints what it finds.
+/// Checks the whole repository and prints the findings.
 pub(crate) fn check() -> Result<()> {
     let tree = Tree::read(&root())?;
     let packages = Workspace::read()?.packages;
@@ -33,7 +34,7 @@ pub(crate) fn check() -> Result<()> {
     }
     findings.extend(circles::findings(&tree));
     findings.extend(insides::findings(&tree));
-    // What users of a release wrote stays as they wrote it.
+    // Packages written against an earlier release are never changed, so these rules skip them.
     for package in packages.iter().filter(|package| !package.is_released()) {
         findings.extend(crates::findings(package, &tree));
         findings.extend(harnesses::findings(package, &tree));
@@ -43,16 +44,19 @@ pub(crate) fn check() -> Result<()> {
         println!("{finding}");
     }
     if !findings.is_empty() {
-        bail!("the tree is not tidy: {} findings", findings.len());
+        bail!(
+            "tidy found {} problems; they are listed above",
+            findings.len()
+        );
     }
     Ok(())
 }
 
-/// One broken rule.
+/// One violation of a rule.
 #[derive(Debug, PartialEq, Eq)]
 struct Finding {
     path: String,
-    /// Counted from 1; 0 means the whole file.
+    /// The line number, starting at 1. A value of 0 refers to the whole file.
     line: usize,
     message: String,
 }
@@ -80,7 +84,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// A file that git knows or would add, by its path from the root.
+/// A file that git tracks or would add. `path` is relative to the root of the checkout.
 struct SourceFile {
     path: String,
     text: String,
@@ -98,7 +102,7 @@ impl SourceFile {
         self.path.ends_with(".rs")
     }
 
-    /// Its lines, counted from 1.
+    /// Returns the lines with their numbers, starting at 1.
     fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         self.text
             .lines()
@@ -128,7 +132,7 @@ impl Tree {
         for path in listing.split_terminator('\0') {
             let bytes = match std::fs::read(root.join(path)) {
                 Ok(bytes) => bytes,
-                // Deleted, but still in the index.
+                // The file was deleted but is still in git's index.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(error) => return Err(error).with_context(|| format!("could not read {path}")),
             };
@@ -146,7 +150,7 @@ impl Tree {
         self.files.iter().find(|file| file.path == path)
     }
 
-    /// Whether there is such a file, or such a folder with a file in it.
+    /// Returns whether `path` is a file, or a folder that contains a file.
     fn has(&self, path: &str) -> bool {
         let folder = format!("{path}/");
         path.is_empty()

@@ -7,7 +7,8 @@ use serde::Deserialize;
 
 use crate::shell::{output, root};
 
-/// Paths of manifests and source files are relative to the root of the checkout.
+/// The workspace's packages. Paths of manifests and source files are relative to the root of the
+/// checkout.
 #[derive(Deserialize)]
 pub(crate) struct Workspace {
     pub(crate) packages: Vec<Package>,
@@ -28,7 +29,7 @@ impl Workspace {
         Ok(workspace)
     }
 
-    /// Every target that needs no optional feature, with its package.
+    /// Returns every target that needs no optional feature, with its package.
     pub(crate) fn targets(&self) -> impl Iterator<Item = (&Package, &Target)> {
         self.packages
             .iter()
@@ -50,7 +51,8 @@ pub(crate) struct Package {
 }
 
 impl Package {
-    /// Whether it was written against an earlier release. Such a package is never changed.
+    /// Returns whether the package was written against an earlier release. Such a package is never
+    /// changed.
     pub(crate) fn is_released(&self) -> bool {
         self.manifest_path.starts_with("tests/released/")
     }
@@ -61,7 +63,7 @@ pub(crate) struct Target {
     pub(crate) name: String,
     kind: [String; 1],
     pub(crate) src_path: String,
-    /// Whether cargo builds a test harness for it.
+    /// Whether cargo builds a test harness for the target.
     pub(crate) test: bool,
     pub(crate) doctest: bool,
     #[serde(default, rename = "required-features")]
@@ -69,7 +71,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// `lib`, `bin`, `test`, `bench`, `example` or `custom-build`.
+    /// Returns `lib`, `bin`, `test`, `bench`, `example` or `custom-build`.
     pub(crate) fn kind(&self) -> &str {
         match self.kind[0].as_str() {
             "proc-macro" => "lib",
@@ -77,7 +79,7 @@ impl Target {
         }
     }
 
-    /// The option that selects it in cargo, unless it is a library.
+    /// Returns the cargo option that selects the target. It is not valid for a library.
     pub(crate) fn option(&self) -> String {
         format!("--{} {}", self.kind(), self.name)
     }
@@ -90,7 +92,7 @@ pub(crate) struct Dependency {
     pub(crate) kind: Kind,
 }
 
-/// What a dependency is for; `cargo metadata` writes a normal one as null.
+/// The kind of a dependency. `cargo metadata` reports a normal dependency as null.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Kind {
     #[default]
@@ -114,7 +116,7 @@ impl<'de> Deserialize<'de> for Kind {
 pub(crate) mod fixtures {
     use super::{Package, Target};
 
-    /// A package in `crates/NAME`.
+    /// Returns a package in `crates/NAME`.
     pub(crate) fn package(name: &str, targets: Vec<Target>) -> Package {
         Package {
             name: name.to_owned(),
@@ -124,7 +126,7 @@ pub(crate) mod fixtures {
         }
     }
 
-    /// A target with a test harness and without doctests.
+    /// Returns a target with a test harness and without doctests.
     pub(crate) fn target(kind: &str, name: &str, src_path: &str) -> Target {
         Target {
             name: name.to_owned(),

@@ -1,4 +1,4 @@
-//! The tree that the filesystem shows beside the one that the model has.
+//! Compares the tree in a real zone with the tree in the reference model.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::semantics::etag;
 use crate::tree::{Id, Node, ROOT, Tree};
 use crate::zone::TICK;
 
-/// What is compared, and how.
+/// The two trees to compare, and the random generator that the comparison uses.
 pub struct Comparison<'a> {
     pub session: &'a Session,
     pub at: At,
@@ -21,10 +21,10 @@ pub struct Comparison<'a> {
     pub random: &'a mut StdRng,
 }
 
-/// Says where the two first differ.
+/// A description of the first difference between the two trees.
 pub type Difference = String;
 
-/// What is compared of one path. Times are in ticks.
+/// The attributes that are compared for one path. Times are in ticks.
 #[derive(Debug, PartialEq)]
 struct Line {
     path: String,

@@ -1,5 +1,5 @@
-//! Operations, and how they are drawn at random: few names and small trees, so that the
-//! hard cases are the common ones.
+//! The operations of the reference model, and a generator that draws them at random. It uses few
+//! names and small trees, so that edge cases occur often.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! Reads the rows of a zone as they lie in the metastore and checks everything that must
-//! hold between them. Knows the layout from its documentation, not from the code.
+//! Reads the raw rows of a zone from the metastore and checks the invariants between them. The
+//! decoding is written from the documented layout and does not use the filesystem's code.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What each operation means, on the model.
+//! Defines the effect of each operation on the reference model.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub fn etag(content: &[u8]) -> Etag {
 }
 
 impl Tree {
-    /// Applies an operation whole or not at all; says whether it makes a commit.
+    /// Applies an operation atomically, and returns whether it creates a commit.
     pub fn apply(&mut self, op: &Op, now: i64) -> Result<bool, Kind> {
         let before = self.clone();
         self.now = now;
@@ -27,7 +27,8 @@ impl Tree {
         result
     }
 
-    /// A content that a later step of the same commit replaced never was a version.
+    /// Removes the versions that a later step of the same commit replaced, because they were never
+    /// visible.
     fn forget_versions_within(&mut self) {
         let written = self
             .nodes

@@ -1,4 +1,5 @@
-//! One caller, one operation after another: after each the model must agree.
+//! Applies a sequence of operations from one caller to both a zone and the reference model, and
+//! checks that they agree.
 
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,11 +16,11 @@ use crate::subject::Subject;
 use crate::tree::Tree;
 use crate::zone::{TICK, problems};
 
-/// What a run looks at, and how often.
+/// The cache size for a test, and how often the test compares the whole tree.
 #[derive(Clone, Copy)]
 pub struct Looks {
     pub cache_bytes: u64,
-    /// Everything is compared after every so many operations.
+    /// The number of operations between full comparisons.
     pub every: usize,
 }
 
@@ -31,7 +32,8 @@ pub const CLOSE: Looks = Looks {
 
 type Failure = String;
 
-/// `count` operations that follow from the seed, each drawn where the ones before lead.
+/// Generates `count` operations from the seed. Each is drawn for the tree that the earlier ones
+/// produce.
 pub fn sequence(seed: u64, count: usize, mix: Mix) -> Vec<Op> {
     let mut draw = Draw {
         random: StdRng::seed_from_u64(seed),
@@ -41,7 +43,7 @@ pub fn sequence(seed: u64, count: usize, mix: Mix) -> Vec<Op> {
     let mut ops = Vec::with_capacity(count);
     for now in 0..count {
         let op = draw.op(&tree);
-        // What fails changes nothing, in the model too.
+        // A failed operation leaves the model unchanged, so its error can be ignored.
         let _ = tree.apply(&op, i64::try_from(now).unwrap());
         ops.push(op);
     }

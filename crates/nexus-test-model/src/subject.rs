@@ -1,4 +1,5 @@
-//! The filesystem under test, on stores that stay while it is closed and opened again.
+//! The zone under test, together with its stores, which persist when the zone is closed and
+//! reopened.
 
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ impl Subject {
         }
     }
 
-    /// Does an operation and waits for what it leaves to be done in the background.
+    /// Applies an operation and waits for any background work that it starts.
     pub async fn apply(&mut self, op: &Op) -> Result<Option<Changed>> {
         let changed = match op {
             Op::Reopen { inline_bytes_max } => {

@@ -1,4 +1,4 @@
-//! A filesystem as simple as it can be: a map of nodes.
+//! The reference model's data structure: a minimal filesystem tree, stored as a map of inodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use nexus_kernel::Kind;
 pub type Id = u64;
 pub const ROOT: Id = 0;
 
-/// As many links as one resolution follows.
+/// The maximum number of symbolic links that one path resolution follows.
 const LINKS_MAX: usize = 40;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -19,9 +19,9 @@ pub struct Node {
     pub children: BTreeMap<String, Id>,
     pub links: u32,
     pub version: u64,
-    /// Each content that a commit has left in the file, by its version.
+    /// The file's committed contents, by version.
     pub versions: BTreeMap<u64, Bytes>,
-    /// Those among them that the present commit has made.
+    /// The versions that the current commit created.
     pub fresh: BTreeSet<u64>,
     pub target: String,
     pub mode: u32,

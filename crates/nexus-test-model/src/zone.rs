@@ -1,4 +1,4 @@
-//! A zone for tests, and how an operation is done to it.
+//! Opens a zone for tests and applies the reference model's operations to it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,11 +17,11 @@ use nexus_testkit::authorizer::Open;
 
 use crate::ops::{Op, Write};
 
-/// How far the clock goes between operations. The zone's own time goes on by at least 1 with
-/// each commit; rounded to this, both agree.
+/// How far the clock advances between operations. The zone's own time advances by at least 1 with
+/// each commit, so the two agree once they are rounded to a tick.
 pub const TICK: i64 = 1_000_000;
 
-/// A clock that stands still during an operation.
+/// A clock that advances only when the test sets it.
 #[derive(Default)]
 pub struct ManualClock(AtomicI64);
 
@@ -37,7 +37,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A metastore with objects in memory.
+/// Pairs `metastore` with an in-memory object store.
 pub fn stores(metastore: Arc<dyn Metastore>) -> Stores {
     let objects: Arc<dyn ObjectStore> = Arc::new(MemoryObjectStore::new(Arc::new(SystemClock)));
     Stores { metastore, objects }

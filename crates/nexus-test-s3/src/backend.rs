@@ -19,28 +19,30 @@ use crate::quirks::{Quirk, check_md5};
 
 const REGION: &str = "us-east-1";
 
-/// One bucket.
+/// An in-memory S3 bucket.
 pub struct Backend {
     objects: MemoryExternalStore,
-    /// By the etag, which no other object has.
+    /// The properties of each object, keyed by its etag, which is unique.
     properties: Mutex<HashMap<String, Properties>>,
     uploads: Mutex<HashMap<String, Pending>>,
-    /// Held by every change, so that its condition and its properties belong together.
+    /// A lock that every change holds, so that checking its condition and storing its properties
+    /// are atomic.
     changing: tokio::sync::Mutex<u64>,
     ignores_conditions: bool,
-    /// What somebody else stores while the next upload is completed.
+    /// Content that a simulated concurrent writer stores while the next multipart upload is being
+    /// completed.
     pub comes_between: Mutex<Option<&'static str>>,
-    /// The session token that is no longer taken.
+    /// A session token to reject as expired.
     pub expired_token: Mutex<Option<&'static str>>,
-    /// How it differs from a plain bucket.
+    /// How the bucket deviates from standard S3 behaviour, if at all.
     pub quirk: Mutex<Option<Quirk>>,
     /// Whether reading tags is refused.
     pub hides_tags: Mutex<bool>,
-    /// What each request that stores an object asked for.
+    /// The server-side encryption that each storing request specified.
     encryptions: Mutex<Vec<Encryption>>,
 }
 
-/// The algorithm and the key.
+/// An encryption algorithm and a key ID.
 type Encryption = (Option<String>, Option<String>);
 
 /// What an object has beside its bytes.

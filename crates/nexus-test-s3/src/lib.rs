@@ -1,5 +1,6 @@
-//! A server of S3 for tests, in their own process: the protocol and its signatures are those of `s3s`,
-//! the bucket is in memory and does what Amazon documents. This crate is internal to Nexus.
+//! An S3 server that runs inside a test's process. The `s3s` crate implements the protocol and its
+//! signatures. The bucket is in memory and behaves as Amazon documents. This crate is internal to
+//! Nexus.
 #![expect(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 use std::net::SocketAddr;
@@ -18,12 +19,12 @@ mod quirks;
 pub use backend::Backend;
 pub use quirks::Quirk;
 
-/// The one that there is.
+/// The name of the server's only bucket.
 pub const BUCKET: &str = "a-bucket";
 pub const ACCESS_KEY: &str = "AKACCESSKEY";
 pub const SECRET: &str = "a-secret-key";
 
-/// Ends when it is dropped.
+/// A running S3 server. Dropping the value stops the server.
 pub struct Server {
     pub address: SocketAddr,
     pub backend: Arc<Backend>,

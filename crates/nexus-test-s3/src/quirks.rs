@@ -1,22 +1,23 @@
-//! How servers and buckets differ from a plain bucket of Amazon's.
+//! Simulates the ways in which real S3-compatible servers and buckets differ from a default Amazon
+//! S3 bucket.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use md5::{Digest, Md5};
 use s3s::{S3Request, S3Result, s3_error};
 
-/// A behavior of a real service.
+/// A non-standard behaviour of a real service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quirk {
-    /// Ceph and DigitalOcean Spaces: a change whose `If-Match` has quotes fails.
+    /// Ceph and DigitalOcean Spaces: a write fails if its `If-Match` header contains quotes.
     RefusesQuotedEtags,
-    /// A change with `If-Match` always fails.
+    /// A write with `If-Match` always fails.
     RefusesEtags,
-    /// Backblaze B2: a change with a condition is not implemented.
+    /// Backblaze B2: conditional writes are not implemented.
     LacksConditions,
     /// A bucket with Object Lock: an upload needs a checksum.
     ObjectLock,
-    /// moto: a multipart upload is completed, and answered with 200 and a body that is not the expected one.
+    /// moto: a multipart upload completes, but the 200 response has an unexpected body.
     MisreportsCompletion,
 }
 
@@ -42,7 +43,7 @@ impl Quirk {
     }
 }
 
-/// Every bucket checks a `Content-MD5` that it is sent.
+/// Verifies the `Content-MD5` header if the request has one, as every bucket does.
 pub(crate) fn check_md5(body: &[u8], md5: Option<String>) -> S3Result<()> {
     match md5 {
         Some(md5) if md5 != BASE64_STANDARD.encode(Md5::digest(body)) => Err(s3_error!(BadDigest)),

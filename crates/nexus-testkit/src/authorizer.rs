@@ -1,10 +1,10 @@
-//! Rights for tests that are not about rights.
+//! An authorizer for tests that do not check permissions.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
 use nexus_service_api::{Action, Authorizer, Context, Target};
 
-/// Lets everybody do everything.
+/// An authorizer that allows every action and makes every target visible.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Open;
 

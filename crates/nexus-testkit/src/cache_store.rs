@@ -1,8 +1,8 @@
-//! The contract suite of [`CacheStore`], as far as it can be tested on a store that has no reason to
-//! forget.
+//! The contract test suite for [`CacheStore`]. It assumes that the store under test has enough
+//! capacity, and so does not evict entries early.
 //!
-//! Every clause is one function here and one named test in every driver that says
-//! [`cache_store_contract!`](crate::cache_store_contract).
+//! Each clause of the contract is one function in a submodule. A driver that invokes
+//! [`cache_store_contract!`](crate::cache_store_contract) gets one named test per clause.
 #![expect(clippy::unwrap_used, reason = "the clauses are tests")]
 
 use std::sync::Arc;
@@ -17,11 +17,12 @@ pub mod entries;
 /// The store under test.
 pub type Store = Arc<dyn CacheStore>;
 
-/// Longer than any test.
+/// A time to live that is longer than any test.
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Runs the contract suite of `CacheStore`: one `#[tokio::test]` per clause. The expression makes a
-/// fresh, empty store for each, as a pair of an `Arc` of it and whatever has to outlive it.
+/// Generates the contract tests for `CacheStore`: one `#[tokio::test]` per clause. The expression
+/// is evaluated once per test. It must return a pair: an `Arc` of a new, empty store, and any value
+/// that must stay alive while the store is in use.
 ///
 /// ```ignore
 /// cache_store_contract!((Arc::new(MemoryCacheStore::new(1 << 20)), ()));
@@ -54,7 +55,7 @@ macro_rules! cache_store_contract {
     };
 }
 
-/// Waits until `key` is forgotten.
+/// Waits until the entry for `key` has expired.
 async fn forgotten(store: &Store, key: &str) {
     let look = async {
         while store.get(key).await.is_some() {
@@ -62,5 +63,5 @@ async fn forgotten(store: &Store, key: &str) {
         }
     };
     let looked = tokio::time::timeout(Duration::from_secs(30), look).await;
-    looked.expect("an entry lives no longer than it was given");
+    looked.expect("the entry should expire when its time to live ends");
 }

@@ -1,7 +1,7 @@
-//! The contract suite of [`ExternalStore`].
+//! The contract test suite for [`ExternalStore`].
 //!
-//! Every clause of the trait's documentation is one function here and one named test in
-//! every driver that says [`external_store_contract!`](crate::external_store_contract).
+//! Each clause of the trait's documentation is one function in a submodule. A driver that invokes
+//! [`external_store_contract!`](crate::external_store_contract) gets one named test per clause.
 #![expect(clippy::unwrap_used, reason = "the clauses are tests")]
 
 use std::sync::Arc;
@@ -22,15 +22,17 @@ pub mod reading;
 /// The store under test.
 pub type Store = Arc<dyn ExternalStore>;
 
-/// Runs the contract suite of `ExternalStore`: one `#[tokio::test]` per clause. The expression makes
-/// a fresh, empty store for each, as a pair of an `Arc` of it and whatever has to outlive it.
+/// Generates the contract tests for `ExternalStore`: one `#[tokio::test]` per clause. The
+/// expression is evaluated once per clause. It must return a pair: an `Arc` of a new, empty store,
+/// and any value that must stay alive while the store is in use.
 ///
 /// ```ignore
 /// external_store_contract!(bucket().await);
 /// ```
 ///
-/// Where the server that a store needs takes long to start, `in_one_test` before the expression makes one
-/// test of all clauses, which run side by side and can share it.
+/// If the store needs a server that is slow to start, write `in_one_test` before the expression.
+/// The macro then generates a single test that runs all clauses concurrently, so that they can
+/// share the server.
 #[macro_export]
 macro_rules! external_store_contract {
     ($make:expr) => {
@@ -88,7 +90,7 @@ macro_rules! external_store_contract {
                     broken.push(name);
                 }
             }
-            assert!(broken.is_empty(), "these clauses don't hold: {broken:?}");
+            assert!(broken.is_empty(), "these contract clauses failed: {broken:?}");
         }
     };
     (@each $make:expr => $($area:ident :: $clause:ident,)*) => {
@@ -102,42 +104,50 @@ macro_rules! external_store_contract {
     };
 }
 
-/// Stores `bytes` and answers what is known of them.
+/// Stores `bytes` under `key` unconditionally and returns the object's metadata.
 pub async fn put(store: &Store, key: &str, bytes: impl Into<Bytes>) -> ExternalObject {
     made(store.put(key, body(bytes), &Condition::None).await)
 }
 
-/// All bytes of an object.
+/// Reads the whole content of an object.
 pub async fn read(store: &Store, key: &str) -> Result<Bytes> {
     collect(store.get(key, None, None).await?.body).await
 }
 
-/// What a change made.
+/// Returns the result of a conditional change. Panics if the change failed or was refused.
 pub fn made<T: std::fmt::Debug>(changed: Result<Changed<T>>) -> T {
-    match changed.expect("the change succeeds") {
+    match changed.expect("the change should succeed") {
         Changed::Made(made) => made,
-        Changed::Refused(instead) => panic!("the condition holds, but there is {instead:?}"),
+        Changed::Refused(instead) => {
+            panic!("the change was refused although its condition holds; found {instead:?}")
+        }
     }
 }
 
-/// What stood against a change.
+/// Returns the existing object, if any, that caused a conditional change to be refused. Panics if
+/// the change failed or was applied.
 pub fn refused<T: std::fmt::Debug>(changed: Result<Changed<T>>) -> Option<ExternalObject> {
-    match changed.expect("a condition that does not hold is no error") {
+    match changed.expect("a failed condition should be reported as a refusal, not as an error") {
         Changed::Refused(instead) => instead,
-        Changed::Made(made) => panic!("the condition does not hold, and yet: {made:?}"),
+        Changed::Made(made) => {
+            panic!("the change was applied although its condition does not hold: {made:?}")
+        }
     }
 }
 
-/// Asserts that there is no such object, whichever way one asks.
+/// Asserts that `head`, `get` and `list` all report the object as missing.
 pub async fn assert_missing(store: &Store, key: &str) {
     assert_eq!(store.head(key).await.unwrap(), None);
     let opened = store.get(key, None, None).await.err();
-    assert_eq!(opened.expect("it does not open").kind(), Kind::NotFound);
+    assert_eq!(
+        opened.expect("opening a missing object should fail").kind(),
+        Kind::NotFound
+    );
     let listed = keys(&list(store, "", true).await);
     assert!(!listed.contains(&key.to_owned()), "{key} is still listed");
 }
 
-/// All pages of a list as one.
+/// Fetches every page of a listing and merges the pages.
 pub async fn list(store: &Store, prefix: &str, recursive: bool) -> Listing {
     let ask = ListRequest {
         prefix: prefix.into(),
@@ -160,7 +170,7 @@ pub async fn list(store: &Store, prefix: &str, recursive: bool) -> Listing {
     }
 }
 
-/// The keys of the objects in a list.
+/// Returns the keys of the objects in a listing.
 #[must_use]
 pub fn keys(listing: &Listing) -> Vec<String> {
     let objects = listing.objects.iter();

@@ -1,7 +1,8 @@
-//! A link to an HTTP server that fails on purpose.
+//! An HTTP proxy that injects network faults.
 //!
-//! What stands between a driver and its store loses requests, answers, and halves of both. A test
-//! puts a [`FaultyLink`] there and says which request meets which [`Fault`].
+//! The network between a driver and its store can lose or truncate both requests and responses. To
+//! simulate that, a test puts a [`FaultyLink`] in front of the server and chooses a [`Fault`] for
+//! each request.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,47 +29,50 @@ use tokio::task::{JoinHandle, JoinSet};
 type Body = BoxBody<Bytes, io::Error>;
 type Choose = Box<dyn FnMut(&Asked) -> Fault + Send>;
 
-/// What happens to one request.
+/// The fault to inject into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// It passes.
+    /// The request is forwarded normally.
     None,
-    /// It passes after this time.
+    /// The request is forwarded after this delay.
     Delayed(Duration),
-    /// The server never hears of it, and this status is the answer.
+    /// The proxy responds with this status and does not forward the request.
     Refused {
-        /// The status of HTTP.
+        /// The HTTP status code.
         status: u16,
-        /// `Retry-After`, in seconds.
+        /// The value of the `Retry-After` header, in seconds.
         retry_after: Option<u32>,
     },
-    /// The server never hears of it, and the connection ends.
+    /// The proxy closes the connection and does not forward the request.
     Lost,
-    /// The server gets its head and half of its body, and the connection ends.
+    /// The server receives the headers and half of the request body, and then the connection
+    /// closes.
     HalfAsked,
-    /// The server does what it asks, and the connection ends before the answer.
+    /// The server handles the request, but the connection closes before the client gets the
+    /// response.
     AnswerLost,
-    /// The server does what it asks, and the connection ends in the middle of the answer's body.
+    /// The server handles the request, but the connection closes halfway through the response body.
     HalfAnswered,
-    /// The server gets it twice, one after the other. The second answer arrives.
+    /// The server receives the request twice in a row. The client gets the second response.
     Twice,
-    /// Neither an answer nor an end of the connection ever comes, and the server never hears of it.
+    /// The request hangs: the proxy does not forward it, respond to it or close the connection.
     Unanswered,
 }
 
-/// A request, as far as a test needs to know it in order to choose its fault.
+/// The details of a request from which a test chooses a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Asked {
-    /// Its method.
+    /// The HTTP method.
     pub method: Method,
-    /// Its address.
+    /// The request URI.
     pub uri: Uri,
-    /// How many came before it.
+    /// The number of requests that the proxy received before this one.
     pub before: usize,
 }
 
-/// Listens on a free port of this machine and hands on to a server what its faults let through.
-/// Speaks HTTP/1 and HTTP/2 without TLS. Ends when it is dropped, with every connection.
+/// A proxy that listens on a free loopback port, forwards requests to a server and injects faults.
+/// It supports HTTP/1 and HTTP/2 without TLS. Dropping the proxy stops it and closes all its
+/// connections.
 pub struct FaultyLink {
     address: SocketAddr,
     state: Arc<State>,
@@ -82,15 +86,17 @@ struct State {
 }
 
 impl FaultyLink {
-    /// A link without faults to the server that listens there.
+    /// Starts a proxy for the server at `server`. It initially injects no faults.
     ///
     /// # Panics
     ///
-    /// When this machine has no free port.
+    /// Panics if no loopback port is free.
     pub async fn to(server: SocketAddr) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await;
-        let listener = listener.expect("a port of this machine is free");
-        let address = listener.local_addr().expect("it listens");
+        let listener = listener.expect("a loopback port should be free");
+        let address = listener
+            .local_addr()
+            .expect("a bound listener has an address");
         let state = Arc::new(State {
             server,
             asked: AtomicUsize::new(0),
@@ -104,30 +110,32 @@ impl FaultyLink {
         }
     }
 
-    /// Where it listens.
+    /// Returns the address on which the proxy listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// How many requests have come.
+    /// Returns the number of requests received so far.
     #[must_use]
     pub fn asked(&self) -> usize {
         self.state.asked.load(Ordering::Relaxed)
     }
 
-    /// Asks `choose` for the fault of each request from here on.
+    /// Sets the function that chooses the fault for each later request.
     pub fn choose(&self, choose: impl FnMut(&Asked) -> Fault + Send + 'static) {
         *self.state.choose.lock() = Box::new(choose);
     }
 
-    /// The next requests meet these, one each; those after them pass.
+    /// Injects `faults` into the next requests, one fault per request. Later requests are forwarded
+    /// normally.
     pub fn next(&self, faults: impl IntoIterator<Item = Fault>) {
         let mut faults = faults.into_iter().collect::<Vec<_>>().into_iter();
         self.choose(move |_| faults.next().unwrap_or(Fault::None));
     }
 
-    /// Of ten requests, `in_ten` meet one of `faults`, in an order that follows from `seed`.
+    /// Injects a random element of `faults` into each request with a probability of `in_ten` in
+    /// ten. `seed` determines the sequence.
     pub fn at_random(&self, seed: u64, in_ten: u32, faults: &'static [Fault]) {
         let mut random = StdRng::seed_from_u64(seed);
         self.choose(move |_| match random.random_ratio(in_ten, 10) {
@@ -136,7 +144,7 @@ impl FaultyLink {
         });
     }
 
-    /// Every request passes from here on.
+    /// Stops injecting faults.
     pub fn heal(&self) {
         self.next([]);
     }
@@ -155,7 +163,7 @@ async fn listen(listener: TcpListener, state: Arc<State>) {
         connections.spawn(async move {
             let answer = service_fn(move |request| state.clone().answer(request));
             let serving = auto::Builder::new(TokioExecutor::new());
-            // An error is an end of the connection that was asked for.
+            // Errors are expected here, because faults close the connection on purpose.
             let _ = serving.serve_connection(TokioIo::new(socket), answer).await;
         });
         while connections.try_join_next().is_some() {}
@@ -172,7 +180,7 @@ impl State {
         })
     }
 
-    /// An error ends the connection.
+    /// Handles one request. Returning an error closes the connection.
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Body>> {
         match self.fault_of(&request) {
             Fault::None => self.pass(request.map(boxed)).await,
@@ -211,7 +219,7 @@ impl State {
         }
     }
 
-    /// Asks the server on a connection of its own, so that a cut hits nothing else.
+    /// Forwards the request on a new connection, so that cutting it does not affect other requests.
     async fn pass(&self, request: Request<Body>) -> io::Result<Response<Body>> {
         let socket = TokioIo::new(TcpStream::connect(self.server).await?);
         let answer = if request.version() == Version::HTTP_2 {
@@ -232,7 +240,9 @@ impl State {
 fn refusal(status: u16, retry_after: Option<u32>) -> Response<Body> {
     let nothing = Empty::new().map_err(|never| match never {}).boxed();
     let mut refusal = Response::new(nothing);
-    *refusal.status_mut() = status.try_into().expect("tests use legal statuses");
+    *refusal.status_mut() = status
+        .try_into()
+        .expect("the test should choose a valid HTTP status");
     if let Some(seconds) = retry_after {
         let seconds = HeaderValue::from(seconds);
         refusal.headers_mut().insert(header::RETRY_AFTER, seconds);
@@ -256,7 +266,8 @@ where
     Ok(whole.to_bytes())
 }
 
-/// The first half of a body, and an error. Of a body without bytes that is only the error.
+/// Returns a body that yields the first half of `body` and then an error. If `body` is empty, the
+/// result yields only the error.
 async fn half<B>(body: B) -> io::Result<Body>
 where
     B: hyper::body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
@@ -268,7 +279,10 @@ where
 }
 
 fn cut() -> io::Error {
-    io::Error::new(io::ErrorKind::ConnectionAborted, "the link was cut")
+    io::Error::new(
+        io::ErrorKind::ConnectionAborted,
+        "an injected fault closed the connection",
+    )
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
-//! What every driver is tested with: a contract suite for each trait of the kernel, stores and
-//! links that fail on purpose, and a disk that loses its power. This crate is meant for users who write a driver.
+//! Test support for Nexus drivers: contract test suites for the kernel's storage traits, stores and
+//! an HTTP proxy that inject faults, and a simulated disk that loses power. This crate is meant for
+//! users who write a driver.
 
 pub mod authorizer;
 pub mod cache_store;
@@ -13,10 +14,17 @@ pub mod power_loss;
 pub mod redis_server;
 pub mod slow_line;
 
-/// So many seeds in `ci`, and a multiple by `cargo xtask wide`.
+/// Returns the number of seeds that a randomised test should try: `seeds` multiplied by the
+/// `NEXUS_WIDE` environment variable, if that is set. `cargo xtask wide` sets the variable.
 #[must_use]
-#[expect(clippy::disallowed_methods, reason = "a wide run is asked for by hand")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a developer requests more seeds through the environment"
+)]
 pub fn widened(seeds: u64) -> u64 {
     let times = std::env::var("NEXUS_WIDE");
-    seeds * times.map_or(1, |times| times.parse().expect("NEXUS_WIDE is a number"))
+    seeds
+        * times.map_or(1, |times| {
+            times.parse().expect("NEXUS_WIDE should be a number")
+        })
 }

@@ -1,10 +1,10 @@
-//! The contract suite of [`Metastore`](nexus_kernel::Metastore) and stores that misbehave
-//! on purpose.
+//! The contract test suite for [`Metastore`](nexus_kernel::Metastore), and wrappers that inject
+//! faults into a metastore or intercept its calls.
 
 mod barrier;
 #[expect(
     clippy::unwrap_used,
-    reason = "a clause is the body of a test: a panic is its verdict"
+    reason = "a clause is the body of a test, so it fails by panicking"
 )]
 pub mod clauses;
 mod faulty;
@@ -18,11 +18,14 @@ pub use watched::{Call, WatchedMetastore, Watcher};
 /// Expands to one `#[tokio::test]` per clause of the contract of
 /// [`Metastore`](nexus_kernel::Metastore).
 ///
-/// The expression makes a fresh, empty `Arc<impl Metastore>`; it is evaluated once for
-/// each test. Drivers invoke the macro in their `tests.rs`, wrappers over a store that
-/// passes it. The invoking crate needs `nexus-kernel` and `tokio`. `without restoring` after the expression is for a
-/// store that refuses every restore. After `in_one_test`, for stores on a server that is slow to start, the expression makes a store
-/// and what has to be kept until the end.
+/// The expression must return a new, empty `Arc<impl Metastore>`, and is evaluated once per test. A
+/// driver invokes the macro in its `tests.rs`. A wrapper invokes it on top of a store that already
+/// passes the suite. The invoking crate must depend on `nexus-kernel` and `tokio`.
+///
+/// - For a store that rejects every restore, write `, without restoring` after the expression.
+/// - For a store whose server is slow to start, write `in_one_test` before the expression. The
+///   clauses then run in two tests, one of them for restores. The expression must return a pair:
+///   the store, and any value that must stay alive until the test ends.
 #[macro_export]
 macro_rules! metastore_contract {
     (in_one_test $make:expr) => {
@@ -163,7 +166,7 @@ macro_rules! metastore_clauses {
                     broken.push(stringify!($clause));
                 }
             )+)+
-            assert!(broken.is_empty(), "these clauses don't hold: {broken:?}");
+            assert!(broken.is_empty(), "these contract clauses failed: {broken:?}");
         }
     };
     ([] $make:expr; $($subject:ident: $($clause:ident),+;)+) => {

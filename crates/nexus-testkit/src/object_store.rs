@@ -1,7 +1,8 @@
-//! The contract suite of [`ObjectStore`], and a store that misbehaves on purpose.
+//! The contract test suite for [`ObjectStore`], and wrappers that inject faults into an object
+//! store or override its methods.
 //!
-//! Every clause of the trait's documentation is one function here and one named test in
-//! every driver that says [`object_store_contract!`](crate::object_store_contract).
+//! Each clause of the trait's documentation is one function in a submodule. A driver that invokes
+//! [`object_store_contract!`](crate::object_store_contract) gets one named test per clause.
 #![expect(clippy::unwrap_used, reason = "the clauses are tests")]
 
 use std::sync::Arc;
@@ -30,33 +31,35 @@ pub use layered::{Layer, Layered};
 /// The store under test.
 pub type Store = Arc<dyn ObjectStore>;
 
-/// Replaces what is there, durably.
+/// Options for a durable put that replaces any existing blob.
 pub const OVERWRITE: PutOptions = PutOptions {
     mode: PutMode::Overwrite,
     durability: Durability::Sync,
 };
 
-/// Creates, durably.
+/// Options for a durable put that stores the blob only if its key does not exist.
 pub const IF_ABSENT: PutOptions = PutOptions {
     mode: PutMode::IfAbsent,
     durability: Durability::Sync,
 };
 
-/// Replaces what is there, durable after the next `sync`.
+/// Options for a put that replaces any existing blob and is durable after the next `sync`.
 pub const RELAXED: PutOptions = PutOptions {
     mode: PutMode::Overwrite,
     durability: Durability::Relaxed,
 };
 
-/// Runs the contract suite of `ObjectStore`: one `#[tokio::test]` per clause. The expression makes
-/// a fresh, empty store for each, as a pair of an `Arc` of it and whatever has to outlive it.
+/// Generates the contract tests for `ObjectStore`: one `#[tokio::test]` per clause. The expression
+/// is evaluated once per clause. It must return a pair: an `Arc` of a new, empty store, and any
+/// value that must stay alive while the store is in use.
 ///
 /// ```ignore
 /// object_store_contract!((Arc::new(MemoryObjectStore::new(clock())), ()));
 /// ```
 ///
-/// Where the server that a store needs takes long to start, `in_one_test` before the expression makes one
-/// test of all clauses, which run side by side and can share it.
+/// If the store needs a server that is slow to start, write `in_one_test` before the expression.
+/// The macro then generates a single test that runs all clauses concurrently, so that they can
+/// share the server.
 #[macro_export]
 macro_rules! object_store_contract {
     ($make:expr) => {
@@ -148,7 +151,7 @@ macro_rules! object_store_contract {
                     broken.push(name);
                 }
             }
-            assert!(broken.is_empty(), "these clauses don't hold: {broken:?}");
+            assert!(broken.is_empty(), "these contract clauses failed: {broken:?}");
         }
     };
     (@each $make:expr => $($area:ident :: $clause:ident,)*) => {
@@ -162,37 +165,43 @@ macro_rules! object_store_contract {
     };
 }
 
-/// A legal key.
+/// Converts `name` to an object key. Panics if the name is invalid.
 #[must_use]
 pub fn key(name: &str) -> ObjectKey {
-    ObjectKey::new(name).expect("tests use legal keys")
+    ObjectKey::new(name).expect("the test should use a valid object key")
 }
 
-/// A body of one piece.
+/// Returns a body that yields `bytes` as a single chunk.
 #[must_use]
 pub fn body(bytes: impl Into<Bytes>) -> ByteStream {
     stream::iter([Ok(bytes.into())]).boxed()
 }
 
-/// A body cut into pieces whose lengths go around `lengths`.
+/// Returns a body that yields `bytes` in chunks whose sizes cycle through `lengths`.
 #[must_use]
 pub fn body_in_pieces(mut bytes: Bytes, lengths: &'static [usize]) -> ByteStream {
     let mut lengths = lengths.iter().cycle();
     let next = move || {
-        let length = *lengths.next().expect("the lengths go around");
+        let length = *lengths
+            .next()
+            .expect("the list of chunk lengths should not be empty");
         let piece = bytes.split_to(length.min(bytes.len()));
         (!piece.is_empty() || !bytes.is_empty()).then_some(Ok(piece))
     };
     stream::iter(std::iter::from_fn(next)).boxed()
 }
 
-/// A body that delivers `bytes` and then fails.
+/// Returns a body that yields `bytes` and then fails.
 #[must_use]
 pub fn failing_body(bytes: Bytes) -> ByteStream {
-    stream::iter([Ok(bytes), Err(Error::unavailable("the sender went away"))]).boxed()
+    stream::iter([
+        Ok(bytes),
+        Err(Error::unavailable("the sender disconnected")),
+    ])
+    .boxed()
 }
 
-/// `length` bytes that differ from place to place and from `seed` to `seed`.
+/// Returns `length` bytes of test data that vary with the offset and with `seed`.
 #[must_use]
 pub fn pattern(seed: u8, length: usize) -> Bytes {
     const PERIOD: usize = 4099;
@@ -204,34 +213,37 @@ pub fn pattern(seed: u8, length: usize) -> Bytes {
     bytes.into()
 }
 
-/// Stores `bytes` durably, replacing what is there.
+/// Stores `bytes` durably, replacing any existing blob.
 pub async fn put(store: &Store, name: &str, bytes: impl Into<Bytes>) -> PutOutcome {
     let stored = store.put(&key(name), body(bytes), OVERWRITE).await;
-    stored.expect("a plain put succeeds")
+    stored.expect("an unconditional put should succeed")
 }
 
-/// All bytes of a blob.
+/// Reads the whole content of a blob.
 pub async fn read(store: &Store, name: &str) -> Result<Bytes> {
     let blob = store.get(&key(name), None).await?;
     collect(blob.body).await
 }
 
-/// All bytes of a body.
+/// Collects a body into one buffer.
 pub async fn collect(body: ByteStream) -> Result<Bytes> {
     let pieces: Vec<Bytes> = body.try_collect().await?;
     Ok(pieces.concat().into())
 }
 
-/// Asserts that there is no such blob, whichever way one asks.
+/// Asserts that `head`, `get` and `list` all report the blob as missing.
 pub async fn assert_missing(store: &Store, name: &str) {
     let key = key(name);
-    let head = store.head(&key).await.expect_err("the blob has no head");
+    let head = store
+        .head(&key)
+        .await
+        .expect_err("`head` should fail for a missing blob");
     assert_eq!(head.kind(), Kind::NotFound);
     let get = store
         .get(&key, None)
         .await
         .err()
-        .expect("the blob does not open");
+        .expect("`get` should fail for a missing blob");
     assert_eq!(get.kind(), Kind::NotFound);
     let listed = names(store, name).await;
     assert!(
@@ -240,11 +252,11 @@ pub async fn assert_missing(store: &Store, name: &str) {
     );
 }
 
-/// The keys with a prefix, all pages.
+/// Returns the keys that start with `prefix`. Panics if they do not fit in one page of 10,000 keys.
 pub async fn names(store: &Store, prefix: &str) -> Vec<String> {
     let page = store.list(prefix, None, 10_000).await;
-    let page = page.expect("a list succeeds");
-    assert!(!page.more, "tests keep to one page");
+    let page = page.expect("listing should succeed");
+    assert!(!page.more, "the listing should fit in one page");
     page.objects
         .iter()
         .map(|meta| meta.key.to_string())

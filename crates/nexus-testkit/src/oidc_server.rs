@@ -1,7 +1,8 @@
-//! A real provider of OpenID Connect, npm's `oidc-provider`, on a free port of this machine.
+//! Runs a real OpenID Connect provider, the npm package `oidc-provider`, on a free local port.
 //!
-//! Every login has an account: its subject is the login, and its e-mail address
-//! `LOGIN@example.org`, which is verified unless the login is `unverified`. Tokens last an hour.
+//! The provider accepts any login name. The account's subject is the login name, and its e-mail
+//! address is `LOGIN@example.org`. The address is verified unless the login name is `unverified`.
+//! Tokens are valid for an hour.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -11,42 +12,44 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// The client that has a secret.
+/// The ID of the confidential client, which authenticates with a secret.
 pub const CLIENT_ID: &str = "nexus";
-/// Its secret, with characters that have to be escaped on their way.
+/// The confidential client's secret. It contains characters that must be escaped in a request.
 pub const CLIENT_SECRET: &str = "a+secret/of:tests";
-/// Where browsers are sent back to. It is never visited.
+/// The redirect URI to which the provider sends browsers. Tests never fetch it.
 pub const REDIRECT_URI: &str = "https://nexus.example/auth/callback";
-/// Clients without a secret, each called like the algorithm that signs its tokens.
+/// The IDs of the public clients, which have no secret. Each is named after the algorithm that
+/// signs its tokens.
 pub const PUBLIC_CLIENTS: [&str; 9] = [
     "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA",
 ];
 
-/// How long an answer is waited for.
+/// How long to wait for a response from the provider process.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Has keys of its own, and is gone when dropped.
+/// A running provider with its own signing keys. Dropping the value stops the provider.
 pub struct OidcServer {
     process: Child,
     talk: Mutex<(ChildStdin, Receiver<String>)>,
 }
 
 impl OidcServer {
-    /// One that answers.
+    /// Starts a provider and waits until it is ready.
     ///
     /// # Panics
     ///
-    /// Where it is not installed.
+    /// Panics if `oidc-provider` is not installed.
     #[must_use]
     pub fn start() -> Self {
         Self::start_taking("client_secret_basic")
     }
 
-    /// The same, which takes the client's secret only by this method.
+    /// Starts a provider that accepts the client secret only through the authentication method
+    /// `method`.
     ///
     /// # Panics
     ///
-    /// Where it is not installed.
+    /// Panics if `oidc-provider` is not installed.
     #[must_use]
     pub fn start_taking(method: &str) -> Self {
         let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.tools/oidc-provider");
@@ -63,44 +66,47 @@ impl OidcServer {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("node starts");
-        let questions = process.stdin.take().expect("it is piped");
-        let said = BufReader::new(process.stdout.take().expect("it is piped"));
+            .expect("Node.js should start");
+        let questions = process.stdin.take().expect("stdin is piped");
+        let said = BufReader::new(process.stdout.take().expect("stdout is piped"));
         let (heard, answers) = channel();
         let mut lines = said.lines().map_while(Result::ok);
         std::thread::spawn(move || lines.try_for_each(|line| heard.send(line)));
         let talk = Mutex::new((questions, answers));
         let server = Self { process, talk };
-        // The first answer comes when it listens.
+        // The provider sends its first response only after it has started listening.
         server.ask(&["issuer"]);
         server
     }
 
-    /// Its address, which is its name in tokens.
+    /// Returns the provider's URL, which is also the issuer in its tokens.
     #[must_use]
     pub fn issuer(&self) -> String {
         self.ask(&["issuer"])
     }
 
-    /// Plays a new browser that goes to `address` and signs in. Answers the address that it is
-    /// sent back to, with `code` and `state`.
+    /// Simulates a new browser that opens the URL `address` and signs in as `login`. Returns the
+    /// URL to which the browser is redirected, including `code` and `state`.
     ///
     /// # Panics
     ///
-    /// When the address is not of this provider, or the browser is not sent back.
+    /// Panics if the URL does not belong to this provider, or if the provider does not redirect the
+    /// browser.
     #[must_use]
     pub fn sign_in(&self, address: &str, login: &str) -> String {
         self.ask(&["signIn", address, login])
     }
 
-    /// An ID token for [`CLIENT_ID`] with the claims of the e-mail address. Those that come of
-    /// [`sign_in`](Self::sign_in) lack them, so that the client has to ask for the userinfo.
+    /// Returns an ID token for [`CLIENT_ID`] that includes the e-mail claims. Tokens obtained
+    /// through [`sign_in`](Self::sign_in) omit those claims, so that the client has to call the
+    /// userinfo endpoint.
     #[must_use]
     pub fn token(&self, login: &str) -> String {
         self.ask(&["token", login])
     }
 
-    /// A token with these claims, a JSON object on one line. It is for [`CLIENT_ID`] and lasts an hour.
+    /// Returns a token with `claims`, which is a JSON object on one line. The token is issued to
+    /// [`CLIENT_ID`] and is valid for an hour.
     #[must_use]
     pub fn token_with(&self, claims: &str) -> String {
         self.ask(&["tokenWith", claims])
@@ -108,10 +114,10 @@ impl OidcServer {
 
     fn ask(&self, question: &[&str]) -> String {
         let (questions, answers) = &mut *self.talk.lock();
-        writeln!(questions, "{}", question.join("\t")).expect("the provider runs");
+        writeln!(questions, "{}", question.join("\t")).expect("the provider should be running");
         let answer = answers
             .recv_timeout(PATIENCE)
-            .expect("the provider answers");
+            .expect("the provider should respond");
         match answer.strip_prefix("ok ") {
             Some(answer) => answer.to_owned(),
             None => panic!("{question:?}: {answer}"),
@@ -121,7 +127,7 @@ impl OidcServer {
 
 impl Drop for OidcServer {
     fn drop(&mut self) {
-        // It is gone already, or goes now.
+        // Errors are ignored because the process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

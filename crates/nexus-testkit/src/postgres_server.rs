@@ -1,5 +1,5 @@
-//! A real server of PostgreSQL on a free port of this machine.
-#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
+//! Runs a real PostgreSQL server on a free local port.
+#![expect(clippy::unwrap_used, reason = "any failure here should fail the test")]
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
@@ -11,13 +11,16 @@ use tempfile::TempDir;
 
 use crate::redis_server::free_port;
 
-/// PostgreSQL refuses to run as root.
+/// The user and group ID of `nobody`, used when the tests run as root, because PostgreSQL refuses
+/// to run as root.
 const NOBODY: u32 = 65_534;
-/// Others may take a free port before the server does.
+/// The number of attempts to start a server. Another process may take a free port before the server
+/// binds it.
 const TRIES: usize = 20;
 
-/// Has the database `postgres`, its owner `nexus`, the role `reader` without rights, and the superuser
-/// `boss`. Gone when dropped. Every method panics when it fails.
+/// A running PostgreSQL server. It has the database `postgres` and three roles: `nexus` owns the
+/// database, `reader` has no privileges, and `boss` is a superuser. Dropping the value stops the
+/// server and deletes its data. Every method panics on failure.
 pub struct PostgresServer {
     port: u16,
     process: Option<Child>,
@@ -25,7 +28,7 @@ pub struct PostgresServer {
 }
 
 impl PostgresServer {
-    /// One that answers.
+    /// Starts a server and waits until it accepts connections.
     #[must_use]
     pub fn start() -> Self {
         let folder = TempDir::new().unwrap();
@@ -54,24 +57,28 @@ impl PostgresServer {
             server.port = free_port();
             server.launch()
         });
-        assert!(started, "the server finds a port");
+        assert!(
+            started,
+            "PostgreSQL did not start on any of the ports tried"
+        );
         server.psql("boss", "CREATE ROLE nexus LOGIN; CREATE ROLE reader LOGIN; ALTER DATABASE postgres OWNER TO nexus; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO nexus");
         server
     }
 
-    /// Its address for a role.
+    /// Returns the connection URI for `role`.
     #[must_use]
     pub fn uri(&self, role: &str) -> String {
         uri(role, self.port)
     }
 
-    /// The port on which it listens.
+    /// Returns the port on which the server listens.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Starts a real PgBouncer in front of the server. `settings` are lines of its section `[pgbouncer]`.
+    /// Starts a real PgBouncer in front of the server. `settings` holds extra lines for the
+    /// `[pgbouncer]` section of its configuration.
     #[must_use]
     pub fn pgbouncer(&self, settings: &str) -> PgBouncer {
         let users = ["nexus", "reader"].map(|role| format!("\"{role}\" \"\"\n"));
@@ -90,10 +97,13 @@ impl PostgresServer {
             let mut pooler = PgBouncer { port, process };
             logs(&mut pooler.process, "process up").then_some(pooler)
         };
-        (0..TRIES).find_map(launch).expect("PgBouncer finds a port")
+        (0..TRIES)
+            .find_map(launch)
+            .expect("PgBouncer did not start on any of the ports tried")
     }
 
-    /// What `psql` prints: a line for each row, with `|` between values.
+    /// Runs `sql` as `role` and returns the output of `psql`: one line per row, with `|` between
+    /// values.
     pub fn psql(&self, role: &str, sql: &str) -> String {
         output(
             self.command("psql")
@@ -101,7 +111,7 @@ impl PostgresServer {
         )
     }
 
-    /// Ends it as a crash does.
+    /// Stops the server without a clean shutdown, to simulate a crash.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             _ = self
@@ -112,9 +122,12 @@ impl PostgresServer {
         }
     }
 
-    /// Starts it again where it was.
+    /// Restarts the server with the same port and data.
     pub fn restart(&mut self) {
-        assert!((0..TRIES).any(|_| self.launch()), "the port is free");
+        assert!(
+            (0..TRIES).any(|_| self.launch()),
+            "PostgreSQL did not restart on its previous port"
+        );
     }
 
     fn launch(&mut self) -> bool {
@@ -150,14 +163,14 @@ impl Drop for PostgresServer {
     }
 }
 
-/// A pooler in front of a [`PostgresServer`]. Gone when dropped.
+/// A connection pooler in front of a [`PostgresServer`]. Dropping the value stops the pooler.
 pub struct PgBouncer {
     port: u16,
     process: Child,
 }
 
 impl PgBouncer {
-    /// Its address for a role.
+    /// Returns the connection URI for `role`.
     #[must_use]
     pub fn uri(&self, role: &str) -> String {
         uri(role, self.port)
@@ -171,24 +184,25 @@ impl Drop for PgBouncer {
     }
 }
 
-/// The address of the database `postgres` on a port of this machine.
+/// Returns the URI with which `role` connects to the database `postgres` on a loopback port.
 #[must_use]
 pub fn uri(role: &str, port: u16) -> String {
     format!("postgresql://{role}@127.0.0.1:{port}/postgres")
 }
 
-/// Waits until the process logs `words`. False if it ends first.
+/// Waits until the process logs `words`. Returns `false` if the process exits first.
 fn logs(process: &mut Child, words: &str) -> bool {
     let mut lines = BufReader::new(process.stderr.take().unwrap())
         .lines()
         .map_while(Result::ok);
     let found = lines.any(|line| line.contains(words));
-    // It would wait for a reader of its log.
+    // Keep draining the log, or the process would block when the pipe is full.
     std::thread::spawn(move || lines.count());
     found
 }
 
-/// Debian keeps the server's programs off the `PATH`.
+/// Returns the path of a PostgreSQL program. Debian installs the server's programs outside the
+/// `PATH`.
 fn program(name: &str) -> PathBuf {
     let versions = Path::new("/usr/lib/postgresql")
         .read_dir()

@@ -1,4 +1,4 @@
-//! A disk that loses what was not synced.
+//! A simulated disk for crash tests, which can lose unsynced writes when its power is cut.
 
 #[cfg(test)]
 mod tests;
@@ -11,18 +11,18 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// What a disk writes whole or not at all.
+/// The size of a sector, the unit that the disk writes atomically.
 const SECTOR: usize = 512;
 
-/// What a cache holds or not.
+/// The size of a page in the simulated page cache.
 const PAGE: usize = 4096;
 
-/// A disk in memory for databases that take a [`redb::StorageBackend`].
+/// An in-memory disk for databases that accept a [`redb::StorageBackend`].
 ///
-/// It can be told to lose its power after so many writes, and then shows what a restart
-/// could find: everything synced, and of what was not synced any mixture that a write
-/// cache may leave. A sync may also fail with the power on, as [`fail_sync_after`] tells. All that is
-/// random follows from the seed. Clones are the same disk.
+/// A test can cut the disk's power after a given number of writes, and then inspect what a restart
+/// could find: all synced data, plus any subset of the unsynced data that a write cache could have
+/// stored. A sync can also fail while the power is on; see [`fail_sync_after`]. The seed determines
+/// every random choice. Clones share the same disk.
 ///
 /// [`fail_sync_after`]: Self::fail_sync_after
 #[derive(Clone, Debug)]
@@ -30,17 +30,17 @@ pub struct SimulatedDisk(Arc<Mutex<Disk>>);
 
 #[derive(Debug)]
 struct Disk {
-    /// What the machine sees while it runs.
+    /// The contents that reads return while the power is on.
     seen: Vec<u8>,
-    /// What is left for certain when it stops.
+    /// The contents that are certain to survive a power loss.
     kept: Vec<u8>,
-    /// What changed since the last sync, in order.
+    /// The changes since the last sync, in order.
     unsynced: Vec<Change>,
-    /// Pages of the cache that no longer reach the disk.
+    /// The cached pages that are no longer written to the disk, because a sync of them failed.
     stuck: BTreeSet<usize>,
-    /// Changes and syncs until the power goes.
+    /// The number of changes and syncs that remain before the power is cut.
     fuse: Option<u64>,
-    /// Syncs until one fails.
+    /// The number of syncs that remain before one fails.
     syncs_left: Option<u64>,
     failed_syncs: u64,
     powered: bool,
@@ -64,36 +64,39 @@ enum Survival {
 }
 
 impl SimulatedDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self::holding(Vec::new(), StdRng::seed_from_u64(seed), false)
     }
 
-    /// From now on syncs do nothing and say that they worked. Stays over restarts.
+    /// Makes all later syncs report success without storing anything. The setting survives
+    /// restarts.
     pub fn lie_about_syncs(&self) {
         self.0.lock().lying = true;
     }
 
-    /// Lets the next `syncs` pass and fails the one after them, once. What it held is lost as Linux
-    /// with ext4 loses what it could not write back: any part of it is on the disk or not, and the pages
-    /// of the rest stay in the cache. There they are read as they were written; later syncs pass, and
-    /// store nothing of them, not even what is written to them since.
+    /// Lets the next `syncs` syncs succeed and makes the following one fail, once.
+    ///
+    /// The failure imitates a write-back error on Linux with ext4. An arbitrary part of the
+    /// unsynced data reaches the disk, and the remaining pages stay in the cache. Reads of those
+    /// pages still return what was written. Later syncs succeed but never store those pages, even
+    /// if they are written again.
     pub fn fail_sync_after(&self, syncs: u64) {
         self.0.lock().syncs_left = Some(syncs);
     }
 
-    /// Lets go of the cache: what is read from now on is what the disk holds. What was not synced is
-    /// synced first, and lost if that fails.
+    /// Drops the page cache, so that later reads return what is on the disk. Unsynced data is
+    /// synced first, and is lost if that sync fails.
     ///
     /// # Errors
     ///
-    /// When the disk has no power.
+    /// Fails if the disk has no power.
     pub fn drop_cache(&self) -> io::Result<()> {
         let mut disk = self.0.lock();
         let synced = disk.sync();
         disk.check_power()?;
-        // A disk that lies has a cache of its own.
+        // A disk that lies about syncs keeps the data in its own cache, so reads still return it.
         if synced.is_err() || !disk.lying {
             disk.stuck.clear();
             disk.seen = disk.kept.clone();
@@ -101,19 +104,20 @@ impl SimulatedDisk {
         Ok(())
     }
 
-    /// How many syncs have failed with the power on.
+    /// Returns the number of syncs that have failed while the power was on.
     #[must_use]
     pub fn failed_syncs(&self) -> u64 {
         self.0.lock().failed_syncs
     }
 
-    /// Lets the next `operations` writes, resizes and syncs pass and stops at the one after
-    /// them, so that a write may be cut short and a sync not have happened.
+    /// Lets the next `operations` writes, resizes and syncs succeed, and cuts the power during the
+    /// following one. An interrupted write may be partly stored, and an interrupted sync has no
+    /// effect.
     pub fn lose_power_after(&self, operations: u64) {
         self.0.lock().fuse = Some(operations);
     }
 
-    /// Takes back [`lose_power_after`](Self::lose_power_after) and
+    /// Cancels [`lose_power_after`](Self::lose_power_after) and
     /// [`fail_sync_after`](Self::fail_sync_after).
     pub fn keep_power(&self) {
         let mut disk = self.0.lock();
@@ -121,19 +125,19 @@ impl SimulatedDisk {
         disk.syncs_left = None;
     }
 
-    /// Stops now.
+    /// Cuts the power immediately.
     pub fn lose_power(&self) {
         self.0.lock().powered = false;
     }
 
-    /// Whether the disk still answers.
+    /// Returns whether the disk still has power.
     #[must_use]
     pub fn has_power(&self) -> bool {
         self.0.lock().powered
     }
 
-    /// The disk that a machine finds after a power loss. The old one stays as it is and
-    /// without power; each call may find something else.
+    /// Cuts the power and returns a new disk with the contents that a restart could find. The old
+    /// disk keeps its state, so repeated calls can return different contents.
     #[must_use]
     pub fn restart(&self) -> Self {
         let mut disk = self.0.lock();
@@ -160,7 +164,7 @@ impl SimulatedDisk {
 }
 
 impl Disk {
-    /// Counts an operation that changes something; true when the power goes during it.
+    /// Counts a write, resize or sync. Returns `true` if the power is cut during this operation.
     fn burns_through(&mut self) -> io::Result<bool> {
         self.check_power()?;
         match &mut self.fuse {
@@ -212,7 +216,7 @@ impl Disk {
         }
         if self.fails_this_sync() {
             self.lose_what_was_to_be_synced();
-            return Err(io::Error::other("the simulated disk could not store it"));
+            return Err(io::Error::other("the simulated disk failed to sync"));
         }
         if !self.lying {
             for change in self.unsynced.drain(..) {
@@ -235,8 +239,8 @@ impl Disk {
         left == Some(0)
     }
 
-    /// Nothing counts as changed any more, whatever was stored of it. Lengths are the file system's, and
-    /// it keeps them.
+    /// Simulates a failed sync: all changes are marked clean, however much of them was stored.
+    /// Length changes always survive, because the filesystem records them separately.
     fn lose_what_was_to_be_synced(&mut self) {
         self.failed_syncs += 1;
         let survival = self.survival();
@@ -282,7 +286,8 @@ impl Change {
     fn apply(&self, bytes: &mut Vec<u8>) {
         match self {
             Self::SetLength(length) => {
-                // `resize` fills byte by byte in an unoptimised build, which took half the time of the tests of power loss.
+                // In an unoptimised build, `resize` fills byte by byte and would double the time
+                // that the power-loss tests take.
                 bytes.truncate(*length);
                 bytes.append(&mut vec![0; length - bytes.len()]);
             }
@@ -310,14 +315,15 @@ impl Change {
     }
 }
 
-/// Writes what fits: bytes beyond the end are lost with the length that was not kept.
+/// Writes the part of `data` that fits. Bytes beyond the end are dropped, because the change that
+/// extended the file was lost.
 fn overwrite(bytes: &mut [u8], offset: usize, data: &[u8]) {
     let start = offset.min(bytes.len());
     let end = (offset + data.len()).min(bytes.len());
     bytes[start..end].copy_from_slice(&data[..end - start]);
 }
 
-/// A write cut at the multiples of `size`.
+/// Splits a write at offsets that are multiples of `size`.
 fn pieces(offset: usize, data: &[u8], size: usize) -> impl Iterator<Item = (usize, &[u8])> {
     let first = (size - offset % size).min(data.len());
     let (head, rest) = data.split_at(first);

@@ -1,5 +1,5 @@
-//! A real server of Redis, or of Valkey where that is installed, on a free port of this machine.
-#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
+//! Runs a real Redis server on a free local port. Valkey is used instead if it is installed.
+#![expect(clippy::unwrap_used, reason = "any failure here should fail the test")]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -7,34 +7,36 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-/// Others may take a free port before the server does.
+/// The number of attempts to start a server. Another process may take a free port before the server
+/// binds it.
 const TRIES: usize = 20;
 
-/// Begins empty, and is gone when dropped.
+/// A running Redis server, initially empty. Dropping the value stops the server.
 pub struct RedisServer {
     port: u16,
     process: Child,
-    /// What replicas copy goes by way of files.
+    /// The server's working folder. Replication transfers its data through files there.
     _folder: TempDir,
 }
 
 impl RedisServer {
-    /// One that answers, with these options beside the usual ones.
+    /// Starts a server with `options` as extra arguments, and waits until it accepts connections.
     ///
     /// # Panics
     ///
-    /// Where neither is installed.
+    /// Panics if neither Redis nor Valkey is installed.
     #[must_use]
     pub fn start(options: &[&str]) -> Self {
         let started = (0..TRIES).find_map(|_| Self::start_at(free_port(), options));
-        started.expect("the server finds a port")
+        started.expect("Redis did not start on any of the ports tried")
     }
 
-    /// The same at this port; none if somebody else has it.
+    /// Starts a server on `port`. Returns `None` if the server exits instead, for example because
+    /// the port is in use.
     ///
     /// # Panics
     ///
-    /// Where neither is installed.
+    /// Panics if neither Redis nor Valkey is installed.
     #[must_use]
     pub fn start_at(port: u16, options: &[&str]) -> Option<Self> {
         let folder = TempDir::new().unwrap();
@@ -60,23 +62,23 @@ impl RedisServer {
         answers.then_some(server)
     }
 
-    /// Where it listens.
+    /// Returns the port on which the server listens.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Its address.
+    /// Returns the server's connection URI.
     #[must_use]
     pub fn uri(&self) -> String {
         format!("redis://127.0.0.1:{}", self.port)
     }
 
-    /// Sends a command that is answered with `OK`.
+    /// Sends a command whose expected reply is `OK`.
     ///
     /// # Panics
     ///
-    /// When it is answered something else.
+    /// Panics on any other reply.
     pub fn tell(&self, command: &str) {
         let mut server = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         server
@@ -87,11 +89,11 @@ impl RedisServer {
         assert_eq!(&answer, b"+OK\r\n", "{command}");
     }
 
-    /// Sends the process a signal like `-STOP`.
+    /// Sends a signal to the server. `name` is an option of `kill`, such as `-STOP`.
     ///
     /// # Panics
     ///
-    /// When it has ended.
+    /// Panics if the signal cannot be sent.
     pub fn signal(&self, name: &str) {
         let process = self.process.id().to_string();
         let sent = Command::new("kill").args([name, &process]).status();
@@ -101,17 +103,17 @@ impl RedisServer {
 
 impl Drop for RedisServer {
     fn drop(&mut self) {
-        // It is gone already, or goes now.
+        // Errors are ignored because the process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// A port that was free a moment ago.
+/// Returns a loopback port that was free at the time of the call.
 ///
 /// # Panics
 ///
-/// When there is none.
+/// Panics if no port is free.
 #[must_use]
 pub fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,4 +1,5 @@
-//! A slow network link, and the test that a bucket driver works over one.
+//! A TCP proxy that simulates a slow network link, and a test that a bucket driver works through
+//! it.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -27,11 +28,12 @@ pub struct SlowLine {
 }
 
 impl SlowLine {
-    /// A line to `server`. It is fast until [`check`](Self::check) slows it down.
+    /// Starts a proxy for `server`. It runs at full speed until [`check`](Self::check) slows it
+    /// down.
     ///
     /// # Panics
     ///
-    /// When this machine has no free port.
+    /// Panics if no loopback port is free.
     #[must_use]
     pub fn to(server: SocketAddr) -> Self {
         let listen = || {
@@ -40,26 +42,29 @@ impl SlowLine {
             socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
             socket.listen(64)
         };
-        let listener = listen().expect("a port of this machine is free");
+        let listener = listen().expect("a loopback port should be free");
         let is_slow = Arc::<AtomicBool>::default();
         Self {
-            address: listener.local_addr().expect("it listens"),
+            address: listener
+                .local_addr()
+                .expect("a bound listener has an address"),
             listening: tokio::spawn(accept(listener, server, is_slow.clone())),
             is_slow,
         }
     }
 
-    /// Where it listens.
+    /// Returns the address on which the proxy listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Uploads in one request, uploads in parts and downloads, all slowly, with a store behind this line.
+    /// Slows the link down and checks a single-request upload, a multipart upload and a download.
+    /// `store` must connect through this proxy.
     ///
     /// # Panics
     ///
-    /// When a transfer fails or its bytes differ.
+    /// Panics if a transfer fails or delivers the wrong bytes.
     pub async fn check(&self, store: &Store) {
         let (small, large) = (pattern(1, 7 << 20), pattern(2, 9 << 20));
         put(store, "download", large.clone()).await;
@@ -70,9 +75,14 @@ impl SlowLine {
             read(store, "download"),
         );
         self.is_slow.store(false, Ordering::Relaxed);
-        assert!(downloaded.expect("the download ends") == large);
+        assert!(downloaded.expect("the download should succeed") == large);
         for (name, bytes) in [("small", small), ("large", large)] {
-            assert!(read(store, name).await.expect("it is stored") == bytes);
+            assert!(
+                read(store, name)
+                    .await
+                    .expect("the uploaded blob should be readable")
+                    == bytes
+            );
         }
     }
 }

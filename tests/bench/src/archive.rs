@@ -1,4 +1,5 @@
-//! A whole zone into an archive and back, beside tar.
+//! Benchmarks exporting a whole zone to an archive and importing it again, with tar as the
+//! baseline.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Workflows, schedules and webhooks, beside the writes that they are made of.
+//! Benchmarks workflows, schedules and webhooks, with the underlying writes as the baseline.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,7 +29,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     schedules(report).await
 }
 
-/// Answers at once, and counts.
+/// An HTTP client stub that responds immediately and counts the requests.
 #[derive(Default)]
 struct Receiver(watch::Sender<usize>);
 

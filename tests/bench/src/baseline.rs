@@ -1,4 +1,5 @@
-//! What the machine does without Nexus.
+//! Baselines that measure durable writes without Nexus, directly on redb and on the local
+//! filesystem.
 
 use std::fs::File;
 use std::io::Write;

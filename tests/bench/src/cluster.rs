@@ -1,4 +1,5 @@
-//! Three nodes beside one, over gRPC. They and their clients share this machine.
+//! Benchmarks a three-node cluster over gRPC, with a single node as the baseline. The nodes and
+//! their clients all run on one machine.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

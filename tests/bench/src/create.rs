@@ -1,4 +1,4 @@
-//! Durable writes.
+//! Benchmarks durable writes, with one writer, with many writers and with larger files.
 
 use anyhow::Result;
 use bytes::Bytes;

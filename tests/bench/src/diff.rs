@@ -1,4 +1,4 @@
-//! A hundred changes among a million files.
+//! Benchmarks a diff of 100 changes in a large tree, by default of a million files.
 
 use std::time::Instant;
 
@@ -12,7 +12,7 @@ use crate::sample::each;
 use crate::zone::{TestZone, path};
 
 const CHANGES: usize = 100;
-/// How long it may take.
+/// The time limit for the diff, in milliseconds.
 const MS_MAX: u128 = 20;
 
 pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
@@ -23,13 +23,13 @@ pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
     change(&zone, files).await?;
     let samples = each(20, |_| async {
         let changes = changes(&zone, before).await.expect("a comparison");
-        assert_eq!(changes, CHANGES, "each change is told once");
+        assert_eq!(changes, CHANGES, "each change should be reported once");
     })
     .await;
     let began = Instant::now();
     let listed = list(&zone).await?;
     let walk = began.elapsed();
-    assert!(listed >= files, "everything is listed");
+    assert!(listed >= files, "every file should be listed");
     let ratio = samples.p50().as_secs_f64() / walk.as_secs_f64();
     report.row(
         format!("diff of {CHANGES} changes in {files} files, p50"),
@@ -42,7 +42,7 @@ pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
     Ok(())
 }
 
-/// Writes, makes, removes and moves files all over the tree.
+/// Overwrites, creates, removes and moves files throughout the tree.
 async fn change(zone: &TestZone, files: usize) -> Result<()> {
     let session = &zone.files;
     for i in 0..CHANGES {

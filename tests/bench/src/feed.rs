@@ -1,5 +1,5 @@
-//! The change feed: how soon an event is with who waits for it, and how many of them a node tells
-//! to a hundred connections; beside a bare broadcast of the same bytes over TCP.
+//! Benchmarks the change feed: the latency from a write to its event, and the rate at which a node
+//! delivers events to 100 connections. The baseline is a bare TCP broadcast of the same bytes.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,10 +20,10 @@ pub(crate) use broadcast::serve as serve_broadcast;
 
 const LATENCIES: usize = 1_000;
 const SUBSCRIBERS: usize = 100;
-/// Changes in a commit, and commits: 50,000 events.
+/// The number of changes per commit. With `COMMITS`, this gives 50,000 events.
 const CHANGES: u32 = 100;
 const COMMITS: usize = 500;
-/// A connection that hears nothing for so long has lost what it waits for.
+/// A connection that receives nothing for this long is assumed to have lost events.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 const P99_MAX: Duration = Duration::from_millis(5);
@@ -37,8 +37,8 @@ pub(crate) async fn run(report: &mut Report, node: &Path) -> Result<()> {
     fan_out(report, &server, &key, &bare).await
 }
 
-/// From before a write is sent, so what the write itself takes is in it: relaxed, since a flush
-/// would drown the rest.
+/// Measures the time from sending a write to receiving its event, which includes the write itself.
+/// The write is relaxed, because a disk flush would dominate the result.
 async fn latency(report: &mut Report, server: &Server, key: &str, bare: &Server) -> Result<()> {
     let mut events = subscribe(server, key).await?;
     let mut writer = TcpStream::connect(server.address()).await?;

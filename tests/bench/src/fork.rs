@@ -1,4 +1,4 @@
-//! Forks: what one costs, beside a copy of the same tree on the disk.
+//! Benchmarks forking a directory, with a copy of the same tree on disk as the baseline.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,9 +14,9 @@ use crate::zone::{TestZone, folder, noise, path};
 const FILES: usize = 100_000;
 const FILE_BYTES: usize = 200;
 const FORKS: usize = 50;
-/// Writes that are timed, each to another file.
+/// The number of timed writes, each to a different file.
 const WRITES: usize = 500;
-/// How long a fork may take.
+/// The time limit for a fork, in milliseconds.
 const MS_MAX: u128 = 100;
 
 pub(crate) async fn run(report: &mut Report) -> Result<()> {
@@ -41,7 +41,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let usage = async |of: &str| zone.files.usage(of, At::Latest).await;
     ensure!(
         usage("/many-0").await? == usage("/many").await?,
-        "a fork shows what it is of"
+        "the fork's usage differs from that of its source"
     );
     first_writes(report, &zone).await;
     zone.close().await

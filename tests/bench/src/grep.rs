@@ -1,4 +1,4 @@
-//! Searching, beside ripgrep.
+//! Benchmarks text search, with ripgrep as the baseline.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! What history costs: kept beside collected, snapshots, and reads of the past.
+//! Benchmarks the cost of history: keeping versions compared with collecting them, taking
+//! snapshots, and reading past revisions.
 
 use std::os::unix::fs::MetadataExt;
 use std::time::Instant;
@@ -12,7 +13,7 @@ use crate::report::{Report, time};
 use crate::sample::{Samples, each, rounds};
 use crate::zone::{TestZone, folder, noise, path};
 
-/// Files that are overwritten, and how often.
+/// The number of files. Each is overwritten `VERSIONS` times.
 const FILES: usize = 5_000;
 const VERSIONS: usize = 10;
 const FILE_BYTES: usize = 4096;
@@ -24,16 +25,17 @@ pub(crate) async fn run(report: &mut Report, files: usize) -> Result<()> {
     as_of(report).await
 }
 
-/// What the overwrites took.
+/// The time and disk space that the overwrites used.
 struct Overwrites {
     seconds: f64,
-    /// Of the folder at the end, as the disk counts its blocks.
+    /// The final size of the folder, counted in allocated disk blocks.
     kept: u64,
-    /// What went to the disk on the way.
+    /// The total number of bytes written to the disk.
     written: u64,
 }
 
-/// The same overwrites with and without their history: time with the collection, and bytes.
+/// Runs the same overwrites with and without keeping history, and compares the bytes used and the
+/// time, including garbage collection.
 async fn keeping(report: &mut Report) -> Result<()> {
     let all = overwrites(None).await?;
     let one = overwrites(Some(1)).await?;

@@ -1,4 +1,4 @@
-//! What a call over HTTP costs the server in CPU time, beside a bare axum echo.
+//! Benchmarks the server's CPU time per HTTP request, with a bare axum echo server as the baseline.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::zone::folder;
 
 const CALLS: usize = 20_000;
 
-/// A server process that ends with this value.
+/// A server process. Dropping the value stops it.
 pub(crate) struct Server {
     child: Child,
     output: BufReader<ChildStdout>,
@@ -24,7 +24,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts the node on a data folder that it knows, and waits until it listens.
+    /// Starts a node on a data folder and waits until it listens.
     pub(crate) fn node(binary: &Path, data: &Path) -> Result<Self> {
         Self::launch(Self::node_command(binary, data))
             .with_context(|| format!("starting {}", binary.display()))
@@ -39,7 +39,7 @@ impl Server {
         command
     }
 
-    /// Starts the node on a data folder that is new; yields its admin key too.
+    /// Starts a node on a new data folder, and returns it with its admin key.
     pub(crate) fn new_node(binary: &Path, data: &Path) -> Result<(Self, String)> {
         let mut server = Self::node(binary, data)?;
         let key = server.line_after("admin key: ")?;

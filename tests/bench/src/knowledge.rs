@@ -1,4 +1,4 @@
-//! Search and memories, beside FTS5 of SQLite.
+//! Benchmarks search and memories, with SQLite's FTS5 as the baseline.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use crate::zone::{TestZone, noise};
 mod locomo;
 
 const STATIC: Option<&str> = Some("wordllama");
-/// Of 10 KiB and 20 passages each.
+/// The number of files to index. Each has 10 KiB and 20 passages.
 const FILES: usize = 10_240;
 const MEMORIES: usize = 100_000;
 
 pub(crate) async fn run(report: &mut Report, locomo: Option<&Path>, rows: &[String]) -> Result<()> {
     let wanted = |row: &str| rows.is_empty() || rows.iter().any(|wanted| wanted == row);
     let prose = Arc::new(Prose::read()?);
-    // First, while the process has not grown by anything else.
+    // Indexing runs first, before other benchmarks increase the process's memory use.
     if wanted("index") {
         indexing(report, &prose).await?;
     }
@@ -43,13 +43,20 @@ pub(crate) async fn run(report: &mut Report, locomo: Option<&Path>, rows: &[Stri
     }
 }
 
-/// The words of the project's manual, as often as it has them.
+/// The words of five pages of the manual, with repetitions, so that generated text has realistic
+/// word frequencies.
 struct Prose(Vec<String>);
 
 impl Prose {
     fn read() -> Result<Self> {
         let mut words = Vec::new();
-        for page in ["ARCHITECTURE", "SEMANTICS", "MOUNT", "PROGRAMS", "CLUSTER"] {
+        for page in [
+            "ARCHITECTURE",
+            "concepts/semantics",
+            "guides/mount",
+            "guides/programs",
+            "operations/cluster",
+        ] {
             let text = std::fs::read_to_string(format!("docs/{page}.md"))?;
             words.extend(
                 text.split_whitespace()

@@ -1,4 +1,4 @@
-//! Locks: what a lease costs that nobody else wants, and what a fence adds to a write.
+//! Benchmarks locks: the cost of an uncontended lease, and the cost that a fence adds to a write.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::zone::{TestZone, folder};
 
 const DURABLE: usize = 500;
 const RELAXED: usize = 5000;
-/// Two commits, and something for what they hold.
+/// The limit relative to two bare commits, which leaves a margin for the work in each commit.
 const DURABLE_RATIO_MAX: f64 = 1.5;
 const RELAXED_MAX: Duration = Duration::from_micros(100);
 

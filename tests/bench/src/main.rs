@@ -1,9 +1,9 @@
-//! Measures what `docs/PERFORMANCE.md` claims, each figure beside its baseline from the same
-//! run. Run it through `cargo xtask bench`.
+//! Produces the measurements in `docs/PERFORMANCE.md`. Each result and its baseline are measured in
+//! the same invocation. Run it with `cargo xtask bench`.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a program for people"
+    reason = "a command line tool reports on its output"
 )]
 
 mod archive;
@@ -42,7 +42,7 @@ use clap::Parser;
 use mount::MountOptions;
 use report::Report;
 
-/// Measure Nexus beside its baselines.
+/// Benchmark Nexus against its baselines.
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,

@@ -1,5 +1,5 @@
-//! A zone that is mounted, beside the disk and the floor of FUSE: the same calls with each, in
-//! turn.
+//! Benchmarks a mounted zone against two baselines: the disk, and an in-memory FUSE filesystem that
+//! shows the minimum cost of FUSE. The same calls are made on each in turn.
 
 mod figures;
 mod large;
@@ -20,7 +20,7 @@ pub(crate) use trees::peak_mib;
 use crate::report::Report;
 use subjects::{Running, Subjects};
 
-/// What is measured, by the name it is asked for.
+/// The measurements, by the name that selects each on the command line.
 const ROWS: [(&str, Measure); 11] = [
     ("create", small::create),
     ("fsync", small::fsync),
@@ -35,10 +35,10 @@ const ROWS: [(&str, Measure); 11] = [
     ("remote", remote::all),
 ];
 
-/// How it is measured.
+/// The options of the mount benchmark.
 pub(crate) struct MountOptions<'a> {
     pub node: &'a Path,
-    /// Only these; all if empty.
+    /// The measurements to run. If this is empty, all of them run.
     pub rows: &'a [String],
     pub rounds: usize,
     pub stream_mib: usize,

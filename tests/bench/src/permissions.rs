@@ -1,4 +1,4 @@
-//! What roles cost, beside a key that none binds.
+//! Benchmarks the cost of role checks, with a key that is not restricted by roles as the baseline.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Stat, read and list in process.
+//! Benchmarks stat, read and list calls on a zone in the same process.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! What stands beside the zone: questions, and what may be forgotten.
+//! Benchmarks the stores that a node uses alongside a zone: the record store for SQL queries, and
+//! the cache store for rate limits.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! The table.
+//! Collects the benchmark results and prints them as a table.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -16,7 +16,7 @@ struct Row {
 }
 
 impl Report {
-    /// Adds a figure beside its baseline; progress goes to the terminal at once.
+    /// Adds a result with its baseline, and prints it immediately to show progress.
     pub(crate) fn row(
         &mut self,
         what: impl Into<String>,
@@ -29,7 +29,7 @@ impl Report {
         self.judged(what, figure, baseline, ratio, target, Some(met));
     }
 
-    /// As [`row`](Self::row); `met` is none for a figure that only explains another.
+    /// Like [`row`](Self::row), but `met` may be `None` for a result that has no limit.
     pub(crate) fn judged(
         &mut self,
         what: impl Into<String>,

@@ -1,4 +1,4 @@
-//! `nexus run`, beside the disk itself and OverlayFS.
+//! Benchmarks `nexus run`, with the plain disk and OverlayFS as baselines.
 
 use std::fs;
 use std::path::{Path, PathBuf};

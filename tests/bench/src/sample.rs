@@ -1,9 +1,9 @@
-//! Taking times.
+//! Helpers that time calls for the benchmarks.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// Times of single calls.
+/// The durations of individual calls, in ascending order.
 pub(crate) struct Samples(Vec<Duration>);
 
 impl Samples {
@@ -12,7 +12,7 @@ impl Samples {
     }
 }
 
-/// The times of `count` calls, one after another.
+/// Times `count` sequential calls.
 pub(crate) async fn each<F: Future<Output = ()>>(
     count: usize,
     mut call: impl FnMut(usize) -> F,
@@ -27,8 +27,8 @@ pub(crate) async fn each<F: Future<Output = ()>>(
     Samples(times)
 }
 
-/// The times of calls too short to be timed singly: of `count` rounds of `per_round` calls,
-/// divided.
+/// Times calls that are too short to measure individually. It runs `count` rounds of `per_round`
+/// calls, and records the mean of each round.
 pub(crate) async fn rounds<F: Future<Output = ()>>(
     count: usize,
     per_round: u32,

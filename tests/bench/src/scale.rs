@@ -1,4 +1,5 @@
-//! A million files.
+//! Benchmarks create time, rename time and memory use in a large zone, by default of a million
+//! files.
 
 use anyhow::Result;
 use bytes::Bytes;

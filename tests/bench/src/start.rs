@@ -1,4 +1,4 @@
-//! From start to ready.
+//! Benchmarks the time from starting a node until it is ready, and its idle memory use.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -28,7 +28,8 @@ pub(crate) async fn run(report: &mut Report, node: &Path, files: usize) -> Resul
     drop(server);
 
     let full = folder()?;
-    // The node lays its folder out; the files are put in without it, which is faster.
+    // The node initialises the data folder. The files are then written without the node, which is
+    // faster.
     drop(Server::new_node(node, full.path())?);
     let zone = TestZone::open(full.path()).await?;
     zone.fill("/all", files, |_| Bytes::from_static(&[7; 200]))
@@ -42,7 +43,7 @@ pub(crate) async fn run(report: &mut Report, node: &Path, files: usize) -> Resul
         1000,
     );
     drop(server);
-    // Dropping kills: the next start finds an unclean stop.
+    // Dropping the server kills it, so the next start recovers from an unclean shutdown.
     let (_server, took) = started(node, full.path())?;
     row(
         report,

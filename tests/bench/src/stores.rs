@@ -1,4 +1,5 @@
-//! Contents in a bucket, beside the bare SDK and a folder. The server is a process of its own on loopback.
+//! Benchmarks storing file contents in an S3 bucket, with the bare SDK and a local folder as
+//! baselines. The S3 server is a separate process on loopback.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Large files.
+//! Benchmarks streaming a large file into and out of a zone, with the disk as the baseline.
 
 use std::fs::File;
 use std::io::{Read, Write};

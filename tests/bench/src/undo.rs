@@ -1,4 +1,4 @@
-//! Undo of a run of an agent, beside the run itself.
+//! Benchmarks undoing an agent's session, with the time of the original operations as the baseline.
 
 use std::time::Instant;
 
@@ -14,9 +14,9 @@ use crate::zone::{TestZone, noise, path};
 
 const OPERATIONS: usize = 10_000;
 const FILE_BYTES: usize = 500;
-/// How long the undo may take, in milliseconds.
+/// The time limit for the undo, in milliseconds.
 const MS_MAX: u128 = 1_000;
-/// The name of the run.
+/// The name of the session.
 const RUN: &str = "bench";
 
 pub(crate) async fn run(report: &mut Report) -> Result<()> {
@@ -41,7 +41,10 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let start = Instant::now();
     let undone = undo(&zone.files, what, false).await?;
     let took = start.elapsed();
-    ensure!(undone.operations.len() == OPERATIONS, "not all was undone");
+    ensure!(
+        undone.operations.len() == OPERATIONS,
+        "some operations were not undone"
+    );
     report.row(
         format!("undo of {OPERATIONS} operations, durable"),
         time(took),

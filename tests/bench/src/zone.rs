@@ -1,4 +1,5 @@
-//! A zone on the embedded drivers, in a folder that goes with it.
+//! A zone on the embedded drivers for the benchmarks, in a temporary folder that is deleted with
+//! it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,13 +22,13 @@ pub(crate) struct TestZone {
     _folder: Option<TempDir>,
 }
 
-/// A folder on the disk that is measured: below the build folder, not in memory.
+/// Creates a temporary folder under `target`, so that it is on a real disk and not in memory.
 pub(crate) fn folder() -> Result<TempDir> {
     std::fs::create_dir_all("target/bench")?;
     Ok(TempDir::new_in("target/bench")?)
 }
 
-/// The embedded stores in a folder.
+/// Opens the embedded stores in `folder`.
 pub(crate) fn stores(folder: &Path) -> Result<(Arc<RedbMetastore>, Arc<LocalObjectStore>)> {
     let metastore = RedbMetastore::open(&RedbConfig::new(folder.join("metastore.redb")))?;
     let config = LocalConfig::new(folder.join("objects"));

@@ -1,4 +1,4 @@
-//! A thousand zones on one node.
+//! Benchmarks a node with 1,000 zones.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,6 +1,6 @@
-//! Archives: any bytes end in an error or in a whole archive, which written again is the same
-//! tree. Besides plain bytes, an input makes an archive whose checksums are right, so that what
-//! lies behind them is reached too.
+//! Fuzzes the reader of tree archives. Any input must give either an error or a complete archive
+//! that yields the same tree when it is written again. Besides raw bytes, each input builds an
+//! archive with valid checksums, so that the fuzzer reaches the code behind the checksum tests.
 #![no_main]
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};

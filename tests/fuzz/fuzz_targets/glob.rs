@@ -1,4 +1,5 @@
-//! Globs: none panics, and a walk that prunes by them misses no match.
+//! Fuzzes glob patterns. No pattern may panic, and a walk that prunes directories by a pattern must
+//! not miss a match.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -28,7 +29,7 @@ fn check(pattern: &PathPattern, path: &str) {
     if matched && is_normal {
         assert!(
             below.iter().all(|may| *may),
-            "pruned a directory of a match"
+            "pruned a directory that contains a match"
         );
         let base = pattern.base_dir();
         assert!(
@@ -39,7 +40,7 @@ fn check(pattern: &PathPattern, path: &str) {
     }
 }
 
-/// The directories above a path, the root as an empty text.
+/// Returns the ancestor directories of a path, with the root as an empty string.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     path.match_indices('/').map(|(at, _)| &path[..at])
 }

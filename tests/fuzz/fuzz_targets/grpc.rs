@@ -1,5 +1,5 @@
-//! gRPC: whatever message is sent, a status comes back. An input is a method (`Files/Stat`), a
-//! line's end, an encoded message and, as in any file, a line's end.
+//! Fuzzes the gRPC server, which must return a status for any message. An input is a method such as
+//! `Files/Stat`, a newline, an encoded message and an optional final newline.
 #![no_main]
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ fuzz_target!(|input: &[u8]| {
         return;
     };
     let message = message.strip_suffix(b"\n").unwrap_or(message);
-    let length = u32::try_from(message.len()).expect("an input is small");
+    let length = u32::try_from(message.len()).expect("a fuzz input is smaller than 4 GiB");
     let mut frame = vec![0];
     frame.extend_from_slice(&length.to_be_bytes());
     frame.extend_from_slice(message);
@@ -33,7 +33,7 @@ fuzz_target!(|input: &[u8]| {
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default()
     };
-    // Of a message that cannot be decoded, gRPC libraries say that the error is internal.
+    // gRPC libraries report a message that cannot be decoded as an internal error.
     let is_expected = match fact("grpc-status") {
         "13" => fact("grpc-message").contains("decode"),
         status => !status.is_empty(),

@@ -1,4 +1,4 @@
-//! `Range`, `If-Match`, `If-None-Match` and `If-Range`.
+//! Fuzzes the parsers of the HTTP headers `Range`, `If-Match`, `If-None-Match` and `If-Range`.
 #![no_main]
 
 use http::header::{IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE};

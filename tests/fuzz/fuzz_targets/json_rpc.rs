@@ -1,5 +1,5 @@
-//! JSON-RPC: whatever is sent, one envelope comes back. An input is a method, a line's end and
-//! the parameters; it is also sent as a body of its own.
+//! Fuzzes the JSON-RPC server, which must return one response envelope for any request. An input is
+//! a method, a newline and the parameters. The whole input is also sent as a raw request body.
 #![no_main]
 
 use bytes::Bytes;
@@ -31,7 +31,8 @@ fn call(method: &str, body: Vec<u8>) {
         assert!(refused, "{}", answer.status);
         return;
     }
-    let envelope: Value = serde_json::from_slice(&answer.body).expect("an answer is JSON");
+    let envelope: Value =
+        serde_json::from_slice(&answer.body).expect("the response should be JSON");
     assert_eq!(envelope["jsonrpc"], "2.0");
     assert!(envelope.get("result").is_some() != envelope.get("error").is_some());
 }

@@ -1,4 +1,5 @@
-//! The table of keys: rows come apart into what they were made of, and lie in the order of it.
+//! Fuzzes the encoding of row keys. A key must decode to the parts that it was built from, and keys
+//! must sort in the order of those parts.
 #![no_main]
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};

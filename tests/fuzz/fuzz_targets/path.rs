@@ -1,4 +1,4 @@
-//! Paths from outside: what is accepted is normal, and stays below the root.
+//! Fuzzes path parsing. Every accepted path must be normalised and must stay inside the root.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,5 +1,5 @@
-//! REST: no request is answered with 500. An input is a method, a blank, an address below
-//! `/api/v2/`, a line's end and the body.
+//! Fuzzes the REST server, which must never respond with status 500. An input is a method, a space,
+//! a route under `/api/v2/`, a newline and the body.
 #![no_main]
 
 use bytes::Bytes;

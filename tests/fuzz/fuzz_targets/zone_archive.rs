@@ -1,6 +1,6 @@
-//! Archives of zones: any bytes end in an error that names a kind, or in a zone that can be read.
-//! Besides plain bytes, an input changes the rows of a good archive and makes its checksums fit, so
-//! that what lies behind them is reached too.
+//! Fuzzes the import of zone archives. Any input must give either an error of an expected kind or a
+//! readable zone. Besides raw bytes, each input modifies the rows of a valid archive and recomputes
+//! its checksums, so that the fuzzer reaches the code behind the checksum tests.
 #![no_main]
 
 use std::sync::{Arc, LazyLock};
@@ -27,7 +27,7 @@ struct Input<'a> {
     damage: Option<(u16, u8)>,
 }
 
-/// Of a row, by its place, or a new one.
+/// A change to the row at an index, or a new row.
 #[derive(Arbitrary, Debug)]
 enum Change<'a> {
     Remove(u16),
@@ -124,7 +124,9 @@ async fn fill(stores: &Stores) -> Result<Session> {
             parents: true,
             ..WriteOptions::default()
         };
-        files.write(path, path.repeat(9_000).into(), options).await?;
+        files
+            .write(path, path.repeat(9_000).into(), options)
+            .await?;
     }
     let name = Some("s".to_owned());
     let new = NewSnapshot {

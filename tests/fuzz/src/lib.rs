@@ -1,4 +1,5 @@
-//! The doors of a node over stores in memory, for one request at a time.
+//! Runs a node's protocol servers on in-memory stores, so that fuzz targets can send them one
+//! request at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use tokio::runtime::Builder;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// What a door answered.
+/// The server's response.
 pub struct Answer {
     pub status: http::StatusCode,
     pub headers: http::HeaderMap,
@@ -26,17 +27,17 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-/// Sends a request, as an administrator, to a new node with two files; none if it would wait
-/// for something that does not happen, such as a later revision.
+/// Sends a request as an administrator to a new node that contains two files. Returns `None` if the
+/// request waits for something that never happens, such as a later revision.
 ///
-/// The clock stands still while anything is to be done and jumps when nothing is, so that
-/// waiting takes no time.
+/// The runtime's clock is paused and jumps ahead whenever all tasks are idle, so waiting takes no
+/// real time.
 pub fn ask(request: Request<Bytes>) -> Option<Answer> {
     let runtime = Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
-        .expect("a runtime starts");
+        .expect("the runtime should start");
     let answered = async {
         let (app, secret) = node().await;
         let answer = exchange(app, &secret, request);

@@ -1,4 +1,4 @@
-//! Whether a history keeps what a cluster promises.
+//! Checks a recorded history of operations against the cluster's consistency guarantees.
 
 mod counter;
 mod linear;
@@ -9,32 +9,34 @@ use std::fmt;
 
 use crate::history::{COUNTER, History, Operation};
 
-/// Most states that the search of one register goes through.
+/// The maximum number of states that the linearizability search visits for one register.
 const STATES_MAX: usize = 500_000;
 
-/// The ways in which a promise can be broken.
+/// The ways in which a guarantee can be violated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rule {
     /// Two changes have the same revision.
     RevisionReused,
-    /// A change has a revision that is not above all that were known before it began.
+    /// A change's revision is not higher than every revision that was known before the change
+    /// began.
     OutOfOrder,
-    /// A read is older than what was acknowledged or seen before it began.
+    /// A read returned an older version than one that was acknowledged or seen before the read
+    /// began.
     StaleRead,
-    /// A version that was acknowledged or seen is not there in the end.
+    /// A version that was acknowledged or seen is missing at the end.
     LostWrite,
     RefusedButVisible,
-    /// A file holds what nobody had written to it by then.
+    /// A file contains a value that no client had written to it by then.
     Phantom,
     AppliedTwice,
-    /// A swap replaced something else than it expected.
+    /// A compare-and-swap replaced a value other than the expected one.
     ConditionIgnored,
     NotLinearizable,
-    /// A version of the counter is not one more than that before it.
+    /// A version of the counter is not exactly one higher than the previous version.
     LostUpdate,
-    /// The counter was written under a lease after a later one was granted.
+    /// The counter was written under a lease after a later lease had been granted.
     FenceIgnored,
-    /// A node ended without a cause, or the cluster did not recover.
+    /// A node exited unexpectedly, or the cluster did not recover.
     Liveness,
 }
 

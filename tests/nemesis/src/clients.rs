@@ -1,4 +1,4 @@
-//! What clients do while the faults go on.
+//! The client workloads that run while faults are injected.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,9 +14,10 @@ const ON_REGISTERS: u64 = 6;
 const ON_THE_COUNTER: u64 = 3;
 pub(crate) const CLIENTS: u64 = ON_REGISTERS + ON_THE_COUNTER;
 
-/// So few are in use at a time that clients meet.
+/// The number of registers in use at a time. It is small so that clients contend for them.
 const REGISTERS: u64 = 3;
-/// After so many writes the next ones are used, so that the history of each can be searched.
+/// Clients move to a new set of registers after this many writes, so that each register's history
+/// is short enough to search.
 const WRITES_PER_SET: u64 = 300;
 
 pub(crate) struct Client<'s> {
@@ -25,18 +26,19 @@ pub(crate) struct Client<'s> {
     number: u64,
     nodes: usize,
     random: StdRng,
-    /// What it last knew each register to hold.
+    /// The last value that this client saw in each register.
     known: HashMap<u64, Value>,
 }
 
-/// One of the registers that are in use now.
+/// Returns one of the registers that are currently in use.
 pub(crate) fn register(shared: &Shared, which: u64) -> u64 {
     1 + shared.values_made() / WRITES_PER_SET * REGISTERS + which % REGISTERS
 }
 
 impl<'s> Client<'s> {
     pub(crate) fn new(shared: &'s Shared, nodes: usize, seed: u64, number: u64) -> Self {
-        // Some go on to a new leader at once, while others still wait for the old one to answer.
+        // Timeouts vary, so that some clients move to a new leader quickly while others still wait
+        // for the old one.
         let patience_ms = if number.is_multiple_of(3) { 8000 } else { 1200 };
         Self {
             shared,

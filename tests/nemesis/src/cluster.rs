@@ -1,4 +1,4 @@
-//! The processes of a cluster's nodes.
+//! Starts, signals and stops the node processes of the test cluster.
 
 use std::fs::File;
 use std::ops::RangeInclusive;
@@ -15,7 +15,7 @@ use crate::{disk, enclosure, network};
 pub(crate) struct Cluster {
     program: PathBuf,
     key: String,
-    /// Of node 1 first; none while a node is down.
+    /// The process of each node, starting with node 1. An entry is `None` while its node is down.
     processes: Vec<Option<Child>>,
 }
 
@@ -23,13 +23,14 @@ pub(crate) fn data(node: usize) -> PathBuf {
     disk::folder(node).join("data")
 }
 
-/// Not on the node's disk: it has to say why it stops when that is full.
+/// Returns the path of a node's log. The log is not on the node's disk, so that the node can still
+/// report why it stops when that disk is full.
 pub(crate) fn log(node: usize) -> PathBuf {
     PathBuf::from(enclosure::FOLDER).join(format!("{}.log", network::name(node)))
 }
 
 impl Cluster {
-    /// So many nodes, which all vote by now.
+    /// Starts a cluster of `nodes` members and waits until all of them are voters.
     pub(crate) fn found(program: PathBuf, nodes: usize) -> Result<Self> {
         network::make_bridge()?;
         let mut cluster = Self {
@@ -72,10 +73,10 @@ impl Cluster {
         &self.key
     }
 
-    /// nexus-node for a node, behind the programs in `before`.
+    /// Builds a `nexus-node` command for a node, wrapped in the command line `before`.
     fn command(&self, node: usize, before: &[&str]) -> Command {
         let mut command = network::at(node);
-        // Settings of the user's own node are not for these.
+        // The user's own `NEXUS_` settings must not affect the test nodes.
         let names = std::env::vars_os().map(|(name, _)| name);
         for name in names.filter(|name| name.as_encoded_bytes().starts_with(b"NEXUS_")) {
             command.env_remove(name);
@@ -90,7 +91,7 @@ impl Cluster {
         output(command.arg("cluster").args(arguments))
     }
 
-    /// Does nothing to a node that runs.
+    /// Starts a node unless it is already running.
     pub(crate) fn start(&mut self, node: usize) -> Result<()> {
         if self.processes[node - 1].is_none() {
             let log = File::options().create(true).append(true).open(log(node))?;
@@ -118,7 +119,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Says once how a node has ended by itself.
+    /// Returns the exit status of a node that has exited by itself. Each exit is reported once.
     pub(crate) fn ended(&mut self, node: usize) -> Result<Option<ExitStatus>> {
         let process = &mut self.processes[node - 1];
         let status = process.as_mut().map_or(Ok(None), Child::try_wait)?;
@@ -132,7 +133,7 @@ impl Cluster {
         members.cloned().context("the status has no members")
     }
 
-    /// As the first node says that knows one.
+    /// Returns the leader, as reported by the first node that knows of one.
     pub(crate) fn leader(&self) -> Option<usize> {
         self.nodes().find_map(|asked| {
             let members = self.members(asked).ok()?;

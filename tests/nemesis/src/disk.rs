@@ -1,4 +1,4 @@
-//! A disk for each node, in memory, which can be made full.
+//! Gives each node an in-memory disk (tmpfs) that a fault can fill up.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -9,10 +9,11 @@ use anyhow::Result;
 use crate::shell::run;
 use crate::{enclosure, network};
 
-/// A limit, which takes no memory. Far more than a leader wants to have free.
+/// The size limit of each disk, which reserves no memory. It is far more than the free space that a
+/// leader requires.
 const SIZE: &str = "4g";
 
-/// What a node may write between a look at its disk and the shrinking of it.
+/// The space allowed for a node's writes between measuring its disk and shrinking it.
 const SLACK: u64 = 16 << 20;
 
 pub(crate) fn folder(node: usize) -> PathBuf {
@@ -25,7 +26,7 @@ pub(crate) fn make(node: usize) -> Result<()> {
     run(&format!("mount -t tmpfs -o size={SIZE} disk {at}"))
 }
 
-/// Shrinks it first, so that there is little to fill.
+/// Fills a node's disk. It shrinks the disk first, so that little data has to be written.
 pub(crate) fn fill(node: usize) -> Result<()> {
     let disk = rustix::fs::statvfs(folder(node))?;
     let used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize;
@@ -40,7 +41,7 @@ pub(crate) fn fill(node: usize) -> Result<()> {
     }
 }
 
-/// Answers whether it was full.
+/// Frees the space on a node's disk, and returns whether the disk had been filled.
 pub(crate) fn make_room(node: usize) -> Result<bool> {
     let was_full = ballast(node).exists();
     if was_full {

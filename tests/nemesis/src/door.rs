@@ -1,4 +1,4 @@
-//! A client's calls as requests to the REST door, each of which goes on record.
+//! Sends a client's calls to a node as REST requests, and records each one in the history.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,16 +19,17 @@ const JSON: &str = "Content-Type: application/json";
 /// How clients use the counter's lock.
 #[derive(Clone, Copy, clap::Args)]
 pub(crate) struct Locking {
-    /// The control: write the counter without its fence, so that the checks have to fail.
+    /// Write the counter without its fencing token. This is a control experiment in which the
+    /// checks should fail.
     #[arg(long)]
     pub(crate) no_fence: bool,
-    /// Wait in the lock's queue, instead of asking again. Those who waited at a leader that is lost
-    /// hold the queue up for a while, so fewer leases are granted.
+    /// Wait this long in the lock's queue instead of retrying. Clients that were waiting at a
+    /// failed leader block the queue for a while, so fewer leases are granted.
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 0)]
     lock_wait: u64,
 }
 
-/// What all clients of a run share.
+/// The state that all clients of a trial share.
 pub(crate) struct Shared {
     authorization: String,
     locking: Locking,
@@ -39,9 +40,9 @@ pub(crate) struct Shared {
 
 #[derive(Default)]
 pub(crate) struct Record {
-    /// Each with the node that was asked.
+    /// Each operation, with the node that it was sent to.
     pub(crate) operations: Vec<(usize, Operation)>,
-    /// How often each error was answered.
+    /// How often each error was returned.
     pub(crate) errors: BTreeMap<String, usize>,
     etags: HashMap<Value, String>,
 }

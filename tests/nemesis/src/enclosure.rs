@@ -1,5 +1,5 @@
-//! The namespaces that hold a whole run. This program is their first process, so however it ends,
-//! the kernel ends the nodes and takes their networks and disks away.
+//! Creates the namespaces that contain the whole test. This program is their init process, so
+//! however it exits, the kernel kills the nodes and removes their networks and disks.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
@@ -8,12 +8,13 @@ use anyhow::{Context, Result, ensure};
 
 use crate::shell;
 
-/// Holds the nodes' disks and logs. It is in memory, and only seen from inside.
+/// The folder for the nodes' disks and logs. It is in memory and is visible only inside the
+/// namespaces.
 pub(crate) const FOLDER: &str = "/run/nemesis";
 
 const UNSHARE: [&str; 5] = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
 
-/// Programs, each with a harmless argument and the Debian package that has it.
+/// The required programs, each with a harmless argument and the Debian package that provides it.
 const NEEDED: [(&str, &str, &str); 5] = [
     ("ip", "-V", "iproute2"),
     ("nft", "--version", "nftables"),
@@ -22,11 +23,11 @@ const NEEDED: [(&str, &str, &str); 5] = [
     ("timeout", "--version", "coreutils"),
 ];
 
-/// Runs this program with the same arguments in new namespaces, and ends as it does.
+/// Runs this program again with the same arguments in new namespaces, and returns its exit status.
 pub(crate) fn start_again_inside() -> Result<ExitCode> {
     ensure!(
         rustix::process::geteuid().is_root(),
-        "this makes network namespaces and mounts, so it has to run as root"
+        "this command creates network namespaces and mounts; run it as root"
     );
     for (program, argument, package) in NEEDED {
         shell::output(Command::new(program).arg(argument))
@@ -40,7 +41,8 @@ pub(crate) fn start_again_inside() -> Result<ExitCode> {
         .arg("--enclosed")
         .args(std::env::args_os().skip(1))
         .stdin(Stdio::piped())
-        // Ctrl-C is for this process alone: nodes that stop by it would look like a finding.
+        // Only this process may receive Ctrl-C. Nodes that it stopped would be reported as
+        // failures.
         .process_group(0)
         .spawn()?;
     // Taken out, since `wait` would close it.

@@ -1,5 +1,5 @@
-//! What is done to the cluster, and how it is undone. A seed fixes the faults, their order and how
-//! long they last; who leads, and what is under way at that moment, it does not.
+//! Injects faults into the cluster and heals them. The seed determines the faults, their order and
+//! their duration. It does not determine which node leads or which requests are in flight.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,13 +17,13 @@ use crate::{disk, network};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
-    /// The largest minority, with the node in it, and the others hear nothing of each other.
+    /// The largest possible minority, which includes the node, is cut off from the other nodes.
     Partition,
-    /// The node and one other hear nothing of each other; the rest hear both.
+    /// The link between the node and one other node is cut. The remaining nodes reach both.
     CutLink,
-    /// The node is heard, and hears nobody.
+    /// Packets from other nodes to the node are dropped, but the node can still send.
     Deaf,
-    /// The node hears, and nobody hears it.
+    /// Packets from the node to other nodes are dropped, but the node can still receive.
     Mute,
     /// Some of the packets to and from the node are lost.
     Loss,
@@ -45,14 +45,14 @@ const FAULTS: [Fault; 9] = [
     Fault::FullDisk,
 ];
 
-/// How long after there is room again a node may still be stopping for the lack of it.
+/// How long after its disk is freed a node's exit is still attributed to the full disk.
 const STOPPING: Duration = Duration::from_secs(15);
 
 pub(crate) struct Nemesis<'r> {
     pub(crate) cluster: &'r mut Cluster,
     shared: &'r Shared,
     random: StdRng,
-    /// Drawn from until it is empty, so that a short run has every kind.
+    /// The remaining faults, drawn without replacement so that a short trial has every kind.
     deck: Vec<Fault>,
     last_full: BTreeMap<usize, Instant>,
     pub(crate) tally: Tally,
@@ -62,11 +62,11 @@ pub(crate) struct Nemesis<'r> {
 pub(crate) struct Tally {
     pub(crate) faults: BTreeMap<Fault, usize>,
     pub(crate) stops_for_room: usize,
-    /// From a healing until every node has taken a write.
+    /// The longest time from healing the faults until every node has accepted a write.
     pub(crate) longest_recovery: Duration,
-    /// Nodes that ended without a cause.
+    /// The unexpected node exits.
     pub(crate) deaths: Vec<String>,
-    /// What was done, at times like those of the operations.
+    /// The fault events, timed by the same clock as the operations.
     pub(crate) events: Vec<(u64, String)>,
 }
 
@@ -82,7 +82,7 @@ impl<'r> Nemesis<'r> {
         }
     }
 
-    /// A quiet while, then a fault or two on top of each other, which are undone in the end.
+    /// Pauses, injects one or two overlapping faults, and then heals them.
     pub(crate) fn round(&mut self) -> Result<()> {
         pause(self.random.random_range(500..2500));
         let leader = self.cluster.leader();
@@ -111,7 +111,7 @@ impl<'r> Nemesis<'r> {
         self.heal()
     }
 
-    /// The first of `nodes` is the one that it is about.
+    /// Injects a fault whose target is the first of `nodes`.
     fn cause(&mut self, fault: Fault, nodes: &[usize]) -> Result<()> {
         let (node, one, others) = (nodes[0], &nodes[..1], &nodes[1..]);
         match fault {

@@ -1,27 +1,28 @@
-//! What clients asked for, and what they were told.
+//! The types that record each client's requests and the responses that it received.
 
 use std::collections::BTreeMap;
 
-/// The file that is changed under a lock. All other keys are registers.
+/// The key of the file that is changed under a lock. All other keys are registers.
 pub(crate) const COUNTER: u64 = 0;
 
-/// What a file holds.
+/// The value stored in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Value {
-    /// No two writes have the same, so a read tells which one it saw.
+    /// An ID that is unique to each write, so that a read identifies the write that it saw.
     pub(crate) id: u64,
-    /// Of the counter; 0 in a register.
+    /// The counter's value. It is 0 in a register.
     pub(crate) count: u64,
 }
 
 impl Value {
-    /// Stands for a content that no client makes.
+    /// Represents content that no client writes.
     const GARBLED: Self = Self {
         id: u64::MAX,
         count: 0,
     };
 
-    /// Some are too long to lie beside their metadata, and go to the other nodes as blobs.
+    /// Returns the file content for this value. Some contents are too long to be stored inline with
+    /// their metadata, so they are replicated as blobs.
     pub(crate) fn content(self) -> String {
         let lines = if self.id.is_multiple_of(16) { 2500 } else { 1 };
         format!("{} {}\n", self.id, self.count).repeat(lines)
@@ -41,7 +42,8 @@ impl Value {
 pub(crate) enum Call {
     Read,
     Write(Value),
-    /// A write on the condition that the file holds `expected`, or with none that it is not there.
+    /// A write on the condition that the file contains `expected`. If that is `None`, the file must
+    /// not exist.
     Swap {
         expected: Option<Value>,
         value: Value,

@@ -1,5 +1,5 @@
-//! As much of HTTP/1.1 as the REST door needs. It never sends a request again, which would make
-//! the history a lie.
+//! A minimal HTTP/1.1 client for the REST API. It never retries a request, because a hidden retry
+//! would make the recorded history wrong.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -13,13 +13,13 @@ pub(crate) struct Connection(BufReader<TcpStream>);
 
 pub(crate) struct Answer {
     pub(crate) status: u16,
-    /// By their names in small letters.
+    /// The headers, keyed by their lower-case names.
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: Vec<u8>,
 }
 
 impl Answer {
-    /// Null if the body is something else.
+    /// Parses the body as JSON. Returns null if the body is not JSON.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
@@ -34,7 +34,8 @@ impl Connection {
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// `request` is a method and a path; each of `headers` is a line.
+    /// Sends a request and reads the response. `request` is a method and a path, and each element
+    /// of `headers` is one header line.
     pub(crate) fn ask(&mut self, request: &str, headers: &[&str], body: &str) -> Result<Answer> {
         let (host, length) = (self.0.get_ref().peer_addr()?, body.len());
         let mut text = format!("{request} HTTP/1.1\r\nHost: {host}\r\n");

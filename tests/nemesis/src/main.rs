@@ -1,5 +1,6 @@
-//! Real nodes of a cluster, each in a network namespace of its own: to try by hand, or with clients
-//! and faults, after which what the clients were told is checked.
+//! Runs a cluster of real nodes, each in its own network namespace. The cluster is either left
+//! running for manual testing, or tested with clients and injected faults, after which the clients'
+//! responses are checked for consistency.
 
 #![expect(
     clippy::print_stdout,
@@ -29,29 +30,29 @@ use clap::{Parser, Subcommand};
 
 use crate::cluster::Cluster;
 
-/// Real nodes of a cluster, each in a network namespace of its own. Needs root.
+/// Run a cluster of real nodes, each in its own network namespace. Needs root.
 ///
-/// Ends with 1 if a promise was broken, and with 2 if it could not do its work.
+/// Exits with status 1 if a guarantee was violated, and with status 2 if the test could not run.
 #[derive(Parser)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// How many nodes.
+    /// The number of nodes.
     #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
     nodes: u8,
-    /// A nexus-node that was built with the feature driver-raft.
+    /// The path of a nexus-node that was built with the driver-raft feature.
     #[arg(long, global = true, default_value = "target/release/nexus-node")]
     program: PathBuf,
-    /// Set by the program itself, when it starts again in its namespaces.
+    /// Set by the program itself when it restarts inside its namespaces.
     #[arg(long, hide = true)]
     enclosed: bool,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a cluster, say how to reach it, and run until interrupted.
+    /// Start a cluster, print how to reach it, and run until interrupted.
     Cluster,
-    /// Run clients against a cluster under faults, and check what they were told.
+    /// Run clients against a cluster while injecting faults, and check the responses.
     Nemesis(trial::Options),
 }
 
@@ -64,7 +65,8 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<ExitCode> {
     let program = arguments.program.canonicalize();
-    let program = program.with_context(|| format!("no {}", arguments.program.display()))?;
+    let program =
+        program.with_context(|| format!("could not find {}", arguments.program.display()))?;
     if !arguments.enclosed {
         return enclosure::start_again_inside();
     }
@@ -87,11 +89,11 @@ fn show(cluster: &Cluster) -> Result<ExitCode> {
         );
     }
     println!("admin key: {}", cluster.key());
-    println!("All this is only there for a shell or a command that is started with");
+    println!("These addresses and paths are visible only to a shell or command started with");
     let process = enclosure::process_from_outside()?;
     println!("  nsenter --target {process} --net --mount --wd");
-    println!("There, `ip netns exec n1 nft ...` acts on the network of a node.");
-    println!("Ctrl-C ends the cluster, and its data is gone.");
+    println!("In that shell, `ip netns exec n1 nft ...` changes a node's packet filter.");
+    println!("Ctrl-C stops the cluster and deletes its data.");
     loop {
         std::thread::park();
     }

@@ -1,5 +1,6 @@
-//! A namespace for each node, all on one bridge, and rules that drop packets between them. Clients
-//! are at the bridge and reach every node, also one that is cut off from the others.
+//! Creates a network namespace for each node on a shared bridge, and rules that drop packets
+//! between nodes. Clients connect from the bridge, so they can reach a node even when it is cut off
+//! from the others.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
@@ -8,7 +9,7 @@ use anyhow::Result;
 
 use crate::shell::{output, run};
 
-/// Of a node and its namespace. Nodes are counted from 1.
+/// Returns the name of a node and its namespace. Nodes are numbered from 1.
 pub(crate) fn name(node: usize) -> String {
     format!("n{node}")
 }
@@ -17,12 +18,12 @@ fn host(node: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, node as u8)
 }
 
-/// Where clients reach a node.
+/// Returns the address at which clients reach a node.
 pub(crate) fn door(node: usize) -> SocketAddr {
     (host(node), 2026).into()
 }
 
-/// Where the other nodes reach it.
+/// Returns the address at which the other nodes reach a node.
 pub(crate) fn address(node: usize) -> String {
     format!("{}:2027", host(node))
 }

@@ -1,4 +1,4 @@
-//! What a run prints in the end, and what it leaves when it has failed.
+//! Prints the summary of a trial, and saves its history and logs if it failed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::faults::Tally;
 use crate::history::{Call, History, Operation, Outcome};
 use crate::{cluster, network};
 
-/// Of each rule, so many violations are printed.
+/// The maximum number of violations that are printed for each rule.
 const SHOWN: usize = 3;
 
 pub(crate) fn print(history: &History, record: &Record, tally: &Tally, verdict: &Verdict) {
@@ -30,7 +30,7 @@ pub(crate) fn print(history: &History, record: &Record, tally: &Tally, verdict: 
     }
     let faults: usize = tally.faults.values().sum();
     println!("\n{faults} faults: {:?}", tally.faults);
-    println!("stops for a full disk: {}", tally.stops_for_room);
+    println!("node exits caused by a full disk: {}", tally.stops_for_room);
     println!("longest recovery: {:.1?}", tally.longest_recovery);
     println!(
         "registers that are linearizable: {}; too long to search: {}",

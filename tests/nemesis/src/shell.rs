@@ -1,11 +1,11 @@
-//! Running other programs, and waiting.
+//! Helpers that run other programs, sleep and retry.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-/// What a program prints, if it succeeds.
+/// Runs a program and returns its standard output. Fails if the program fails.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
     let ended = command.stdin(Stdio::null()).output();
     let ended = ended.with_context(|| format!("could not start {command:?}"))?;
@@ -15,7 +15,7 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
 }
 
-/// Runs a program with arguments that have no spaces in them.
+/// Runs a command line whose arguments contain no spaces.
 pub(crate) fn run(line: &str) -> Result<()> {
     let mut words = line.split(' ');
     let program = words.next().unwrap_or_default();
@@ -24,13 +24,14 @@ pub(crate) fn run(line: &str) -> Result<()> {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "faults and the pauses of clients last for a time"
+    reason = "faults and client pauses have a fixed duration"
 )]
 pub(crate) fn pause(milliseconds: u64) {
     std::thread::sleep(Duration::from_millis(milliseconds));
 }
 
-/// Tries until it works, for as long as a sound cluster on a busy machine could need.
+/// Retries `attempt` until it succeeds, for as long as a healthy cluster on a busy machine could
+/// need.
 pub(crate) fn patiently<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     const SECONDS: u64 = 30;
     let begin = Instant::now();

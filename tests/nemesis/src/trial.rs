@@ -1,4 +1,5 @@
-//! One run: clients and faults for a time, then the demand that all is well again, then the checks.
+//! Runs one trial: applies clients and faults for a given time, waits for the cluster to recover,
+//! and then checks the history.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -22,10 +23,10 @@ const PATIENCE_MS: u64 = 10_000;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// For how long there are faults; 0.5 is half a minute.
+    /// How long to inject faults, in minutes. Fractions such as 0.5 are allowed.
     #[arg(long, value_parser = minutes)]
     minutes: Duration,
-    /// Fixes the faults and their order; a random one unless given.
+    /// The seed that determines the faults and their order. The default is random.
     #[arg(long)]
     seed: Option<u64>,
     #[command(flatten)]
@@ -33,7 +34,7 @@ pub(crate) struct Options {
     /// Create a zone, and work in it instead of the root zone.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "nemesis")]
     zone: Option<String>,
-    /// Where a run that fails leaves a folder with its history and the nodes' logs.
+    /// The folder in which a failed trial saves its history and the nodes' logs.
     #[arg(long, value_name = "FOLDER", default_value = "target/nemesis")]
     keep: PathBuf,
 }

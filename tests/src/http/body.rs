@@ -1,11 +1,11 @@
-//! The body of an answer.
+//! Reads the body of an HTTP response.
 
 use std::io::{self, BufReader, Read};
 use std::net::TcpStream;
 
 use super::line;
 
-/// A body as it comes, whichever way the node says where it ends.
+/// A streaming response body, delimited by either `Content-Length` or chunked encoding.
 #[derive(Debug)]
 pub(super) struct Body {
     stream: BufReader<TcpStream>,
@@ -14,11 +14,11 @@ pub(super) struct Body {
 
 #[derive(Debug)]
 enum Framing {
-    /// So many bytes are still to come.
+    /// This many bytes of the body remain.
     Length(u64),
-    /// So many bytes of this chunk are still to come, and then more chunks.
+    /// This many bytes of the current chunk remain, and more chunks follow.
     Chunk(u64),
-    /// No more.
+    /// The body has ended.
     Over,
 }
 
@@ -32,7 +32,9 @@ impl Body {
         let framing = match (value("transfer-encoding"), value("content-length")) {
             _ if !has_body => Framing::Over,
             (Some(_), _) => Framing::Chunk(0),
-            (None, Some((_, length))) => Framing::Length(length.parse().expect("it is a number")),
+            (None, Some((_, length))) => {
+                Framing::Length(length.parse().expect("Content-Length should be a number"))
+            }
             (None, None) => Framing::Over,
         };
         Self { stream, framing }
@@ -83,6 +85,6 @@ impl Read for Body {
                 taken
             }
         };
-        Ok(usize::try_from(taken).expect("no more than the buffer holds"))
+        Ok(usize::try_from(taken).expect("a read is no longer than its buffer"))
     }
 }

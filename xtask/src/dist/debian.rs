@@ -1,4 +1,4 @@
-//! The Debian package.
+//! Builds the Debian package.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,12 +14,16 @@ mod tests;
 
 const UNITS: [&str; 2] = ["nexus-node.service", "nexus-mount@.service"];
 
-/// It starts nothing: a node shows its admin key at its first start, and somebody should be looking.
+/// Builds the package from the files in `package`. Installing it does not start a service, because
+/// a node prints its admin key at its first start and an operator needs to see it.
 pub(super) fn pack(package: &Path, glibc: &str, out: &Path) -> Result<()> {
     for unit in UNITS {
         let text = fs::read_to_string(root().join("deploy").join(unit))?;
         let settings = text
-            .split_at(text.find("[Unit]").context("it is a unit")?)
+            .split_at(
+                text.find("[Unit]")
+                    .context("the systemd unit file has no [Unit] section")?,
+            )
             .1;
         write(
             &package.join("usr/lib/systemd/system").join(unit),
@@ -52,7 +56,8 @@ pub(super) fn pack(package: &Path, glibc: &str, out: &Path) -> Result<()> {
     )
 }
 
-/// The profile is not shipped in `/etc`, because AppArmor 3 cannot parse it. `postinst` links it there where it can.
+/// Adds the AppArmor profile. It is not shipped in `/etc`, because AppArmor 3 cannot parse it.
+/// `postinst` links it there if the installed version can.
 fn add_apparmor_profile(package: &Path) -> Result<()> {
     let deploy = root().join("deploy");
     write(

@@ -1,7 +1,8 @@
 use super::*;
 use crate::workspace::fixtures::{package, target};
 
-/// In this workspace each target has the tests that its root file is named after.
+/// Applies the filters to a fake workspace, in which the name of each target's root file lists its
+/// test modules.
 fn select(filters: &[&str]) -> Result<Selection> {
     let mut library = target("lib", "nexus_fs", "parse");
     library.doctest = true;

@@ -11,7 +11,10 @@ fn one_failed_step_fails_the_whole_and_the_others_still_run() {
     });
     let error = steps.finish().expect_err("a step failed");
     assert!(later_step_ran);
-    assert_eq!(error.to_string(), "failed: first; what went wrong is above");
+    assert_eq!(
+        error.to_string(),
+        "failed steps: first; see the errors above"
+    );
 }
 
 #[test]

@@ -1,16 +1,16 @@
-//! Modules that import each other in a circle can only be understood, changed and moved together,
-//! so a circle stays small. That a file uses what the file of its own folder declares does not
-//! count: those two are one module.
+//! Limits the size of import cycles. Modules in a cycle can only be understood, changed and moved
+//! together. An import from a file's own parent module does not count, because the two form one
+//! module.
 
 use std::collections::BTreeMap;
 
 use super::modules::{Graph, Module, graphs};
 use super::{Finding, Tree};
 
-/// Most files that may import each other in a circle.
+/// The maximum number of files in an import cycle.
 const CIRCLE_MAX: usize = 5;
 
-/// Circles that are too large, a finding for each.
+/// Returns one finding for each cycle that is too large.
 pub(super) fn findings(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, graph) in graphs(tree) {
@@ -24,15 +24,15 @@ pub(super) fn findings(tree: &Tree) -> Vec<Finding> {
 fn finding(package: &str, circle: &[&Module]) -> Finding {
     let names: Vec<String> = circle.iter().map(|module| module.join("/")).collect();
     let message = format!(
-        "{} modules import each other in a circle; at most {CIRCLE_MAX} may: move what they share \
-         into a module that imports none of them ({})",
+        "{} modules form an import cycle, and the limit is {CIRCLE_MAX}; move what they \
+         share into a module that imports none of them ({})",
         circle.len(),
         names.join(", ")
     );
     Finding::in_file(&format!("{package}/src"), message)
 }
 
-/// Groups of modules that can all reach each other (Tarjan 1972), those of one left out.
+/// Returns the strongly connected components that have more than one module (Tarjan, 1972).
 fn circles(graph: &Graph) -> Vec<Vec<&Module>> {
     let mut search = Search {
         graph,
@@ -50,7 +50,7 @@ fn circles(graph: &Graph) -> Vec<Vec<&Module>> {
 
 struct Search<'g> {
     graph: &'g Graph,
-    /// When a module was first met, and the earliest on the stack that it reaches.
+    /// The order in which each module was first visited.
     seen: BTreeMap<&'g Module, usize>,
     stack: Vec<&'g Module>,
     circles: Vec<Vec<&'g Module>>,
@@ -75,7 +75,9 @@ impl<'g> Search<'g> {
         }
         if earliest == number {
             let start = self.stack.iter().position(|one| *one == module);
-            let circle = self.stack.split_off(start.expect("it was put there"));
+            let circle = self
+                .stack
+                .split_off(start.expect("the module was pushed onto the stack above"));
             if circle.len() > 1 {
                 self.circles.push(circle);
             }
@@ -112,7 +114,7 @@ mod tests {
             .collect()
     }
 
-    /// Five files may import each other in a circle, and not six.
+    /// An import cycle may have five files, but not six.
     #[test]
     fn a_circle_of_six_files_is_found_and_one_of_five_is_not() {
         for (length, found) in [(5, 0), (6, 1)] {
@@ -138,7 +140,7 @@ mod tests {
         assert_eq!(found[0].len(), 2, "{found:?}");
     }
 
-    /// A file may use what the file of its folder declares.
+    /// A file may import from its parent module.
     #[test]
     fn a_part_of_a_module_may_use_its_module() {
         let files = [

@@ -1,10 +1,11 @@
-//! Rules about the shape of a crate.
+//! Checks the layout of each crate: its folder, its lint settings and, for a driver, its standard
+//! files.
 
 use super::layers::REFERENCE_DRIVER;
 use super::{Finding, Tree};
 use crate::workspace::Package;
 
-/// What is wrong with the shape of this package.
+/// Returns the layout problems of this package.
 pub(super) fn findings(package: &Package, tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(folder(package));
@@ -23,7 +24,10 @@ fn folder(package: &Package) -> Option<Finding> {
         name => format!("crates/{name}/Cargo.toml"),
     };
     (package.manifest_path != expected).then(|| {
-        let message = format!("this package belongs in {expected}: a folder has its crate's name");
+        let message = format!(
+            "this package belongs in {expected}, because each crate's folder is named after \
+             the crate"
+        );
         Finding::in_file(&package.manifest_path, message)
     })
 }
@@ -38,13 +42,15 @@ fn lints(package: &Package, tree: &Tree) -> Option<Finding> {
         .get("lints")
         .and_then(|lints| lints.get("workspace")?.as_bool());
     (inherited != Some(true)).then(|| {
-        let message = "add `[lints]` with `workspace = true`: one set of lints holds everywhere";
+        let message =
+            "add `[lints]` with `workspace = true`, so that every crate has the same lints";
         Finding::in_file(&package.manifest_path, message)
     })
 }
 
 fn driver_files(package: &Package, tree: &Tree) -> Vec<Finding> {
-    // The reference holds one driver of each kind, with nothing to configure and nothing that fails.
+    // The reference driver is exempt. It implements every kind of store, and has no settings or
+    // errors of its own.
     if !package.name.starts_with("nexus-driver-") || package.name == REFERENCE_DRIVER {
         return Vec::new();
     }
@@ -54,8 +60,8 @@ fn driver_files(package: &Package, tree: &Tree) -> Vec<Finding> {
         .filter(|path| !tree.has(path))
         .map(|path| {
             let message = format!(
-                "{path} is missing: every driver has the same files, so that who knows one finds \
-                 their way in all"
+                "{path} is missing; every driver has the same files, so that all drivers \
+                 are laid out alike"
             );
             Finding::in_file(&package.manifest_path, message)
         })

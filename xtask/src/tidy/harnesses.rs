@@ -1,5 +1,6 @@
-//! A library has a test harness and a doctest run exactly if it has such tests. Without them its
-//! tests would silently not run. An empty one compiles the crate again for nothing.
+//! Checks that a library enables its test harness and doctests exactly if it has such tests. With
+//! them disabled, its tests would silently not run. With them enabled but no tests, the crate would
+//! be compiled again for nothing.
 
 use super::{Finding, Tree};
 use crate::sources;

@@ -1,8 +1,9 @@
-//! Which paths a Rust file uses, as far as text tells.
+//! Extracts the paths that a Rust file imports, by scanning its text without a full parser.
 
 use crate::sources::is_name;
 
-/// Every path of a `use`, and every path in the code that begins at the crate or above.
+/// Returns every path in a `use` declaration, and every path in the code that starts with `crate`,
+/// `super` or `self`.
 pub(super) fn imports(text: &str) -> Vec<Vec<String>> {
     let code = without_comments_and_strings(text);
     let mut paths = Vec::new();
@@ -32,13 +33,13 @@ fn next_word(text: &str) -> Option<(usize, &str)> {
     Some((start, &word[..end]))
 }
 
-/// What follows `use`: names with `::` between, and groups in braces.
+/// A parser for a use tree: names separated by `::`, and groups in braces.
 struct Tree<'t> {
     rest: &'t str,
 }
 
 impl<'t> Tree<'t> {
-    /// Reads one tree below `above`; answers what comes after it.
+    /// Parses one use tree under the prefix `above`, and returns the remaining text.
     fn read(mut self, above: &[String], paths: &mut Vec<Vec<String>>) -> &'t str {
         let mut path = above.to_vec();
         loop {
@@ -54,7 +55,7 @@ impl<'t> Tree<'t> {
             let end = self.rest.find(|c| !is_name(c) && c != '*');
             let (name, after) = self.rest.split_at(end.unwrap_or(self.rest.len()));
             if name.is_empty() {
-                // No `use` that we know: go on behind it.
+                // This is not a `use` syntax that the parser recognises, so skip past it.
                 return after.get(1..).unwrap_or_default();
             }
             path.push(name.to_owned());
@@ -76,7 +77,8 @@ pub(super) fn without_comments_and_strings(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     for line in text.lines() {
         let line = line.split("//").next().unwrap_or_default();
-        // What is between quotes on one line; more than that holds no paths that count.
+        // Only single-line strings are removed. Multi-line strings contain no paths that matter
+        // here.
         for (number, part) in line.split('"').enumerate() {
             if number % 2 == 0 {
                 code.push_str(part);

@@ -1,12 +1,13 @@
-//! A feature of the filesystem is used through what its own file declares, so that its parts can be
-//! changed without a look at the others. Only what puts the features together knows more.
+//! Checks that a feature module of `nexus-fs` is used only through its top-level file, so that its
+//! submodules can change without affecting other features. Only the modules that assemble the
+//! features may import their submodules.
 
 use super::modules::{Module, graphs};
 use super::{Finding, Tree};
 
-/// Where each module is a feature.
+/// The crate in which each top-level module is a feature.
 const FEATURES: &str = "crates/nexus-fs";
-/// What puts them together.
+/// The modules that assemble the features.
 const TOGETHER: [&str; 2] = ["shared", "zone"];
 
 pub(super) fn findings(tree: &Tree) -> Vec<Finding> {
@@ -25,7 +26,8 @@ fn is_inside_another(from: &Module, to: &Module) -> bool {
 fn finding(from: &Module, to: &Module) -> Finding {
     let path = format!("{FEATURES}/src/{}.rs", from.join("/"));
     let message = format!(
-        "it imports the inside of another feature, {}: let {}.rs declare what others may use",
+        "this file imports {}, a submodule of another feature; export what it needs from \
+         {}.rs instead",
         to.join("/"),
         to[0]
     );
@@ -37,8 +39,8 @@ mod tests {
     use super::super::tests::file;
     use super::*;
 
-    /// What a feature's own file declares may be used anywhere, a part of it only where the features
-    /// are put together.
+    /// Any module may import from a feature's top-level file. Only the feature itself and the
+    /// modules that assemble the features may import its submodules.
     #[test]
     fn only_what_puts_features_together_imports_a_part_of_one() {
         for (user, import, found) in [

@@ -1,4 +1,4 @@
-//! Which crate may depend on which: the arrows point one way.
+//! Checks the layering of crates: which crate may depend on which.
 
 use super::Finding;
 use crate::workspace::{Dependency, Kind, Package};
@@ -65,7 +65,7 @@ const BELOW_CLI: &[&str] = &[
     TEXT,
 ];
 
-/// The crates of this workspace that a crate may build on. `None`: all of them.
+/// Returns the workspace crates that `package` may depend on. `None` means all of them.
 fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
@@ -129,7 +129,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     }))
 }
 
-/// A crate that the table does not know.
+/// The error for a crate that is missing from the layer table.
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
@@ -144,14 +144,14 @@ const TESTED_ON_DRIVERS: [&str; 8] = [
     TESTKIT,
 ];
 
-/// What the kernel's contracts need from outside, and no more.
+/// The only external libraries that the kernel may depend on.
 const KERNEL_LIBRARIES: [&str; 4] = ["async-trait", "bytes", "futures-core", "thiserror"];
 
-/// Dependencies of this package that point the wrong way.
+/// Returns one finding for each dependency of this package that violates the layering.
 pub(super) fn findings(package: &Package) -> Vec<Finding> {
     let Ok(allowed) = may_use(&package.name) else {
-        let message =
-            "this crate has no place yet: say in xtask/src/tidy/layers.rs what it may use";
+        let message = "this crate is not in the layer table; list the crates that it may use in \
+             xtask/src/tidy/layers.rs";
         return vec![Finding::in_file(&package.manifest_path, message)];
     };
     let wrong = |dependency: &&Dependency| !is_allowed(&package.name, allowed, dependency);
@@ -180,13 +180,13 @@ fn is_allowed(package: &str, allowed: Option<&[&str]>, dependency: &Dependency) 
             || KERNEL_LIBRARIES.contains(&name);
     }
     let for_tests = dependency.kind == Kind::Dev && may_test_with(package, name);
-    // An attribute that only changes how code is compiled belongs to no layer.
+    // The macro crate only changes how code is compiled, so it belongs to no layer.
     let is_attribute = name == MACROS && package != KERNEL;
     for_tests || is_attribute || allowed.is_none_or(|allowed| allowed.contains(&name))
 }
 
 fn may_test_with(package: &str, name: &str) -> bool {
-    // A driver's tests compare it with the reference.
+    // A driver's tests compare it with the reference driver.
     let is_compared = package.starts_with(DRIVER) && name == REFERENCE_DRIVER;
     let stands_on_it = name.starts_with(DRIVER) && TESTED_ON_DRIVERS.contains(&package);
     // The server's tests open the zone that it serves.
@@ -196,16 +196,17 @@ fn may_test_with(package: &str, name: &str) -> bool {
 
 fn reason(package: &str, dependency: &str) -> &'static str {
     if package == KERNEL && !dependency.starts_with("nexus-") {
-        "the kernel is contracts only, and whoever implements one compiles all it needs"
+        "the kernel contains only contracts, and every implementer has to compile all of \
+         its dependencies"
     } else if dependency.starts_with(DRIVER) {
-        "drivers are picked in nexus-node; above the kernel nobody names one"
+        "only nexus-node selects drivers; other crates use them through the kernel's traits"
     } else if package == "nexus-server" {
         "a protocol reaches a zone only through the dispatcher; declare a request for what it needs"
     } else if package == "nexus-client" {
-        "a client speaks the wire formats and knows nothing of the node's insides"
+        "a client uses only the wire formats and must not depend on the node's internals"
     } else {
-        "the arrows point kernel <- {fs, drivers}, service-api <- {fs, services, drivers}, \
-         {fs, services} <- app <- server <- node"
+        "dependencies must follow these arrows: kernel <- {fs, drivers}, service-api <- \
+         {fs, services, drivers}, {fs, services} <- app <- server <- node"
     }
 }
 

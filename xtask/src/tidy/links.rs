@@ -1,8 +1,9 @@
-//! Links between documents lead somewhere.
+//! Checks that the relative links in Markdown files are not broken.
 
 use super::{Finding, SourceFile, Tree};
 
-/// Links of a Markdown file that lead to no file of the tree, or to no heading of it.
+/// Returns one finding for each link in a Markdown file whose target file or heading does not
+/// exist.
 pub(super) fn findings(file: &SourceFile, tree: &Tree) -> Vec<Finding> {
     if !file.path.ends_with(".md") {
         return Vec::new();
@@ -38,7 +39,7 @@ fn broken(file: &SourceFile, target: &str, tree: &Tree) -> Option<String> {
     (!anchor.is_empty() && !has_heading).then(|| format!("{path} has no heading `{anchor}`"))
 }
 
-/// The lines outside of fenced code.
+/// Returns the lines outside fenced code blocks.
 fn prose(file: &SourceFile) -> impl Iterator<Item = (usize, &str)> {
     let mut fenced = false;
     file.lines().filter(move |(_, line)| {
@@ -48,7 +49,7 @@ fn prose(file: &SourceFile) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// What stands in `](…)`.
+/// Returns the link targets in a line, which are the text inside `](…)`.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](")
         .skip(1)
@@ -59,7 +60,7 @@ fn leads_outside(target: &str) -> bool {
     target.contains("://") || target.starts_with("mailto:")
 }
 
-/// `target` as written in the file `from`, as a path from the root.
+/// Resolves `target`, a link in the file `from`, to a path relative to the root of the checkout.
 fn resolve(from: &str, target: &str) -> String {
     let mut parts: Vec<&str> = from.split('/').collect();
     parts.pop();
@@ -73,7 +74,7 @@ fn resolve(from: &str, target: &str) -> String {
     parts.join("/")
 }
 
-/// The anchor that a heading gets: as GitHub makes it.
+/// Returns the anchor that GitHub generates for a heading.
 fn slug(heading: &str) -> String {
     let kept = heading.trim_start_matches('#').trim().to_lowercase();
     kept.chars()

@@ -1,16 +1,16 @@
-//! Which module of a crate imports which.
+//! Builds the graph of imports between the modules of each crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::imports::imports;
 use super::{SourceFile, Tree};
 
-/// A module by its path in its crate; the crate's root is empty.
+/// The path of a module within its crate. The path of the crate's root is empty.
 pub(super) type Module = Vec<String>;
-/// Which modules each one imports.
+/// A map from each module to the modules that it imports.
 pub(super) type Graph = BTreeMap<Module, BTreeSet<Module>>;
 
-/// The modules of each crate, by the crate's folder.
+/// Returns the import graph of each crate, keyed by the crate's folder.
 pub(super) fn graphs(tree: &Tree) -> BTreeMap<&str, Graph> {
     let mut crates: BTreeMap<&str, Vec<&SourceFile>> = BTreeMap::new();
     for file in tree.files.iter().filter(|file| is_production(&file.path)) {
@@ -21,7 +21,7 @@ pub(super) fn graphs(tree: &Tree) -> BTreeMap<&str, Graph> {
     graphs.map(|(name, files)| (name, graph(&files))).collect()
 }
 
-/// Tests may import what they like.
+/// Returns whether `path` is library code. Tests and `main.rs` are exempt from the import rules.
 pub(super) fn is_production(path: &str) -> bool {
     path.ends_with(".rs")
         && path.contains("/src/")
@@ -36,7 +36,9 @@ pub(super) fn without_tests(text: &str) -> &str {
 }
 
 fn module_of(path: &str) -> Module {
-    let (_, inside) = path.split_once("/src/").expect("a file of a crate");
+    let (_, inside) = path
+        .split_once("/src/")
+        .expect("a source file is under src/");
     let inside = inside.trim_end_matches(".rs");
     match inside {
         "lib" => Vec::new(),
@@ -57,7 +59,7 @@ pub(super) fn graph(files: &[&SourceFile]) -> Graph {
     edges.collect()
 }
 
-/// The file that a path leads into, if it is of this crate.
+/// Returns the module that an import path refers to, if it is in this crate.
 fn target(modules: &BTreeSet<Module>, from: &Module, path: Vec<String>) -> Option<Module> {
     let mut rest = &path[..];
     let mut full = match rest.first()?.as_str() {

@@ -1,4 +1,5 @@
-//! Protocols reach a zone only through the dispatcher, so that routing and checks hold for all of them.
+//! Checks that protocol code reaches a zone only through the dispatcher, so that the same routing
+//! and checks apply to every protocol.
 
 use super::imports::without_comments_and_strings;
 use super::modules::{is_production, without_tests};
@@ -11,7 +12,8 @@ const PROTOCOLS: [&str; 3] = [
     "crates/nexus-server/src/",
 ];
 
-/// The lines of protocol code that name `Session` or make one. Tests may, to set up a zone.
+/// Returns one finding for each line of protocol code that names or creates a `Session`. Tests are
+/// exempt, because they need one to set up a zone.
 pub(super) fn findings(file: &SourceFile) -> Vec<Finding> {
     let is_protocol = PROTOCOLS.iter().any(|folder| file.path.starts_with(folder));
     if !is_protocol || !is_production(&file.path) {

@@ -1,6 +1,6 @@
 use super::*;
 
-/// A file of a tree made up for a test.
+/// Returns a fake source file.
 pub(super) fn file(path: &str, text: &str) -> SourceFile {
     SourceFile {
         path: path.to_owned(),
@@ -8,7 +8,7 @@ pub(super) fn file(path: &str, text: &str) -> SourceFile {
     }
 }
 
-/// The messages of some findings, for a test to look into.
+/// Returns the findings as text, one per line.
 pub(super) fn messages(findings: &[Finding]) -> String {
     findings
         .iter()

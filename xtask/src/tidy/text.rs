@@ -1,10 +1,11 @@
-//! Rules about the text of one file.
+//! Checks the text of each file: its length, whitespace, unfinished code, machine-specific paths
+//! and feature switches.
 
 use super::{Finding, SourceFile};
 
 const LINES_MAX: usize = 600;
 
-// Put together here so that this file keeps its own rules.
+// The patterns are built with `concat!` so that this file does not violate its own rules.
 const UNFINISHED: [&str; 3] = [
     concat!("todo", "!("),
     concat!("unimplemented", "!("),
@@ -16,7 +17,7 @@ const FOREIGN_PATHS: [&str; 3] = [
     concat!(".lib", "rary"),
 ];
 
-/// What is wrong in this file.
+/// Returns the problems in this file.
 pub(super) fn findings(file: &SourceFile) -> Vec<Finding> {
     let mut findings = whitespace(file);
     findings.extend(foreign_paths(file));
@@ -32,30 +33,34 @@ pub(super) fn findings(file: &SourceFile) -> Vec<Finding> {
 fn length(file: &SourceFile) -> Option<Finding> {
     let lines = file.lines().count();
     (lines > LINES_MAX).then(|| {
-        let message = format!(
-            "{lines} lines; a file over {LINES_MAX} has two subjects: split it where a name appears"
-        );
+        let message =
+            format!("{lines} lines, and the limit is {LINES_MAX}; split the file by subject");
         Finding::in_file(&file.path, message)
     })
 }
 
 fn module_file(file: &SourceFile) -> Option<Finding> {
     (file.name() == "mod.rs").then(|| {
-        let message = "name the module's file after it (foo.rs beside foo/), so that an editor's \
-                       tabs tell modules apart";
+        let message = "name the file after its module (foo.rs beside foo/), so that editor tabs tell \
+             modules apart";
         Finding::in_file(&file.path, message)
     })
 }
 
 fn unfinished(file: &SourceFile) -> Vec<Finding> {
     lines_with(file, &UNFINISHED, |word| {
-        format!("`{word}`: finish it or leave it out; what is in the tree works and is tested")
+        format!(
+            "`{word}`: finish the code or remove it; all committed code must work and be tested"
+        )
     })
 }
 
 fn foreign_paths(file: &SourceFile) -> Vec<Finding> {
     lines_with(file, &FOREIGN_PATHS, |path| {
-        format!("`{path}` is a path of one machine; write it relative to the root")
+        format!(
+            "`{path}` is specific to one machine; use a path relative to the root of the \
+             checkout"
+        )
     })
 }
 
@@ -69,7 +74,7 @@ fn whitespace(file: &SourceFile) -> Vec<Finding> {
     if !file.text.is_empty() && !file.text.ends_with('\n') {
         findings.push(Finding::in_file(
             &file.path,
-            "the last line has no end; diffs show it twice",
+            "the file does not end with a newline, which makes diffs noisy",
         ));
     }
     findings

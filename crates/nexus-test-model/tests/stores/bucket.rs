@@ -1,4 +1,4 @@
-//! Stores whose contents are on a server of S3.
+//! Test stores that keep file contents on an S3 server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,17 +11,18 @@ use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET, Server};
 use tokio::runtime::Runtime;
 
-/// A bucket with a folder for each zone.
+/// A bucket with a separate prefix for each zone.
 pub(crate) struct Bucket {
     server: Server,
     pub config: TieredConfig,
     opened: Vec<Arc<TieredStore>>,
-    /// Of the server and the uploads.
+    /// The runtime for the server and the uploads.
     runtime: Runtime,
 }
 
 impl Bucket {
-    /// Hardly anything stays nearby, and packs are made and swept all the time.
+    /// Starts a bucket whose stores cache almost nothing locally, and constantly create and sweep
+    /// packs.
     pub(crate) fn start(acknowledge: Acknowledge) -> Self {
         let mut config = TieredConfig::default();
         config.acknowledge = acknowledge;

@@ -1,4 +1,4 @@
-//! Stores that nodes in memory keep together, over their real network.
+//! Test stores that a cluster of in-memory nodes replicates over the real network transport.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -13,7 +13,7 @@ use nexus_service_api::{SystemClock, SystemEntropy};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// With the root zone alone.
+/// In-memory storage for a member, which holds only the root zone.
 #[derive(Clone)]
 struct Memory {
     log: Arc<MemoryMetastore>,
@@ -36,7 +36,7 @@ impl Disk for Memory {
     }
 
     async fn erase(&self, zone: &str) -> Result<()> {
-        unreachable!("there is no {zone}")
+        unreachable!("only the root zone exists, not {zone}")
     }
 
     async fn listed_zones(&self, _: &dyn Metastore) -> Result<Vec<String>> {

@@ -1,9 +1,9 @@
-//! The whole filesystem, over redb and the local object store, on machines that lose their
-//! power and on stores that fail: what was acknowledged stays, what was not is there or not
-//! as a whole, and nothing ever points at what is gone.
+//! Crash tests of the whole filesystem on redb and the local object store, with simulated power
+//! loss and failing stores. Acknowledged changes must survive, other changes must be all or
+//! nothing, and no reference may point to missing data.
 //!
-//! To look further than a build has time for, run `cargo xtask wide`, and raise `RUNS`
-//! in `faults.rs`; every seed is another story, and a failure prints its seed.
+//! For a longer search, run `cargo xtask wide` and raise `RUNS` in `faults.rs`. Each seed gives a
+//! different scenario, and a failure prints its seed.
 
 mod books;
 mod collecting;

@@ -1,4 +1,4 @@
-//! The comparison with the reference model, on stores that are reached over the network.
+//! Compares zones on networked stores, S3 and a cluster, with the reference model.
 
 use nexus_driver_tiered::Acknowledge;
 use nexus_test_model::ops::Mix;

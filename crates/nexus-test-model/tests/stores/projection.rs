@@ -1,4 +1,4 @@
-//! The tables of a store of records beside a walk of the zone, after random work.
+//! Compares the SQL tables in a record store with a walk of the zone, after random operations.
 
 use std::time::Duration;
 
@@ -20,8 +20,9 @@ const SECOND: i64 = 1_000_000_000;
 
 type Rows = Vec<Vec<Cell>>;
 
-/// Whatever is done, undone, forked or collected, and however far the tables fall behind: when they have
-/// caught up they say what the zone says, row by row, and the same as tables that are made anew.
+/// Once the SQL tables have caught up, they match both the zone and freshly rebuilt tables row by
+/// row. This holds after any changes, undos, forks and garbage collection, however far the tables
+/// had fallen behind.
 #[tokio::test]
 async fn the_tables_say_what_a_walk_of_the_zone_says() {
     for seed in 0..30 {

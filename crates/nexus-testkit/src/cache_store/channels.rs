@@ -1,4 +1,4 @@
-//! Messages to whoever listens.
+//! Contract tests for the publish and subscribe methods of a cache store.
 
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ async fn three(heard: &mut Heard) -> [String; 3] {
 
 async fn next(heard: &mut Heard) -> String {
     let next = tokio::time::timeout(Duration::from_secs(30), heard.next()).await;
-    let message = next.expect("a message comes at once").unwrap();
+    let message = next
+        .expect("a published message should arrive promptly")
+        .unwrap();
     String::from_utf8(message.to_vec()).unwrap()
 }

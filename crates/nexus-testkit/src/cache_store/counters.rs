@@ -1,4 +1,4 @@
-//! What several count together.
+//! Contract tests for the atomic counters of a cache store.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Values, and how long they are there.
+//! Contract tests for the entries of a cache store: set, get, delete, compare-and-set, expiry and
+//! size limits.
 
 use std::time::Duration;
 
@@ -21,7 +22,10 @@ pub async fn what_was_deleted_is_gone(store: Store) {
     store.set("a", "one".into(), HOUR).await;
     store.set("b", "two".into(), HOUR).await;
     assert!(store.delete("a").await);
-    assert!(store.delete("a").await, "it is sure that there is none");
+    assert!(
+        store.delete("a").await,
+        "deleting a missing key should succeed"
+    );
     assert_eq!(store.get("a").await, None);
     assert_eq!(store.get("b").await.unwrap(), "two");
 }
@@ -42,14 +46,20 @@ pub async fn another_value_than_expected_stays(store: Store) {
     let expect = |expected, value: &'static str| {
         store.compare_and_set("a", expected, Bytes::from_static(value.as_bytes()), HOUR)
     };
-    assert!(!expect(Some(b"one"), "two").await, "there is none yet");
+    assert!(
+        !expect(Some(b"one"), "two").await,
+        "the key does not exist yet"
+    );
     assert_eq!(store.get("a").await, None);
     assert!(expect(None, "one").await);
     assert!(!expect(None, "two").await);
     assert!(!expect(Some(b"on"), "two").await);
     assert_eq!(store.get("a").await.unwrap(), "one");
     assert!(expect(Some(b"one"), "").await);
-    assert!(!expect(None, "two").await, "an empty value is one, too");
+    assert!(
+        !expect(None, "two").await,
+        "an empty value counts as present"
+    );
     assert!(expect(Some(b""), "two").await);
     assert_eq!(store.get("a").await.unwrap(), "two");
 }

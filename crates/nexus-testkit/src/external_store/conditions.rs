@@ -1,4 +1,4 @@
-//! What a condition keeps from being changed.
+//! Contract tests for conditional puts and deletes in an external store.
 
 use futures::future::join_all;
 use nexus_store_api::{Changed, Condition};
@@ -65,7 +65,9 @@ pub async fn one_of_many_concurrent_editors_wins(store: Store) {
     }
 }
 
-/// A store that looks first and then writes promises this to one writer only, and says so.
+/// Asserts that exactly one of several concurrent conditional puts succeeds. A store without the
+/// `conditional_put` capability is skipped: it checks the condition and writes in two steps, which
+/// is safe for a single writer only.
 async fn one_wins(store: &Store, key: &str, condition: &Condition) {
     if !store.capabilities().conditional_put {
         return;

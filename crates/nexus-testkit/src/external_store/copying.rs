@@ -1,4 +1,4 @@
-//! What a copy makes.
+//! Contract tests for copying objects within an external store.
 
 use nexus_kernel::Kind;
 use nexus_store_api::Condition;

@@ -1,4 +1,4 @@
-//! Which keys name objects.
+//! Contract tests for unusual and invalid object keys in an external store.
 
 use nexus_kernel::Kind;
 use nexus_store_api::{Condition, KEY_BYTES_MAX};
@@ -6,7 +6,7 @@ use nexus_store_api::{Condition, KEY_BYTES_MAX};
 use super::{Store, assert_missing, keys, list, made, read};
 use crate::object_store::body;
 
-/// Names that a path, an address, XML or a program might read as something else.
+/// Returns keys that could be misinterpreted in a file path, a URL, XML or a program.
 #[must_use]
 pub fn odd_keys() -> Vec<String> {
     let odd = [
@@ -48,8 +48,8 @@ pub fn odd_keys() -> Vec<String> {
     odd.map(str::to_owned).into_iter().chain(long).collect()
 }
 
-/// Each odd key is an object of its own that comes back under the same name, or is refused and then
-/// changes nothing.
+/// Checks that each unusual key either names a distinct object that is listed under the same key,
+/// or is rejected without changing the store.
 pub async fn odd_keys_are_taken_literally_or_refused(store: Store) {
     let mut held = Vec::new();
     for key in odd_keys() {
@@ -58,7 +58,10 @@ pub async fn odd_keys_are_taken_literally_or_refused(store: Store) {
             put => held.push(made(put).key),
         }
     }
-    assert!(held.contains(&"a".to_owned()), "a plain key is held");
+    assert!(
+        held.contains(&"a".to_owned()),
+        "the store should accept a plain key"
+    );
     for key in &held {
         assert_eq!(read(&store, key).await.unwrap(), key.as_bytes(), "{key:?}");
     }

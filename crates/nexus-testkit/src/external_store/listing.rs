@@ -1,10 +1,11 @@
-//! What `list` shows, and in which order.
+//! Contract tests for the contents, order and paging of an external store's listings.
 
 use nexus_store_api::{ListRequest, Listing};
 
 use super::{Store, keys, list, put};
 
-/// In key order, which is that of the whole names as bytes: `-` and `.` come before `/`.
+/// The keys of the test objects. Listings compare whole keys byte by byte, so `-` and `.` sort
+/// before `/`.
 const TREE: [&str; 10] = [
     "a/b", "a/b-c", "a/c/d", "a/c/e/f", "a/d", "a.b", "b", "c/x", "c0/x", "d",
 ];
@@ -47,10 +48,14 @@ pub async fn pages_visit_every_name_once(store: Store) {
     plant(&store).await;
     for limit in 1..=TREE.len() {
         let visited = visit(&store, true, limit).await;
-        assert_eq!(keys(&visited), in_order(), "by {limit}");
+        assert_eq!(keys(&visited), in_order(), "with page size {limit}");
         let visited = visit(&store, false, limit).await;
-        assert_eq!(keys(&visited), ["a.b", "b", "d"], "by {limit}");
-        assert_eq!(visited.folders, ["a/", "c/", "c0/"], "by {limit}");
+        assert_eq!(keys(&visited), ["a.b", "b", "d"], "with page size {limit}");
+        assert_eq!(
+            visited.folders,
+            ["a/", "c/", "c0/"],
+            "with page size {limit}"
+        );
     }
 }
 

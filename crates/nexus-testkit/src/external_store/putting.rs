@@ -1,4 +1,5 @@
-//! What a put stores, and what it leaves when it fails.
+//! Contract tests for writing and deleting objects in an external store, including failed and
+//! cancelled puts.
 
 use futures::{FutureExt, StreamExt, stream};
 use nexus_kernel::{Kind, Result};
@@ -37,7 +38,11 @@ pub async fn a_put_replaces_what_was_there(store: Store) {
     }
     etags.sort();
     etags.dedup();
-    assert_eq!(etags.len(), 3, "each content has an etag of its own");
+    assert_eq!(
+        etags.len(),
+        3,
+        "different contents should have different etags"
+    );
 }
 
 pub async fn a_failed_body_leaves_what_was_there(store: Store) {
@@ -58,7 +63,10 @@ pub async fn a_dropped_put_leaves_what_was_there(store: Store) {
     for length in [10, LARGE] {
         let (taken, mut was_taken) = mpsc::channel::<()>(1);
         let endless = async move {
-            taken.send(()).await.expect("the test waits for this");
+            taken
+                .send(())
+                .await
+                .expect("the test should still be waiting for the signal");
             std::future::pending::<Result<_>>().await
         };
         let piece = stream::iter([Ok(pattern(1, length))]);

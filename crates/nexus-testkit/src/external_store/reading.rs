@@ -1,4 +1,5 @@
-//! What `get` answers.
+//! Contract tests for reading objects from an external store: ranges, missing objects and etag
+//! checks.
 
 use std::ops::Range;
 

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Answers each request with its own body, and keeps those that came whole.
+/// A server that echoes each request's body, and records the bodies that arrived complete.
 struct Echo {
     link: FaultyLink,
     heard: Arc<Mutex<Vec<Bytes>>>,

@@ -1,4 +1,4 @@
-//! A flush barrier that says what it saw.
+//! A flush barrier for tests, which records its flushes and can be made to fail.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use async_trait::async_trait;
 use nexus_kernel::{Error, FlushBarrier, Metastore, Result};
 
-/// Contents by number: those that were put, and those of them that a flush has made durable.
+/// A flush barrier that simulates content writes with two counters: the number of writes so far,
+/// and the number that a flush has made durable.
 #[derive(Default)]
 pub struct TestBarrier {
     put: AtomicU64,
@@ -16,7 +17,7 @@ pub struct TestBarrier {
 }
 
 impl TestBarrier {
-    /// A new one, set on `store`.
+    /// Creates a barrier and installs it on `store`.
     #[must_use]
     pub fn set_on(store: &dyn Metastore) -> Arc<Self> {
         let barrier = Arc::<Self>::default();
@@ -24,23 +25,23 @@ impl TestBarrier {
         barrier
     }
 
-    /// Puts a content, and returns its number; the first is 1.
+    /// Simulates a content write and returns its sequence number, starting at 1.
     pub fn put(&self) -> u64 {
         self.put.fetch_add(1, Ordering::SeqCst) + 1
     }
 
-    /// The newest content that is durable.
+    /// Returns the sequence number of the latest durable write.
     #[must_use]
     pub fn durable(&self) -> u64 {
         self.durable.load(Ordering::SeqCst)
     }
 
-    /// Whether flushes fail from now on.
+    /// Sets whether later flushes fail.
     pub fn fail(&self, fails: bool) {
         self.fails.store(fails, Ordering::SeqCst);
     }
 
-    /// How many flushes have failed.
+    /// Returns the number of flushes that have failed.
     #[must_use]
     pub fn failures(&self) -> u64 {
         self.failures.load(Ordering::SeqCst)
@@ -57,7 +58,9 @@ impl FlushBarrier for TestBarrier {
         let put = self.put.load(Ordering::SeqCst);
         if self.fails.load(Ordering::SeqCst) {
             self.failures.fetch_add(1, Ordering::SeqCst);
-            return Err(Error::unavailable("the barrier fails on purpose; heal it"));
+            return Err(Error::unavailable(
+                "the test barrier is set to fail; call `fail(false)` to reset it",
+            ));
         }
         self.durable.fetch_max(put, Ordering::SeqCst);
         Ok(())

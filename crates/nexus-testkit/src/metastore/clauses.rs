@@ -1,6 +1,8 @@
-//! The clauses of the contract, each a function from an empty store to a panic or none.
+//! The clauses of the metastore contract. Each clause is a function that takes an empty store and
+//! panics if the store violates the contract.
 //!
-//! [`metastore_contract!`](crate::metastore_contract) gives each its name as a test.
+//! [`metastore_contract!`](crate::metastore_contract) generates a test of the same name for each
+//! clause.
 
 pub mod barrier;
 pub mod concurrency;

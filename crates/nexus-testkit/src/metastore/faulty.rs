@@ -1,4 +1,4 @@
-//! A metastore that fails on purpose.
+//! A metastore wrapper that injects faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,15 +13,16 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// How often which fault happens, in thousandths of the calls it applies to.
+/// The probability of each fault, in thousandths of the calls that it applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// A call fails before it had any effect.
+    /// A call fails before it has any effect.
     pub before_per_mille: u32,
-    /// A commit, or a step of a restore, takes effect and its answer is lost.
+    /// A commit or a restore step takes effect, but the caller gets an error as if the response
+    /// were lost.
     pub after_per_mille: u32,
-    /// A commit's answer is lost first, and the commit is tried later, at a moment of the
-    /// scheduler's choice.
+    /// The caller of a commit gets an error as if the response were lost, and a background task
+    /// attempts the commit later.
     pub late_per_mille: u32,
 }
 
@@ -34,8 +35,8 @@ impl Faults {
     };
 }
 
-/// A store around another that injects [`Faults`] in an order that its seed decides.
-/// Without faults it is the store inside.
+/// A metastore that wraps another and injects [`Faults`] in a sequence determined by a seed. With
+/// no faults enabled, it behaves like the inner store.
 pub struct FaultyMetastore {
     inner: Arc<dyn Metastore>,
     state: Mutex<State>,
@@ -59,17 +60,17 @@ impl FaultyMetastore {
         }
     }
 
-    /// Changes what happens from now on.
+    /// Sets the faults to inject into later calls.
     pub fn set_faults(&self, faults: Faults) {
         self.state.lock().faults = faults;
     }
 
-    /// Ends all faults.
+    /// Stops injecting faults.
     pub fn heal(&self) {
         self.set_faults(Faults::OFF);
     }
 
-    /// How many faults were injected so far.
+    /// Returns the number of faults injected so far.
     #[must_use]
     pub fn injected(&self) -> u64 {
         self.injected.load(Ordering::Relaxed)
@@ -94,7 +95,10 @@ impl FaultyMetastore {
 }
 
 fn lost() -> Error {
-    let lost = Error::unavailable("the answer was lost; read before a retry, or retry by id");
+    let lost = Error::unavailable(
+        "an injected fault dropped the response; read before retrying, or retry with the same \
+         transaction ID",
+    );
     lost.outcome_unknown()
 }
 

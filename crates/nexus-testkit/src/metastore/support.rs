@@ -1,6 +1,6 @@
-//! Short words for tests that speak to a metastore.
+//! Helpers for tests that build transactions for a metastore and read from it.
 //!
-//! Everything here panics on a surprise: it is for tests only.
+//! The helpers panic on any unexpected result, so use them only in tests.
 
 use std::sync::Arc;
 
@@ -10,40 +10,41 @@ use nexus_kernel::{
     Value,
 };
 
-/// A store as clauses take it: shared, so that tasks can hold it too.
+/// The store under test. It is in an `Arc` so that spawned tasks can share it.
 pub type Store = Arc<dyn Metastore>;
 
-/// Sets `key` to `value`.
+/// Returns an operation that sets `key` to `value`.
 pub fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Op {
     Op::Put(key.into(), value.into())
 }
 
-/// Removes `key`.
+/// Returns an operation that deletes `key`.
 pub fn delete(key: impl Into<Bytes>) -> Op {
     Op::Delete(key.into())
 }
 
-/// Adds `amount` to the counter at `key`.
+/// Returns an operation that adds `amount` to the counter at `key`.
 pub fn add(key: impl Into<Bytes>, amount: i64) -> Op {
     Op::Add(key.into(), amount)
 }
 
-/// Raises `key` to `value`.
+/// Returns an operation that sets `key` to `value` unless the stored value is already at least as
+/// large.
 pub fn max(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Op {
     Op::Max(key.into(), value.into())
 }
 
-/// `key` must have no value.
+/// Returns a guard that requires `key` to have no value.
 pub fn absent(key: impl Into<Bytes>) -> Guard {
     Guard::Absent(key.into())
 }
 
-/// `key` must have a value.
+/// Returns a guard that requires `key` to have a value.
 pub fn present(key: impl Into<Bytes>) -> Guard {
     Guard::Present(key.into())
 }
 
-/// The keys from `start` up to `end`.
+/// Returns the range of keys from `start` (inclusive) to `end` (exclusive).
 pub fn range(start: impl Into<Bytes>, end: impl Into<Bytes>) -> KeyRange {
     KeyRange {
         start: start.into(),
@@ -51,12 +52,12 @@ pub fn range(start: impl Into<Bytes>, end: impl Into<Bytes>) -> KeyRange {
     }
 }
 
-/// Every key that tests use.
+/// Returns a range that covers every key that the tests use.
 pub fn everything() -> KeyRange {
     range("", [0xFF; 16].to_vec())
 }
 
-/// A durable transaction without an id.
+/// Returns a durable transaction without an ID.
 pub fn txn(guards: impl Into<Vec<Guard>>, ops: impl Into<Vec<Op>>) -> Txn {
     Txn {
         guards: guards.into(),
@@ -65,7 +66,7 @@ pub fn txn(guards: impl Into<Vec<Guard>>, ops: impl Into<Vec<Op>>) -> Txn {
     }
 }
 
-/// Commits, and expects that it applies.
+/// Commits `txn`, asserts that it was applied, and returns its revision.
 pub async fn applied(store: &Store, txn: Txn) -> Revision {
     match store.commit(txn).await {
         Ok(Commit::Applied(revision)) => revision,
@@ -73,12 +74,12 @@ pub async fn applied(store: &Store, txn: Txn) -> Revision {
     }
 }
 
-/// Commits operations without guards, and expects that they apply.
+/// Commits `ops` without guards, asserts that they were applied, and returns the revision.
 pub async fn write(store: &Store, ops: impl Into<Vec<Op>>) -> Revision {
     applied(store, txn([], ops)).await
 }
 
-/// Commits, expects a conflict, and returns which guard failed.
+/// Commits `txn`, asserts that it conflicts, and returns the index of the guard that failed.
 pub async fn conflict(store: &Store, txn: Txn) -> usize {
     match store.commit(txn).await {
         Ok(Commit::Conflict { guard }) => guard,
@@ -86,7 +87,7 @@ pub async fn conflict(store: &Store, txn: Txn) -> usize {
     }
 }
 
-/// Commits, expects a refusal that changed nothing, and returns its kind.
+/// Commits `txn`, asserts that it fails without being applied, and returns the error's kind.
 pub async fn refused(store: &Store, txn: Txn) -> Kind {
     match store.commit(txn).await {
         Err(error) => {
@@ -100,7 +101,7 @@ pub async fn refused(store: &Store, txn: Txn) -> Kind {
 /// Reads one key.
 pub async fn get(store: &Store, key: impl AsRef<[u8]>) -> Option<Value> {
     let read = store.get(key.as_ref(), Freshness::Linearizable).await;
-    read.expect("a get succeeds")
+    read.expect("the read should succeed")
 }
 
 /// Reads the bytes of one key.
@@ -108,19 +109,25 @@ pub async fn bytes(store: &Store, key: impl AsRef<[u8]>) -> Option<Bytes> {
     get(store, key).await.map(|value| value.bytes)
 }
 
-/// Reads a counter; an absent one is 0.
+/// Reads a counter. A missing counter reads as 0.
 pub async fn counter(store: &Store, key: impl AsRef<[u8]>) -> i64 {
-    let counter = |bytes: Bytes| i64::from_be_bytes((*bytes).try_into().expect("a counter"));
+    let counter = |bytes: Bytes| {
+        i64::from_be_bytes(
+            (*bytes)
+                .try_into()
+                .expect("a counter should be 8 bytes long"),
+        )
+    };
     bytes(store, key).await.map_or(0, counter)
 }
 
-/// Reads a range whole, in pages.
+/// Reads every row in `range`, page by page.
 pub async fn rows(store: &Store, mut range: KeyRange) -> Vec<Entry> {
     let mut rows: Vec<Entry> = Vec::new();
     loop {
         let scan = Scan::forward(range.clone(), store.limits().scan_entries_max);
         let page = store.scan(scan, Freshness::Linearizable).await;
-        let page = page.expect("a scan succeeds");
+        let page = page.expect("the scan should succeed");
         rows.extend(page.entries);
         match rows.last() {
             Some(last) if page.more => range.start = after(&last.key),
@@ -129,20 +136,20 @@ pub async fn rows(store: &Store, mut range: KeyRange) -> Vec<Entry> {
     }
 }
 
-/// The keys of `rows`, as text.
+/// Returns the keys of `rows` as strings.
 pub fn keys(rows: &[Entry]) -> Vec<String> {
     let text = |row: &Entry| String::from_utf8_lossy(&row.key).into_owned();
     rows.iter().map(text).collect()
 }
 
-/// The newest revision of the store.
+/// Returns the latest revision of the store.
 pub async fn revision(store: &Store) -> Revision {
     let scan = Scan::forward(everything(), 1);
     let page = store.scan(scan, Freshness::Linearizable).await;
-    page.expect("a scan succeeds").revision
+    page.expect("the scan should succeed").revision
 }
 
-/// The first key after `key`.
+/// Returns the smallest key that sorts after `key`.
 pub fn after(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }

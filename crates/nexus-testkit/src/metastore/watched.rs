@@ -1,4 +1,4 @@
-//! A metastore whose calls a test sees, holds back or refuses.
+//! A metastore wrapper that lets a test observe, delay or reject calls.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,47 +10,50 @@ use nexus_kernel::{
     Page, RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
 
-/// What is asked of a store.
+/// A metastore call that a [`Watcher`] intercepts.
 #[derive(Clone, Copy, Debug)]
 pub enum Call<'c> {
-    /// For one row.
+    /// A read of one row.
     Get(&'c [u8]),
-    /// For many.
+    /// A read of several rows.
     GetMany(&'c [Bytes]),
-    /// For a range of them.
+    /// A scan of a range of rows.
     Scan(&'c Scan),
-    /// To commit.
+    /// A commit of a transaction.
     Commit(&'c Txn),
-    /// To make everything durable.
+    /// A request to make all commits durable.
     Sync,
 }
 
-/// Looks on while a store is used.
+/// The callbacks that a [`WatchedMetastore`] invokes around calls to its inner store.
 #[async_trait]
 pub trait Watcher: Send + Sync + 'static {
-    /// The limits of the store, by those of the one inside.
+    /// Returns the limits that the wrapper reports, given those of the inner store.
     fn limits(&self, inner: Limits) -> Limits {
         inner
     }
 
-    /// Whether a barrier that is set reaches the store.
+    /// Returns whether `set_barrier` is forwarded to the inner store.
     fn takes_barrier(&self) -> bool {
         true
     }
 
-    /// Before a call reaches the store: an error is the answer in its place.
+    /// Runs before a call reaches the inner store. If it returns an error, the caller gets that
+    /// error and the store is not called.
     async fn before(&self, call: Call<'_>) -> Result<()> {
         let _ = call;
         Ok(())
     }
 
-    /// Before the answer of the store goes back; of a scan with its rows.
+    /// Runs after a call succeeds and before its result is returned. `rows` holds the result of a
+    /// scan, and is empty for other calls.
     async fn after(&self, call: Call<'_>, rows: &[Entry]) {
         let _ = (call, rows);
     }
 }
 
-/// A store around another, and who looks on: what the watcher has, this has.
+/// A metastore that wraps another and reports calls to a [`Watcher`]. It dereferences to the
+/// watcher.
 pub struct WatchedMetastore<W> {
     inner: Arc<dyn Metastore>,
     watcher: W,
@@ -63,7 +66,7 @@ impl<W: Watcher> WatchedMetastore<W> {
         Self { inner, watcher }
     }
 
-    /// The store inside, which nobody watches.
+    /// Returns the inner store. Calls made directly on it bypass the watcher.
     #[must_use]
     pub fn inner(&self) -> &dyn Metastore {
         &*self.inner

@@ -1,4 +1,4 @@
-//! What a copy makes.
+//! Contract tests for copying blobs within an object store.
 
 use nexus_kernel::{Kind, PutOutcome};
 
@@ -8,7 +8,7 @@ const LARGE: usize = 3 << 20;
 
 async fn copy(store: &Store, from: &str, to: &str) -> PutOutcome {
     let copied = store.copy(&key(from), &key(to), OVERWRITE).await;
-    copied.expect("a copy succeeds")
+    copied.expect("the copy should succeed")
 }
 
 pub async fn a_copy_has_the_same_bytes(store: Store) {

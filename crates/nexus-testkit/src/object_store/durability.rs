@@ -1,5 +1,5 @@
-//! What relaxed puts and `sync` promise while the store stays open. What survives power loss is for
-//! each durable driver's own crash tests.
+//! Contract tests for relaxed puts and `sync` while an object store stays open. Each durable driver
+//! tests recovery from power loss in its own crash tests.
 
 use nexus_kernel::PutOutcome;
 

@@ -1,4 +1,4 @@
-//! An object store that fails on purpose.
+//! An object store wrapper that injects faults.
 
 use std::fs::File;
 use std::ops::Range;
@@ -16,14 +16,14 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// How often which fault happens, in thousandths of the calls it applies to.
+/// The probability of each fault, in thousandths of the calls that it applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// A call fails before it had any effect.
+    /// A call fails before it has any effect.
     pub before_per_mille: u32,
-    /// A mutation takes effect and its answer is lost.
+    /// A write takes effect, but the caller gets an error as if the response were lost.
     pub after_per_mille: u32,
-    /// The body of an opened blob breaks off half-way with an error.
+    /// The body of an opened blob fails with an error halfway through.
     pub short_body_per_mille: u32,
     /// Every put and copy reports a full disk.
     pub disk_full: bool,
@@ -39,8 +39,8 @@ impl Faults {
     };
 }
 
-/// A store around another that injects [`Faults`] in an order that its seed decides. Without
-/// faults it is the store inside.
+/// An object store that wraps another and injects [`Faults`] in a sequence determined by a seed.
+/// With no faults enabled, it behaves like the inner store.
 pub struct FaultyObjectStore {
     inner: Arc<dyn ObjectStore>,
     state: Mutex<State>,
@@ -64,17 +64,17 @@ impl FaultyObjectStore {
         }
     }
 
-    /// Changes what happens from now on.
+    /// Sets the faults to inject into later calls.
     pub fn set_faults(&self, faults: Faults) {
         self.state.lock().faults = faults;
     }
 
-    /// Ends all faults.
+    /// Stops injecting faults.
     pub fn heal(&self) {
         self.set_faults(Faults::OFF);
     }
 
-    /// How many faults were injected so far.
+    /// Returns the number of faults injected so far.
     #[must_use]
     pub fn injected(&self) -> u64 {
         self.injected.load(Ordering::Relaxed)
@@ -194,7 +194,7 @@ impl ObjectStore for FaultyObjectStore {
     }
 }
 
-/// The first `length` bytes of a body, and then an error.
+/// Returns a body that yields the first `length` bytes of `body` and then an error.
 fn cut_short(body: ByteStream, length: u64) -> ByteStream {
     let kept = body.scan(length, |left, piece| {
         let piece = piece.map(|bytes| take(left, bytes));

@@ -1,5 +1,5 @@
-//! Which names are different blobs. Illegal names cannot become an `ObjectKey`; that is the
-//! kernel's own test.
+//! Contract tests which check that distinct object keys name distinct blobs. Invalid names cannot
+//! be converted to an `ObjectKey`, so the kernel tests those itself.
 
 use super::{Store, assert_missing, key, names, put, read};
 

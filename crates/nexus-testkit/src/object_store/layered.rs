@@ -1,4 +1,4 @@
-//! An object store that does something beside the calls of another one.
+//! An object store wrapper that lets a test override some methods and forward the rest.
 
 use std::fs::File;
 use std::ops::{Deref, Range};
@@ -10,42 +10,43 @@ use nexus_kernel::{
     PutOutcome, Result,
 };
 
-/// What is done otherwise than the store below does it; what is left out is passed on.
+/// Overrides for the methods of an object store. By default, each method forwards to the inner
+/// store.
 #[async_trait]
 pub trait Layer: Send + Sync + 'static {
-    /// The store below.
+    /// Returns the inner store.
     fn below(&self) -> &Arc<dyn ObjectStore>;
 
-    /// Comes before every call.
+    /// Runs before each asynchronous call that [`Layered`] forwards.
     async fn before(&self) {}
 
-    /// Puts.
+    /// Stores a blob.
     async fn put(&self, key: &ObjectKey, body: ByteStream, how: PutOptions) -> Result<PutOutcome> {
         self.below().put(key, body, how).await
     }
 
-    /// Gets.
+    /// Opens a blob for reading.
     async fn get(&self, key: &ObjectKey, range: Option<Range<u64>>) -> Result<Blob> {
         self.below().get(key, range).await
     }
 
-    /// Tells the file.
+    /// Opens the local file that holds a blob, if there is one.
     async fn local_file(&self, key: &ObjectKey) -> Result<Option<File>> {
         self.below().local_file(key).await
     }
 
-    /// Deletes.
+    /// Deletes a blob.
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         self.below().delete(key).await
     }
 
-    /// Makes durable.
+    /// Makes earlier writes durable.
     async fn sync(&self) -> Result<()> {
         self.below().sync().await
     }
 }
 
-/// A [`Layer`] as a store.
+/// An adapter that implements `ObjectStore` for a [`Layer`].
 pub struct Layered<L>(pub L);
 
 impl<L> Deref for Layered<L> {

@@ -1,10 +1,11 @@
-//! What `list` visits, and in which order.
+//! Contract tests for the contents, order and paging of an object store's listings.
 
 use nexus_kernel::ObjectPage;
 
 use super::{OVERWRITE, RELAXED, Store, body, key, names, pattern, put};
 
-/// In key order, which is that of the whole names as bytes: `-` and `.` come before `/`.
+/// The keys of the test blobs, in listing order. Listings compare whole keys byte by byte, so `-`
+/// and `.` sort before `/`.
 const TREE: [&str; 11] = [
     "a", "a-b", "a.b", "a/b", "a/b-c", "a/b/c", "a/c", "a0", "ab/c", "b", "b/a",
 ];
@@ -18,7 +19,7 @@ async fn plant(store: &Store) {
 async fn page(store: &Store, prefix: &str, after: Option<&str>, limit: usize) -> ObjectPage {
     let after = after.map(key);
     let page = store.list(prefix, after.as_ref(), limit).await;
-    page.expect("a list succeeds")
+    page.expect("listing should succeed")
 }
 
 fn listed(page: &ObjectPage) -> Vec<&str> {
@@ -38,7 +39,7 @@ pub async fn a_list_keeps_to_its_prefix(store: Store) {
     for prefix in ["c", "/", "a//", "b/a/", "../", "A", "a/b/c/d"] {
         assert!(
             names(&store, prefix).await.is_empty(),
-            "{prefix} is no prefix of a key"
+            "no key should start with {prefix}"
         );
     }
 }
@@ -76,7 +77,11 @@ pub async fn pages_visit_every_blob_once(store: Store) {
             if !page.more {
                 break;
             }
-            assert_eq!(page.objects.len(), limit, "a page before the last is full");
+            assert_eq!(
+                page.objects.len(),
+                limit,
+                "every page except the last should be full"
+            );
         }
         assert_eq!(visited, TREE);
     }

@@ -1,4 +1,4 @@
-//! What a put stores, and what it leaves when it fails.
+//! Contract tests for writing blobs to an object store, including failed and cancelled puts.
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
@@ -135,11 +135,11 @@ pub async fn a_large_blob_streams_in_and_out(store: Store) {
         let piece = piece.unwrap();
         assert!(
             piece.len() <= 4 << 20,
-            "a large blob is delivered in pieces, not whole"
+            "a large blob should be streamed in chunks"
         );
         assert!(
             bytes[at..].starts_with(&piece),
-            "the piece at byte {at} differs"
+            "the chunk at byte {at} differs"
         );
         at += piece.len();
     }
@@ -163,7 +163,7 @@ pub async fn blobs_of_many_sizes_come_back(store: Store) {
     }
 }
 
-/// Begins a put, waits until its first piece was taken, and drops it.
+/// Starts a put, waits until the store has consumed the first chunk, and then cancels the put.
 async fn drop_a_put_after(store: &Store, name: &str, piece: Bytes) {
     let (taken, mut was_taken) = mpsc::channel(1);
     let key = key(name);
@@ -177,10 +177,13 @@ async fn drop_a_put_after(store: &Store, name: &str, piece: Bytes) {
     }
 }
 
-/// Never yields; tells once it is asked to.
+/// Returns a stream that never yields, and that signals `taken` when it is first polled.
 fn endless(taken: mpsc::Sender<()>) -> ByteStream {
     let tell = async move {
-        taken.send(()).await.expect("the test waits for this");
+        taken
+            .send(())
+            .await
+            .expect("the test should still be waiting for the signal");
         std::future::pending().await
     };
     tell.into_stream().boxed()

@@ -1,4 +1,4 @@
-//! What concurrent callers see of each other.
+//! Contract tests for an object store with concurrent readers and writers.
 
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
@@ -42,7 +42,8 @@ pub async fn readers_see_a_replaced_large_blob_whole(store: Store) {
     replace_under_readers(&store, [LARGE, 10], 6).await;
 }
 
-/// Lets two blobs take turns under one key while others read it.
+/// Writes two blobs alternately to one key, and checks that concurrent readers always get one of
+/// them in full.
 async fn replace_under_readers(store: &Store, lengths: [usize; 2], rounds: usize) {
     let turns = lengths.map(|length| pattern(length as u8, length));
     put(store, "k", turns[0].clone()).await;
@@ -51,7 +52,7 @@ async fn replace_under_readers(store: &Store, lengths: [usize; 2], rounds: usize
     while !writer.is_finished() {
         let reads = join_all((0..4).map(|_| read(store, "k"))).await;
         for bytes in reads {
-            let bytes = bytes.expect("there is a blob at all times");
+            let bytes = bytes.expect("the blob should exist at all times");
             assert!(
                 turns.contains(&bytes),
                 "a reader saw {} mixed bytes",
@@ -78,7 +79,8 @@ pub async fn an_open_blob_outlives_its_deletion(store: Store) {
     }
 }
 
-/// The delete may or may not have happened, but not after the put has answered.
+/// Checks that a cancelled delete cannot remove a blob that is put afterwards. The delete may take
+/// effect, but not after the put has returned.
 pub async fn a_put_outlives_a_delete_that_was_given_up(store: Store) {
     let options = PutOptions {
         durability: Durability::Relaxed,

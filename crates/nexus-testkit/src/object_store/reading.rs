@@ -1,4 +1,4 @@
-//! What `get` and `head` answer.
+//! Contract tests for reading from an object store with `get`, `head` and `local_file`.
 
 use std::fs::File;
 use std::io::Read;

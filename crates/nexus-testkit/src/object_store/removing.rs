@@ -1,4 +1,4 @@
-//! What a delete leaves.
+//! Contract tests for deleting blobs from an object store.
 
 use nexus_kernel::PutOutcome;
 

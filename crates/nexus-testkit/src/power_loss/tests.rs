@@ -4,7 +4,7 @@ use super::{PAGE, SECTOR, SimulatedDisk};
 
 const LENGTH: usize = 4 * SECTOR;
 
-/// A disk of `LENGTH` bytes that holds `byte` everywhere, synced.
+/// Returns a synced disk of `LENGTH` bytes that is filled with `byte`.
 fn disk_of(byte: u8, seed: u64) -> SimulatedDisk {
     let disk = SimulatedDisk::new(seed);
     disk.set_len(LENGTH as u64).unwrap();

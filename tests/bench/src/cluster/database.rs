@@ -1,4 +1,5 @@
-//! A node whose zones are in PostgreSQL, beside one with its own stores.
+//! Benchmarks a node that stores its zones in PostgreSQL, with a node on the embedded stores as the
+//! baseline.
 
 use std::path::Path;
 use std::time::Duration;

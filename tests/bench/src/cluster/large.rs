@@ -1,4 +1,4 @@
-//! Clusters with many zones, and with many files.
+//! Benchmarks clusters with many zones and clusters with many files.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,7 +15,8 @@ use crate::scale::resident_mib;
 use crate::zone::{TestZone, folder, noise};
 use crate::zones::{ZONES, ask};
 
-/// Longer than a zone that nobody uses stays open, on the leader and then on the others.
+/// A wait that is long enough for an idle zone to close, first on the leader and then on the
+/// followers.
 const SETTLED_AFTER: Duration = Duration::from_secs(110);
 const IDLE: Duration = Duration::from_secs(20);
 
@@ -33,7 +34,9 @@ pub(crate) async fn idle_zones(report: &mut Report, node: &Path) -> Result<()> {
         );
     };
     let (first, start) = (
-        cluster.nodes[0].as_ref().context("it runs")?,
+        cluster.nodes[0]
+            .as_ref()
+            .context("the first node is not running")?,
         Instant::now(),
     );
     for i in 0..ZONES {

@@ -1,4 +1,5 @@
-//! The baseline: what one connection says is passed on to all the others, and nothing else.
+//! The baseline for the change feed: a TCP server that only forwards a publisher's bytes to every
+//! subscriber.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,10 +13,10 @@ use tokio::sync::mpsc::{Sender, channel};
 
 use crate::http::Server;
 
-/// What a connection says first.
+/// The first byte that a connection sends, which declares its role.
 const SUBSCRIBER: u8 = b'S';
 const PUBLISHER: u8 = b'P';
-/// Pieces that wait for one that is slow.
+/// The number of chunks that can be queued for a slow subscriber.
 const WAITING: usize = 1024;
 
 type Subscribers = Arc<Mutex<Vec<Sender<Bytes>>>>;

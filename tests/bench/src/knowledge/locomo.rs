@@ -1,6 +1,8 @@
-//! How much of the evidence for a question is found, in LoCoMo (Maharana and others, ACL 2024).
+//! Measures retrieval quality on the LoCoMo data set (Maharana and others, ACL 2024): how much of
+//! the evidence for each question a search finds.
 //!
-//! A conversation is a directory, a session a file below its date, and a turn a paragraph.
+//! Each conversation is stored as a directory. Each of its chat sessions is a file that starts with
+//! the session's date, and each turn is a paragraph.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -15,7 +17,7 @@ use crate::zone::TestZone;
 
 const TOP: usize = 10;
 
-/// A session, and a line of its file.
+/// The number of a chat session, and a line number in its file.
 type Turn = (u32, u32);
 
 struct Question {
@@ -24,7 +26,8 @@ struct Question {
     evidence: Vec<Turn>,
 }
 
-/// The mean share of the evidence that is among the first ten sessions, and the first ten turns.
+/// The mean share of the evidence that is found in the top ten chat sessions, and in the top ten
+/// turns.
 #[derive(Default)]
 struct Found([f64; 2]);
 

@@ -1,4 +1,5 @@
-//! One figure of each subject, and what it should reach.
+//! Collects one result for each of the three filesystems in the mount benchmark, and reports it
+//! against its limit.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use anyhow::Result;
 use super::Bench;
 use crate::report::{rate, time};
 
-/// The same of each subject.
+/// One value for each of the three filesystems.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Each<T> {
     pub ext4: T,
@@ -16,19 +17,19 @@ pub(super) struct Each<T> {
     pub nexus: T,
 }
 
-/// What a time should reach.
+/// The upper limit for a duration.
 #[derive(Clone, Copy)]
 pub(super) enum AtMost {
     Time(Duration),
     TimesExt4(f64),
     TimesMemory(f64),
-    /// Both.
+    /// Both an absolute limit and a multiple of the time on ext4.
     TimeAndTimesExt4(Duration, f64),
-    /// It is shown to explain another.
+    /// No limit. The result is shown only to explain another one.
     Anything,
 }
 
-/// What a rate should reach.
+/// The lower limit for a rate.
 #[derive(Clone, Copy)]
 pub(super) enum AtLeast {
     Rate(f64),
@@ -37,12 +38,13 @@ pub(super) enum AtLeast {
 }
 
 impl Bench<'_> {
-    /// For what takes seconds: half as often, and an odd number, so that one is the median.
+    /// Returns the number of rounds for slow measurements: about half the usual number, and odd so
+    /// that there is a single median.
     pub(super) fn long_rounds(&self) -> usize {
         self.rounds.div_ceil(2) | 1
     }
 
-    /// Does it with each subject in turn, and again in each round.
+    /// Runs a measurement on each filesystem in turn, and repeats that for each round.
     pub(super) fn rounds<T>(
         &mut self,
         rounds: usize,

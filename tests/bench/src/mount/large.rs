@@ -1,4 +1,4 @@
-//! One large file from end to end.
+//! Benchmarks writing and reading one large file sequentially through a mount.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -12,7 +12,8 @@ use super::subjects::{Caches, drop_caches, drop_pages_of};
 use crate::zone::noise;
 
 const MIB: usize = 1 << 20;
-/// What the file is made of; each block gets a number, so that no two are alike.
+/// The size of the pattern that fills the file. Each block is numbered, so that no two blocks are
+/// identical.
 const PATTERN_BYTES: usize = 64 * MIB;
 const BLOCK_BYTES: usize = 4096;
 const WRITE_RATE_MIN: f64 = 350.0;

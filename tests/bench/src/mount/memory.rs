@@ -1,5 +1,6 @@
-//! A filesystem in memory behind FUSE: what a mount costs when nothing is stored. It asks the
-//! same of the kernel as the mount of a zone does, and answers on the thread that was asked.
+//! An in-memory FUSE filesystem, which shows what a mount costs without any storage. It requests
+//! the same kernel features as a zone's mount does, and replies on the thread that received the
+//! request.
 
 mod tree;
 
@@ -24,7 +25,7 @@ const CACHE_FOR: Duration = Duration::from_secs(10);
 const GENERATION: Generation = Generation(0);
 const O_TRUNC: i32 = rustix::fs::OFlags::TRUNC.bits().cast_signed();
 
-/// As crates/nexus-fuse-engine/src/filesystem.rs asks for them.
+/// The FUSE capabilities that `crates/nexus-fuse-engine/src/filesystem.rs` requests.
 const WANTED: [InitFlags; 8] = [
     InitFlags::FUSE_ASYNC_DIO,
     InitFlags::FUSE_ATOMIC_O_TRUNC,
@@ -38,8 +39,8 @@ const WANTED: [InitFlags; 8] = [
 const TRANSFER_BYTES_MAX: u32 = 1 << 20;
 const BACKGROUND_REQUESTS_MAX: u16 = 64;
 
-/// Serves until standard input ends, so that it does not outlive whoever started it. Each line
-/// on standard input mounts it anew, with what is in it.
+/// Serves until standard input closes, so that the process does not outlive its parent. Each line
+/// on standard input remounts the filesystem and keeps its contents.
 pub(crate) fn serve(directory: &Path) -> Result<()> {
     let tree = Arc::new(Mutex::new(Tree::new()));
     let mut input = io::stdin().lock().lines();

@@ -1,4 +1,4 @@
-//! `nexus mount`, of a node in another process on this machine.
+//! Benchmarks `nexus mount`, connected to a node in another process on the same machine.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::zone::noise;
 
 const FILES: usize = 1000;
 
-/// What is timed, and how long it may take.
+/// The measurements and their time limits.
 const FIGURES: [(&str, Duration); 3] = [
     (
         "create + write 4 KiB + close, p50",

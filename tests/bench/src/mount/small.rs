@@ -1,4 +1,4 @@
-//! Small files, one call after the other.
+//! Benchmarks individual system calls on small files in a mount.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

@@ -1,5 +1,5 @@
-//! What is measured: a folder on the disk, a filesystem in memory behind FUSE, and a zone that
-//! is mounted.
+//! Sets up the three filesystems that the mount benchmark compares: a folder on disk, an in-memory
+//! FUSE filesystem, and a mounted zone.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -18,9 +18,10 @@ use tempfile::TempDir;
 use crate::http::Server;
 use crate::zone::folder;
 
-/// The three, in the order in which they are measured.
+/// The three filesystems under test.
 pub(crate) struct Subjects {
-    // Dropped in this order: what is mounted goes before the folder it is in.
+    // Fields are dropped in this order, so the mounts are removed before the folder that contains
+    // them.
     pub memory: Served,
     pub nexus: Served,
     pub ext4: PathBuf,

@@ -1,4 +1,4 @@
-//! Trees of files, with the programs that people use on them.
+//! Benchmarks common programs, such as git, on trees of files in a mount.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ const BUILT_FILES: usize = 10_000;
 const PER_DIRECTORY: usize = 50;
 const BUILD_MEMORY_MIB_MAX: u64 = 256;
 
-/// Clones of a repository, and what git then thinks of them.
+/// Times cloning a repository and then running `git status` in the clone.
 pub(super) fn git(bench: &mut Bench<'_>) -> Result<()> {
     let source = repository(&bench.subjects.scratch("repository")?, REPOSITORY_FILES)?;
     let mut rounds = Vec::new();

@@ -1,4 +1,5 @@
-//! Revocations that race with reads. The zone is in memory, so that they follow each other closely.
+//! Checks that no read is allowed after a revocation while the two race. The zone is in memory, so
+//! that revocations follow each other quickly.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -18,7 +19,7 @@ const READERS: usize = 8;
 
 pub(crate) fn race(report: &mut Report, revocations: u64) -> Result<()> {
     let raced = thread::spawn(move || alone(revoke(revocations))).join();
-    let (judged, stale) = raced.expect("it does not panic")?;
+    let (judged, stale) = raced.expect("the revoking thread should not panic")?;
     report.row(
         format!("{revocations} revocations beside {READERS} threads that read"),
         format!("{stale} stale allows"),
@@ -34,10 +35,13 @@ fn alone<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build();
-    runtime.expect("it needs nothing").block_on(work)
+    runtime
+        .expect("building a runtime with only a timer should succeed")
+        .block_on(work)
 }
 
-/// Answers how many reads began and ended while she was out, and how many of those were allowed.
+/// Returns the number of reads that began and ended while the user's access was revoked, and how
+/// many of those were allowed.
 async fn revoke(revocations: u64) -> Result<(u64, u64)> {
     let stores = Stores {
         metastore: Arc::new(MemoryMetastore::new()),

@@ -1,4 +1,5 @@
-//! How fast the tables for SQL follow a zone, what writers pay for it, and how fast they answer.
+//! Benchmarks the SQL tables of a zone: how fast they catch up with changes, how much they slow
+//! writers down, and how fast queries run.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! What it costs to count the requests of a key, beside a round trip to the store that nodes share.
+//! Benchmarks the rate limit check for an API key, with a round trip to the shared cache store as
+//! the baseline.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,9 +18,9 @@ use crate::sample::{each, rounds};
 const ROUNDS: usize = 20_000;
 const PER_ROUND: u32 = 1_000;
 const CHECK_MAX: Duration = Duration::from_micros(1);
-/// One in 100 ms.
+/// The limit on round trips per second, which is one every 100 ms.
 const ROUND_TRIPS_MAX: f64 = 10.0;
-/// Never reached, so that each check counts.
+/// A rate limit that is never reached, so that every check counts a request.
 const RATE: Rate = Rate {
     per_second: 1_000_000_000,
     burst: 1_000_000_000,

@@ -1,4 +1,4 @@
-//! A shell that stays, so that what is timed in it leaves out how it was started.
+//! A long-lived shell for timing scripts, so that the times exclude the shell's startup.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -17,7 +17,12 @@ impl Shell {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()?;
-        let output = BufReader::new(child.stdout.take().context("its output")?);
+        let output = BufReader::new(
+            child
+                .stdout
+                .take()
+                .context("the shell's standard output is not piped")?,
+        );
         let mut shell = Self { child, output };
         shell.time("true")?;
         Ok(shell)
@@ -32,7 +37,7 @@ impl Shell {
         self.child
             .stdin
             .as_ref()
-            .context("its input")?
+            .context("the shell's standard input is not piped")?
             .write_all(line.as_bytes())?;
         self.output.read_line(&mut status)?;
         ensure!(status == "0\n", "`{script}` failed");

@@ -1,4 +1,4 @@
-//! The SDK by itself, used as its documentation tells.
+//! The baseline for bucket storage: the AWS SDK alone, used as its documentation recommends.
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::config::{BehaviorVersion, Config, Credentials, Region};
@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
 use nexus_test_s3::{ACCESS_KEY, BUCKET, SECRET};
 
-/// MiB of a part, and how many go at a time: as the driver does it.
+/// The size of a part in MiB. This and the number of concurrent parts match the S3 driver.
 const PART_MIB: usize = 8;
 const PARTS_AT_ONCE: usize = 4;
 
@@ -29,13 +29,16 @@ impl Sdk {
     pub(crate) async fn put(&self, key: &str, bytes: Bytes) {
         let request = self.0.put_object().bucket(BUCKET).key(key);
         let request = request.if_none_match("*").body(bytes.into());
-        request.send().await.expect("the server takes it");
+        request.send().await.expect("the put should succeed");
     }
 
     pub(crate) async fn put_in_parts(&self, key: &str, pieces: &[Bytes]) {
         let upload = self.0.create_multipart_upload().bucket(BUCKET).key(key);
-        let upload = upload.send().await.expect("an upload begins");
-        let id = upload.upload_id().expect("it has an id");
+        let upload = upload
+            .send()
+            .await
+            .expect("the multipart upload should start");
+        let id = upload.upload_id().expect("the upload should have an ID");
         let parts = pieces.chunks(PART_MIB).zip(1..).map(|(pieces, number)| {
             let part = self.0.upload_part().bucket(BUCKET).key(key).upload_id(id);
             async move {

@@ -1,4 +1,4 @@
-//! The counter that clients read, raise and write back under a lease.
+//! Checks the counter that clients read, increment and write back while they hold a lease.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -21,7 +21,7 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
             found.push(Violation::new(Rule::LostUpdate, evidence));
         }
         count = version.value.count;
-        // A token is the revision of its grant.
+        // A fencing token is the revision at which its lease was granted.
         if let Some(token) = tokens.get(&version.value)
             && let Some(later) = grants.range(token + 1..).next()
             && *later < version.revision

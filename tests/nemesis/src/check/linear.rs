@@ -1,5 +1,6 @@
-//! The search for an order of one register's operations that explains all answers (Wing and Gong,
-//! with Lowe's memory of states). It looks at no revision, so it does not trust what the oracle does.
+//! A linearizability checker. It searches for an order of one register's operations that explains
+//! every response (Wing and Gong's algorithm, with Lowe's memoisation of states). It ignores
+//! revisions, so it is independent of the revision-based check.
 
 use std::collections::HashSet;
 
@@ -7,14 +8,14 @@ use crate::history::{Call, Operation, Outcome, Value};
 
 pub(super) enum Found {
     Order,
-    /// There is none. The furthest that any attempt came was this operation.
+    /// No valid order exists. This is the furthest operation that any attempt reached.
     Stuck(Operation),
     TooMany,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State {
-    /// A bit for each operation that has its place in the order.
+    /// One bit per operation, set if the operation has been placed in the order.
     placed: Vec<u64>,
     value: Option<Value>,
 }
@@ -35,7 +36,7 @@ pub(super) fn search(mut operations: Vec<Operation>, states_max: usize) -> Found
     while let Some(state) = stack.pop() {
         let is_left = |(at, _): &(usize, &Operation)| state.placed[at / 64] >> (at % 64) & 1 == 0;
         let left = operations.iter().enumerate().filter(is_left);
-        // What has an unknown outcome has no end, and need not be placed at all.
+        // An operation with an unknown outcome has no end time, and does not have to be placed.
         let due = left.clone().map(|(_, one)| one);
         let due = due.filter(|one| one.outcome != Outcome::Unknown);
         let Some(due) = due.min_by_key(|one| one.end) else {

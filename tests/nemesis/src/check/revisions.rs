@@ -1,5 +1,5 @@
-//! The oracle: revisions say in which order things happened, so no order has to be searched for,
-//! and all operations on all keys are held against each other.
+//! A consistency check that uses revisions as an oracle. Revisions give the order of events, so no
+//! search is needed, and operations on all keys can be checked against each other.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -31,10 +31,10 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
 
 struct Oracle<'h> {
     history: &'h History,
-    /// Of each key, all that were acknowledged, seen or stored.
+    /// For each key, every version that was acknowledged, seen or stored.
     versions: BTreeMap<u64, BTreeSet<Version>>,
     writes: HashMap<(u64, Value), &'h Operation>,
-    /// By time, the highest revision that any client knew of from then on.
+    /// Pairs of a time and the highest revision that any client knew from that time on.
     known: Vec<(u64, u64)>,
 }
 

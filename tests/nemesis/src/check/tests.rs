@@ -34,7 +34,7 @@ fn swap(time: Range<u64>, expected: u64, id: u64, outcome: Outcome) -> Operation
     on(1, time, Call::Swap { expected, value }, outcome)
 }
 
-/// `seen` is a revision and an id.
+/// Returns a read operation. `seen` is the revision and the value ID that it returned.
 fn read(time: Range<u64>, seen: Option<(u64, u64)>) -> Operation {
     on(1, time, Call::Read, Outcome::Saw(seen.map(version)))
 }

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::{pack, write};
 
-/// Runs the real `dpkg` on a root folder of the test's own.
+/// Runs the real `dpkg` with a temporary root folder.
 fn dpkg(root: &Path, arguments: &[&str]) {
     let done = Command::new("dpkg")
         .arg(format!("--root={}", root.display()))

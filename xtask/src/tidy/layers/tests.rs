@@ -109,5 +109,8 @@ fn the_kernel_takes_its_four_libraries_and_no_others() {
 #[test]
 fn a_crate_without_a_place_in_the_table_is_found() {
     let said = said_of("nexus-surprise", "nexus-kernel", Kind::Normal);
-    assert!(said.contains("this crate has no place yet"), "{said:?}");
+    assert!(
+        said.contains("this crate is not in the layer table"),
+        "{said:?}"
+    );
 }

@@ -1,7 +1,8 @@
 use super::super::tests::{file, messages};
 use super::*;
 
-/// What is said of `text` as the file docs/A.md, beside docs/B.md and README.md.
+/// Returns the findings for `text` as the file `docs/A.md`, in a tree that also has `docs/B.md` and
+/// `README.md`.
 fn said_of(text: &str) -> String {
     let document = file("docs/A.md", text);
     let others = vec![

@@ -58,7 +58,7 @@ fn a_path_of_one_machine_is_found_in_any_file() {
 fn trailing_whitespace_and_a_missing_last_line_end_are_found() {
     check("a.md", "a \n", &["a.md:1: trailing"]);
     check("a.md", "a\t\n", &["a.md:1: trailing"]);
-    check("a.md", "a", &["the last line has no end"]);
+    check("a.md", "a", &["the file does not end with a newline"]);
     check("a.md", "", &[]);
 }
 

@@ -1,4 +1,5 @@
-//! What a zone owes: kept by whoever hears its answers.
+//! Tracks which changes a zone has acknowledged, and from that, which states it may be in after a
+//! crash.
 
 use std::collections::BTreeSet;
 
@@ -9,24 +10,24 @@ use nexus_test_model::tree::Tree;
 
 use super::deeds::Deed;
 
-/// What went wrong; nothing may.
+/// A description of a violated guarantee.
 pub(crate) type Violation = String;
 
 pub(crate) struct Books {
-    /// The tree when it was last found to be right.
+    /// The tree at the last successful check.
     settled: Tree,
-    /// The tree as it must look while nothing is lost.
+    /// The expected tree if no change has been lost.
     pub current: Tree,
     acknowledged: Vec<Acknowledged>,
-    /// What may have happened or not, and when it was tried.
+    /// The operations whose outcome is unknown, each with the time of the attempt.
     in_doubt: Vec<(Op, i64)>,
-    /// What must survive.
+    /// The latest revision that must survive a crash.
     promised: Revision,
     /// The commits that the log holds.
     commits: Vec<Revision>,
-    /// Earlier states, each with the revision after which nothing moved.
+    /// Earlier trees, each with a revision at which the zone must show it.
     pub past: Vec<(Revision, Tree)>,
-    /// What happened, to be told should it end badly.
+    /// A log of events, which is printed if the test fails.
     story: Vec<String>,
 }
 
@@ -39,7 +40,7 @@ struct Acknowledged {
 /// A state that the zone may be in.
 pub(crate) struct Candidate {
     pub tree: Tree,
-    /// How many commits the log then holds beyond those that were acknowledged.
+    /// The number of commits that the log holds in this state beyond the acknowledged ones.
     more_commits: usize,
 }
 

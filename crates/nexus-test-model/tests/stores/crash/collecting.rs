@@ -1,4 +1,4 @@
-//! The power goes off at any operation of either disk while history is collected.
+//! Crash tests that cut the power at each operation of either disk during garbage collection.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use super::machine::runtime;
 
 const HOUR: i64 = 3_600_000_000_000;
 
-/// Wherever a collection is cut off, what it left is sound, what a snapshot needs is there, and the
-/// next one goes on to the end.
+/// Wherever garbage collection is interrupted, the zone stays consistent, snapshots keep their
+/// data, and the next collection completes the work.
 #[test]
 fn a_collection_that_is_cut_off_anywhere_leaves_all_sound() {
     let mut random = StdRng::seed_from_u64(0);
@@ -36,7 +36,7 @@ fn a_collection_that_is_cut_off_anywhere_leaves_all_sound() {
     }
 }
 
-/// Whether the power went off before the collection had ended.
+/// Returns whether the power was cut before the collection finished.
 fn is_cut_off(filled: &Disks, operations: u64) -> bool {
     let mut random = StdRng::seed_from_u64(operations);
     let clock = Arc::<ManualClock>::default();

@@ -1,4 +1,4 @@
-//! What clients do to a zone.
+//! The actions that simulated clients perform on a zone in the crash tests.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use rand::seq::IndexedRandom;
 #[derive(Clone, Debug)]
 pub(crate) enum Deed {
     Change(Op, Durability),
-    /// A write through a handle, which the model knows as a write of the whole.
+    /// A write through a file handle, which the model treats as a write of the whole file.
     Patch(Patch, Op),
     Sync,
     Gc,
@@ -29,7 +29,7 @@ pub(crate) struct Patch {
 }
 
 impl Deed {
-    /// What it does to the tree, if it does anything.
+    /// Returns the action's effect on the tree, if it has one.
     pub(crate) fn op(&self) -> Option<&Op> {
         match self {
             Self::Change(op, _) | Self::Patch(_, op) => Some(op),
@@ -37,7 +37,7 @@ impl Deed {
         }
     }
 
-    /// Whether what it answers is a revision that is kept from then on.
+    /// Returns whether the revision that this action returns is guaranteed to be durable.
     pub(crate) fn promises(&self) -> bool {
         match self {
             Self::Change(_, durability) => *durability == Durability::Sync,

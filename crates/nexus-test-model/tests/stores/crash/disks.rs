@@ -1,7 +1,7 @@
-//! The disks of a machine, which stop at the same moment.
+//! The simulated disks of one machine, which all lose power at the same moment.
 //!
-//! One of them may also fail to store what it is told to flush. It says so once, as the kernel does, and
-//! goes on; what was lost is still read as it was written.
+//! A disk can also fail a flush. Like the Linux kernel, it reports the error once and then
+//! continues, and reads still return the data that was lost.
 
 use std::io;
 use std::sync::Arc;
@@ -23,15 +23,17 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use redb::StorageBackend;
 
-/// Which disk says that it has stored what it has not.
+/// A deliberate violation of durability, such as a disk that reports a flush that it did not
+/// perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lie {
     None,
     OfTheMetadata,
     OfTheObjects(Trouble),
-    /// Commits become durable before what they refer to.
+    /// Commits become durable before the blobs that they refer to.
     OfTheOrder,
-    /// What the machine has of the metadata in memory is believed after a kill.
+    /// After a process is killed, metadata in the page cache is trusted although it may not be on
+    /// disk.
     OfTheCache,
 }
 
@@ -39,7 +41,7 @@ pub(crate) struct Disks {
     pub power: Power,
     metadata: SimulatedDisk,
     objects: SimDisk,
-    /// Of the packs, where contents are kept far away.
+    /// The disk for the pack index, which is used when contents are in a remote store.
     index: SimulatedDisk,
     lie: Lie,
     is_failing: bool,

@@ -1,6 +1,7 @@
-//! A store whose blobs lie far away, on machines that lose their power and a network that loses answers.
+//! Crash tests of the tiered store, whose blobs are in a remote store, with simulated power loss
+//! and lost responses.
 //!
-//! A model knows what each key may have: while the store runs, and after a stop.
+//! A model tracks the values that each key may have, both while the store runs and after a crash.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use rand::{Rng, SeedableRng};
 use super::disks::{Disks, Lie, unless_off};
 use super::machine::runtime;
 
-/// Each seed is a machine of its own. More of them look further.
+/// The number of simulated machines, each with its own seed. Raise it for a longer search.
 const MACHINES: u64 = 12;
 const STOPS: u32 = 8;
 const KEYS: [&str; 6] = ["a", "a/b", "b/00/1", "b/00/2", "b/ff/3", "c"];
@@ -30,17 +31,17 @@ const TROUBLE: Faults = Faults {
     ..Faults::OFF
 };
 
-/// Which content a key has, and how long that is.
+/// The ID and length of a key's content, or `None` if the key does not exist.
 type State = Option<(u32, usize)>;
 
-/// What is known of a key.
+/// The model's knowledge of one key.
 #[derive(Clone, Debug)]
 struct Known {
-    /// One of these is there.
+    /// The states that the key may be in now.
     now: Vec<State>,
-    /// One of these is there after a power loss.
+    /// The states that the key may be in after a power loss.
     kept: Vec<State>,
-    /// How it came to this: the last of them.
+    /// The most recent actions on the key, with their results.
     deeds: VecDeque<(Deed, Answer)>,
 }
 

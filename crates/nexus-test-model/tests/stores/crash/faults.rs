@@ -1,4 +1,5 @@
-//! Stores that fail, before or after the fact: every answer agrees with what is found after it.
+//! Tests with stores that fail before or after a call takes effect. Every response must agree with
+//! the state that is found afterwards.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use super::disks::{Disks, Lie};
 use super::inspect::Inspection;
 use super::machine::runtime;
 
-/// Each seed is a run of its own. More of them look further.
+/// The number of seeds to test. Raise it for a longer search.
 const RUNS: u64 = 20;
 const STEPS: i64 = 120;
 
@@ -36,7 +37,7 @@ fn every_answer_is_true_while_redb_and_the_local_store_fail() {
     });
 }
 
-/// Who takes an unknown outcome for a failure is wrong at times.
+/// A caller that treats an unknown outcome as a failure is sometimes wrong.
 #[test]
 fn an_unknown_outcome_is_not_a_failure() {
     let wrong = (0..RUNS).any(|seed| run(seed, in_memory, Reading::Rash).is_err());

@@ -1,5 +1,5 @@
-//! The power goes off at any operation of either disk while a fork is made, worked in, merged and
-//! removed.
+//! Crash tests that cut the power at each operation of either disk while a fork is created,
+//! changed, merged and removed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use super::disks::{Disks, Lie};
 use super::inspect::Inspection;
 use super::machine::runtime;
 
-/// One commit each, durable when it is answered.
+/// A step of the scenario. Each is one commit, which is durable when it returns.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// So many bytes, different for each number.
+    /// Writes a file, given its path, a seed for its content and its length.
     Write(&'static str, u64, usize),
     Rename(&'static str, &'static str),
     Remove(&'static str),

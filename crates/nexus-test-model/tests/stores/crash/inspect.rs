@@ -1,4 +1,4 @@
-//! Looks at everything in a zone that is at rest.
+//! Checks the whole state of an idle zone in the crash tests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 
 use super::books::{Books, Candidate, Violation};
 
-/// A zone and what it stands on.
+/// A zone to check, and its stores.
 pub(crate) struct Inspection<'a> {
     pub session: &'a Session,
     pub stores: &'a Stores,
@@ -22,11 +22,11 @@ pub(crate) struct Inspection<'a> {
 }
 
 impl Inspection<'_> {
-    /// The zone is in one of the states that it may be in, and sound.
+    /// Checks that the zone is in one of its permitted states and is internally consistent.
     pub(crate) async fn everything(&mut self, books: &mut Books) -> Result<(), Violation> {
         const PATIENCE: Duration = Duration::from_secs(30);
         let cleared = tokio::time::timeout(PATIENCE, purged(self.stores)).await;
-        cleared.map_err(|_| "a deleted tree is never cleared away")?;
+        cleared.map_err(|_| "a deleted tree was not purged in time")?;
         self.settle(books).await?;
         self.now(&books.current).await?;
         for _ in 0..2 {

@@ -1,5 +1,5 @@
-//! The power goes off at any operation of either disk while locks are taken, extended and given up,
-//! and files are written under them.
+//! Crash tests that cut the power at each operation of either disk while locks are acquired,
+//! extended and released, and files are written under them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,20 +19,21 @@ const LOCK: &str = "name:deploy";
 const SECOND: i64 = 1_000_000_000;
 const TTL: Duration = Duration::from_secs(10);
 
-/// What somebody does at some second; durable when it is answered.
+/// A step of the scenario, which is durable when it returns.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Acquire,
     Extend,
     Release,
-    /// Writes a file, standing on the lease.
+    /// Writes a file, fenced by the lease.
     Write(&'static str),
 }
 
 use Step::{Acquire, Extend, Release, Write};
 use nexus_test_model::zone::{ManualClock, open, tight_config};
 
-/// Ada's second lease is not given up: its time runs out, and the lock is Bob's again.
+/// The steps, each with its time in seconds and its user. Ada does not release her second lease, so
+/// it expires and Bob acquires the lock again.
 const STORY: [(i64, &str, Step); 13] = [
     (1, "ada", Acquire),
     (2, "ada", Write("/a")),

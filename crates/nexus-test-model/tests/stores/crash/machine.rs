@@ -1,4 +1,4 @@
-//! A machine with a zone on it that loses its power again and again.
+//! A simulated machine that serves a zone and repeatedly loses power.
 
 use std::sync::Arc;
 
@@ -28,17 +28,17 @@ pub(crate) struct Machine {
     clock: Arc<ManualClock>,
     ticks: i64,
     random: StdRng,
-    /// How often the power went off.
+    /// The number of power losses so far.
     power_losses: u64,
-    /// Whether the disks lose what a flush held, too, and only the process ends at times.
+    /// Whether flushes can also fail and lose their data, and some crashes kill only the process.
     fails_late: bool,
-    /// Where contents go, if not only to the disks. It has power of its own.
+    /// The bucket for file contents, if there is one. The machine's power losses do not affect it.
     bucket: Option<Bucket>,
 }
 
-/// A zone while it is served.
+/// A zone that is open and serving requests.
 struct Running {
-    /// Open while their files may be removed.
+    /// Handles that are kept open while their files may be removed.
     held: Vec<Handle>,
     session: Session,
     zone: Zone,

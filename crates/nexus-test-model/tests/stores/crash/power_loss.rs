@@ -1,4 +1,4 @@
-//! The power goes off at any operation of either disk.
+//! Crash tests that cut the power at a random operation of either disk during a random workload.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use super::disks::{Disks, Lie};
 use super::machine::{Machine, runtime};
 use crate::bucket::Bucket;
 
-/// Each seed is a machine of its own. More of them look further.
+/// The number of simulated machines, each with its own seed. Raise it for a longer search.
 const MACHINES: u64 = 20;
-/// How often each machine is started for good.
+/// The number of times that each machine starts successfully and serves requests.
 const SERVICES: u32 = 10;
 
 fn live(seed: u64, lie: Lie) -> Result<u64, Violation> {
@@ -39,8 +39,8 @@ fn live_through(machine: Machine) -> Result<u64, Violation> {
     lived.unwrap_or_else(|_| Err("it panicked".into()))
 }
 
-/// The whole filesystem, over both stores on one machine: at any power loss, also during a start,
-/// nothing promised is lost and nothing is half done.
+/// After a power loss at any moment, including during startup, no durable change is lost and no
+/// change is partly applied. This tests the whole filesystem on both stores of one machine.
 #[test]
 fn nothing_promised_is_lost_and_nothing_is_half_done() {
     let mut power_losses = 0;

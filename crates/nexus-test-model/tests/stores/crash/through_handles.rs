@@ -1,8 +1,10 @@
-//! The power goes off while files are changed as a mount changes them: through handles and by the
-//! inodes of directories, relaxed, and durable from an `fsync` on, of a file or of a directory.
+//! Crash tests that cut the power while files are changed in the way that a mount changes them:
+//! through handles and directory inodes. The changes are relaxed, and become durable at an `fsync`
+//! of a file or directory.
 //!
-//! What is found is the tree as it was at some step since the last `fsync` that was answered: all
-//! before that `fsync` is there, and of what came after it nothing without all that came before.
+//! The recovered tree must be the tree as it was at some step since the last successful `fsync`.
+//! Every change before that `fsync` survives, and a later change survives only if all earlier ones
+//! do.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,7 +37,7 @@ enum Step {
     Rename(&'static str, &'static str),
     Unlink(&'static str),
     SyncDirectory,
-    /// What is done through one of the open handles.
+    /// An action on one of the open handles.
     Through(usize, Deed),
 }
 

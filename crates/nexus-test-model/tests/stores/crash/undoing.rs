@@ -1,5 +1,5 @@
-//! The power goes off at any operation of either disk while work is undone, done again and
-//! restored.
+//! Crash tests that cut the power at each operation of either disk while changes are undone, redone
+//! and restored.
 
 use bytes::Bytes;
 use nexus_fs::{
@@ -15,14 +15,14 @@ use super::disks::{Disks, Lie};
 use super::forking::{State, check_sound, start, state};
 use super::machine::runtime;
 
-/// One operation that takes work back, durable when it is answered.
+/// One operation that reverts changes. It is durable when it returns.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// All that the run did.
+    /// Undoes every change of the session.
     UndoRun,
-    /// What the last step did.
+    /// Undoes the previous step.
     UndoLast,
-    /// What was before the run.
+    /// Restores the state from before the session.
     Restore,
 }
 
@@ -32,9 +32,9 @@ use nexus_test_model::zone::purged;
 
 const STORY: [Step; 5] = [UndoRun, UndoLast, UndoLast, Restore, UndoLast];
 
-/// Values are so short that the log tells of these steps in several rows.
+/// A limit on value size that is small enough for the log record of each step to span several rows.
 const VALUE_BYTES_MAX: usize = 600;
-/// Files that the run makes.
+/// The number of files that the session creates.
 const MADE: usize = 12;
 
 async fn write(files: &Session, path: &str, seed: u64, bytes: usize) {

@@ -1,4 +1,5 @@
-//! The flush barrier.
+//! Contract tests for the flush barrier, which a metastore must flush before it makes a commit
+//! durable.
 
 use nexus_kernel::{Commit, Durability, Kind, Revision, Txn};
 
@@ -70,7 +71,8 @@ pub async fn an_id_that_met_a_failing_barrier_is_not_remembered(store: Store) {
     assert_eq!(counter(&store, "n").await, 1);
 }
 
-/// While one is stuck in it, others wait and nothing is lost.
+/// Checks that concurrent writers can share a barrier: each durable commit waits for its flush, and
+/// no commit is lost.
 pub async fn many_writers_share_a_barrier(store: Store) {
     let barrier = TestBarrier::set_on(&*store);
     let mut writers = tokio::task::JoinSet::new();

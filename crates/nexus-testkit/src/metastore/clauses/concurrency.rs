@@ -1,4 +1,4 @@
-//! Many callers at once.
+//! Contract tests for a metastore with concurrent readers and writers.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -77,7 +77,7 @@ pub async fn revisions_of_concurrent_commits_are_distinct_and_dense(store: Store
     assert!(taken.into_iter().eq(all));
 }
 
-/// Money moves between accounts; no reader ever sees some of it missing.
+/// Transfers money between accounts concurrently, and checks that every reader sees the same total.
 pub async fn readers_see_whole_transactions(store: Store) {
     const ACCOUNTS: usize = 8;
     const TOTAL: i64 = 800;
@@ -103,12 +103,16 @@ pub async fn readers_see_whole_transactions(store: Store) {
         let asked = Scan::forward(everything(), 100);
         let page = store.scan(asked, Freshness::Linearizable).await.unwrap();
         let balance = |entry: &nexus_kernel::Entry| {
-            i64::from_be_bytes((*entry.value.bytes).try_into().expect("a counter"))
+            i64::from_be_bytes(
+                (*entry.value.bytes)
+                    .try_into()
+                    .expect("a counter should be 8 bytes long"),
+            )
         };
         assert_eq!(page.entries.iter().map(balance).sum::<i64>(), TOTAL);
         tokio::task::yield_now().await;
         while let Some(done) = writers.try_join_next() {
-            done.expect("a writer succeeds");
+            done.expect("every writer should succeed");
         }
     }
 }
@@ -122,10 +126,10 @@ pub async fn a_dropped_commit_applies_whole_or_not_at_all(store: Store) {
         ];
         let commit = pin!(store.commit(txn([], ops)));
         if let Either::Left((answer, _)) = select(commit, ready(())).await {
-            let _ = answer.expect("a commit that is answered succeeds");
+            let _ = answer.expect("a commit that completes should succeed");
         }
     }
-    // Everything that was queued is behind us once a later commit is.
+    // Once a later commit has completed, every commit queued before it has been processed.
     write(&store, [put("last", "")]).await;
     let halves = |half: &str| half.replace('b', "a");
     let a = keys(&rows(&store, range("a/", "a0")).await);

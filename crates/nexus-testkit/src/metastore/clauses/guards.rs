@@ -1,4 +1,5 @@
-//! Conditions on the state before a transaction.
+//! Contract tests for guards, the conditions that a metastore checks before it applies a
+//! transaction.
 
 use nexus_kernel::{Guard, Revision};
 

@@ -1,4 +1,4 @@
-//! What is too much, and what is malformed.
+//! Contract tests for metastore requests that exceed a limit or are malformed.
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Freshness, Guard, Kind, Op, Revision, STAMP_LEN, Scan};

@@ -1,4 +1,4 @@
-//! What each operation does.
+//! Contract tests for the effect of each operation in a metastore transaction.
 
 use nexus_kernel::{Op, Revision, STAMP_LEN};
 
@@ -76,7 +76,9 @@ pub async fn add_counts_from_zero_and_keeps_a_counter_at_zero(store: Store) {
     write(&store, [add("n", -7)]).await;
     assert_eq!(counter(&store, "n").await, -2);
     let last = write(&store, [add("n", 2)]).await;
-    let value = get(&store, "n").await.expect("a counter at 0 stays");
+    let value = get(&store, "n")
+        .await
+        .expect("a counter that reaches 0 should not be deleted");
     assert_eq!((&*value.bytes, value.revision), (&[0; 8][..], last));
 }
 
@@ -104,7 +106,9 @@ pub async fn put_stamped_appends_the_revision(store: Store) {
     let revision = write(&store, [Op::PutStamped("l/".into(), "record".into())]).await;
     let key = [b"l/".as_slice(), &revision.0.to_be_bytes()].concat();
     assert_eq!(key.len(), 2 + STAMP_LEN);
-    let value = get(&store, key).await.expect("the stamped key is there");
+    let value = get(&store, key)
+        .await
+        .expect("the stamped key should exist");
     assert_eq!(
         (value.bytes.as_ref(), value.revision),
         (&b"record"[..], revision)

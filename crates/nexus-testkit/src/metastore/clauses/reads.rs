@@ -1,4 +1,4 @@
-//! What a read answers, and when.
+//! Contract tests for metastore reads: the values that they return, and the freshness levels.
 
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ pub async fn at_least_waits_for_its_revision(store: Store) {
     let early = timeout(Duration::from_millis(20), store.get(b"a", second)).await;
     assert!(
         early.is_err(),
-        "a read of revision 2 was answered at revision 1"
+        "a read that requires revision 2 returned at revision 1"
     );
     write(&store, [put("a", "new")]).await;
     for value in reads.await.unwrap() {

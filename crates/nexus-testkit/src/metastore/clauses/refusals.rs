@@ -1,4 +1,5 @@
-//! Transactions that turn out to be impossible while they are applied.
+//! Contract tests for transactions that fail while the metastore applies them, for example because
+//! a counter overflows.
 
 use nexus_kernel::{Kind, Op, Revision};
 
@@ -89,8 +90,7 @@ pub async fn a_refusal_spares_those_committed_with_it(store: Store) {
         })
     });
     for task in tasks.collect::<Vec<_>>() {
-        task.await
-            .expect("every commit is answered as it should be");
+        task.await.expect("only the invalid commits should fail");
     }
     assert_eq!(counter(&store, "good").await, 42);
     assert_eq!(counter(&store, "all").await, 42);

@@ -1,4 +1,4 @@
-//! An empty store on its way to the state of another.
+//! Contract tests for restoring the rows of another metastore into an empty one.
 
 use bytes::Bytes;
 use nexus_kernel::{
@@ -33,17 +33,26 @@ fn some(rows: impl Into<Vec<Entry>>) -> RestoreStep {
 }
 
 async fn take(store: &Store, step: RestoreStep) {
-    store.restore(step).await.expect("the step is taken");
+    store
+        .restore(step)
+        .await
+        .expect("the restore step should succeed");
 }
 
 async fn refusal(store: &Store, step: RestoreStep) -> Kind {
-    let refused = store.restore(step).await.expect_err("the step is refused");
+    let refused = store
+        .restore(step)
+        .await
+        .expect_err("the restore step should be rejected");
     assert_eq!(refused.outcome(), Outcome::NotApplied);
     refused.kind()
 }
 
 async fn where_it_is(store: &Store) -> Option<Restoring> {
-    store.restoring().await.expect("a store tells")
+    store
+        .restoring()
+        .await
+        .expect("the store should report its restore state")
 }
 
 pub async fn a_restored_store_answers_as_the_original(store: Store) {
@@ -92,7 +101,7 @@ pub async fn a_restore_serves_nothing_else_until_it_ends(store: Store) {
     let sync = store.sync().await.map(drop);
     let snapshot = store.snapshot().await.map(drop);
     for refused in [get, many, scan, commit, relaxed, changed, sync, snapshot] {
-        let refused = refused.expect_err("half a state is not shown");
+        let refused = refused.expect_err("a partly restored store should reject the call");
         assert_eq!(refused.kind(), Kind::Conflict);
         assert_eq!(refused.outcome(), Outcome::NotApplied);
     }

@@ -1,4 +1,5 @@
-//! Transactions sent again because their answer was lost.
+//! Contract tests for idempotent retries, in which a transaction is sent again with the same ID
+//! because its response was lost.
 
 use nexus_kernel::{Guard, Op, Revision, Txn, TxnId};
 

@@ -1,4 +1,5 @@
-//! The commit counter, waiting for it, and making it durable.
+//! Contract tests for metastore revisions: how commits are numbered, waiting for a new revision,
+//! and making a revision durable.
 
 use nexus_kernel::{Durability, Revision, Txn};
 

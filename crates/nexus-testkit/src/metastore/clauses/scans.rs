@@ -1,4 +1,4 @@
-//! Order, pages and ranges.
+//! Contract tests for the order, paging and range bounds of metastore scans.
 
 use nexus_kernel::{Freshness, Kind, Page, Revision, Scan, ScanDirection};
 
@@ -6,7 +6,7 @@ use crate::metastore::support::*;
 
 async fn scan(store: &Store, scan: Scan) -> Page {
     let page = store.scan(scan, Freshness::Linearizable).await;
-    page.expect("a scan succeeds")
+    page.expect("the scan should succeed")
 }
 
 pub async fn a_scan_goes_up_in_byte_order(store: Store) {
@@ -56,7 +56,7 @@ pub async fn more_tells_whether_the_range_goes_on(store: Store) {
 }
 
 pub async fn a_page_ends_once_it_has_so_many_bytes(store: Store) {
-    // Of 10 bytes each, key and value together.
+    // Each row is 10 bytes long, counting its key and its value.
     write(
         &store,
         ["a", "b", "c", "z"].map(|key| put(key, "123456789")),

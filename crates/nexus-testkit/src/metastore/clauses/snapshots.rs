@@ -1,4 +1,5 @@
-//! States that stay.
+//! Contract tests for metastore snapshots, which are read-only views that later commits do not
+//! change.
 
 use std::sync::Arc;
 
@@ -7,12 +8,15 @@ use nexus_kernel::{Entry, Kind, MetastoreSnapshot, Revision, Scan};
 use crate::metastore::support::*;
 
 async fn snapshot(store: &Store) -> Arc<dyn MetastoreSnapshot> {
-    store.snapshot().await.expect("a snapshot is taken")
+    store
+        .snapshot()
+        .await
+        .expect("taking a snapshot should succeed")
 }
 
 async fn all(snapshot: &dyn MetastoreSnapshot) -> Vec<Entry> {
     let page = snapshot.scan(Scan::forward(everything(), 1000)).await;
-    let page = page.expect("a scan succeeds");
+    let page = page.expect("the scan should succeed");
     assert!(!page.more);
     assert_eq!(page.revision, snapshot.revision());
     page.entries
@@ -69,7 +73,7 @@ pub async fn pages_of_a_snapshot_join_to_the_whole(store: Store) {
     loop {
         let page = taken.scan(Scan::forward(range.clone(), 64)).await.unwrap();
         joined.extend(page.entries);
-        // Whatever changes between two pages is not in the next.
+        // A write between two pages must not appear in the next page.
         write(&store, [put("k/zzz", "new"), delete("k/299")]).await;
         if !page.more {
             break;

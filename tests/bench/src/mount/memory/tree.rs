@@ -1,4 +1,4 @@
-//! Inodes and names in memory.
+//! The inodes and directory entries of the in-memory FUSE filesystem.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -22,7 +22,7 @@ pub(super) struct Tree {
 pub(super) struct Inode {
     pub attributes: FileAttr,
     pub body: Body,
-    /// Handles that are open: a file without a name lives as long as they do.
+    /// The number of open handles. An unlinked file is kept until this reaches 0.
     opened: u32,
 }
 
@@ -32,7 +32,7 @@ pub(super) enum Body {
     Symlink(PathBuf),
 }
 
-/// What a directory held when it was opened.
+/// The entries that a directory had when it was opened.
 pub(super) type Listing = Vec<(OsString, u64)>;
 
 impl Tree {
