@@ -23,12 +23,12 @@ fn ok(cli: &Cli, line: &str) -> String {
 #[track_caller]
 fn outcome(cli: &Cli, line: &str) -> (Option<i32>, String) {
     let output = cli.run(line.split_whitespace());
-    let errors = String::from_utf8(output.stderr).unwrap();
+    let errors = String::from_utf8(output.stderr).expect("the output is UTF-8");
     (output.status.code(), errors)
 }
 
 fn json_lines(text: &str) -> Vec<Value> {
-    let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
+    let parse = |line: &str| serde_json::from_str::<Value>(line).expect("each line is JSON");
     text.lines().map(parse).collect()
 }
 
@@ -277,7 +277,7 @@ fn collections_list_themselves(cli: &Cli) {
     assert_eq!(documents(cli, "memories").len(), 1);
 
     let folder = cli.folder().join("attached");
-    fs::create_dir(&folder).unwrap();
+    fs::create_dir(&folder).expect("the folder is writable");
     let store = format!("file:{}", folder.display());
     cli.ok(["stores", "attach", &store, "/attached"]);
     assert!(ok(cli, "stores").contains("/attached"));
@@ -324,7 +324,7 @@ fn status_can_be_a_search_word(cli: &Cli) {
 fn sql_times_are_also_rfc_3339(cli: &Cli) {
     let query = "select path, modified from files where path = '/open/a'";
     let answer = &json_lines(&cli.ok(["sql", "--json", query]))[0];
-    let released = answer["rows"][0][1].as_str().unwrap();
+    let released = answer["rows"][0][1].as_str().expect("a time is text");
     assert_eq!(released.len(), "2026-01-31 12:00:00.000000".len());
     let beside = &answer["rows_rfc3339"][0];
     assert_eq!(beside[0], "/open/a");
