@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_fs::{Journal, Session, Zone};
+use nexus_fs::{ProgressRecords, Session, Zone};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_knowledge::Knowledge;
 use nexus_service_api::{
@@ -247,7 +247,7 @@ pub(crate) fn decode<T: DeserializeOwned>(entry: &[u8]) -> Result<T> {
 
 /// Reads and decodes an entry of the stored automation state, if the entry exists.
 pub(crate) async fn read_entry<T: DeserializeOwned>(
-    journal: &Journal,
+    journal: &ProgressRecords,
     name: &str,
 ) -> Result<Option<T>> {
     journal.get(name).await?.as_deref().map(decode).transpose()
@@ -265,7 +265,7 @@ pub(crate) fn from_ordinal(text: &str) -> Result<u64> {
 
 /// Reads one page of a list from the stored automation state, newest entry first.
 pub(crate) struct ListReader<'a> {
-    journal: &'a Journal,
+    journal: &'a ProgressRecords,
     prefix: &'a str,
     entries: std::vec::IntoIter<(String, Bytes)>,
     /// The cursor of the next page, or `None` if the whole list has been read.
@@ -274,7 +274,7 @@ pub(crate) struct ListReader<'a> {
 
 impl<'a> ListReader<'a> {
     pub(crate) fn new(
-        journal: &'a Journal,
+        journal: &'a ProgressRecords,
         prefix: &'a str,
         cursor: Option<String>,
     ) -> Result<Self> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::{CreateExporter, ExporterList, Subscription};
-use nexus_fs::{JournalEdits, Session};
+use nexus_fs::{ProgressEdits, Session};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Message, Service, Topic};
@@ -132,7 +132,7 @@ impl Exporters {
         let (exporter, status) = (self.all.find(name)?, self.tasks.status(name));
         self.all.remove(files.context(), name).await?;
         self.tasks.stop(name).await;
-        let mut edits = JournalEdits::default();
+        let mut edits = ProgressEdits::default();
         edits.remove(&exporter.entry());
         self.context
             .zone
@@ -202,7 +202,7 @@ async fn export(
             }
         };
         if has_sent || position.is_far_from(stored) {
-            let mut edits = JournalEdits::default();
+            let mut edits = ProgressEdits::default();
             edits.put(&exporter.entry(), encode(&position));
             journal.commit(edits, Durability::Relaxed).await?;
             stored = position;

@@ -7,8 +7,8 @@
 //!
 //! Each registration is stored as a service row, so changes to it appear in the operation log.
 //! Progress, such as feed positions and execution records, is stored in the zone's
-//! [`Journal`](nexus_fs::Journal). Automation runs only in the process that writes to the zone, so
-//! in a cluster only one member runs it.
+//! [`ProgressRecords`](nexus_fs::ProgressRecords). Automation runs only in the process that writes
+//! to the zone, so in a cluster only one member runs it.
 #![deny(missing_docs)]
 
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_api::{
     CreateWebhook, DeliveryPage, ListDeliveries, ReplayWebhook, RotateWebhookSecret, Subscription,
 };
-use nexus_fs::{FeedQuery, JournalEdits, Session};
+use nexus_fs::{FeedQuery, ProgressEdits, Session};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Service;
@@ -180,7 +180,7 @@ impl Webhooks {
         let (webhook, status) = (self.find(files, name).await?, self.tasks.status(name));
         self.all.remove(files.context(), name).await?;
         self.tasks.stop(name).await;
-        let mut edits = JournalEdits::default();
+        let mut edits = ProgressEdits::default();
         edits.remove_all(&DeliveryLog::prefix(&webhook.of));
         self.context
             .zone

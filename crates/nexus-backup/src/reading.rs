@@ -76,7 +76,7 @@ impl Repository {
                 yield writer.rows(rows)?;
             }
             yield writer.rows_end()?;
-            let mut block = Gathered::default();
+            let mut block = PendingBlock::default();
             for chunk in &zone.chunks {
                 if !chunk.names_blobs {
                     continue;
@@ -130,13 +130,13 @@ impl Repository {
 
 /// The archive block that is being assembled: either blobs or the names of missing blobs.
 #[derive(Default)]
-struct Gathered {
+struct PendingBlock {
     blobs: Vec<(BlobName, Bytes)>,
     missing: Vec<BlobName>,
     bytes: usize,
 }
 
-impl Gathered {
+impl PendingBlock {
     /// Adds a blob, and returns the previous block if the blob starts a new block.
     fn add(
         &mut self,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use crate::bucket::{ATTEMPTS, Bucket, ObjectInfo};
 use crate::driver::OBJECT_BYTES_MAX;
 use crate::error::{FailureReason, RequestClass};
-use crate::resumes::Resumes;
+use crate::resumes::DownloadRetrier;
 
 impl Bucket {
     /// Opens an object, or a range of it. If `generation` is given, the object must have that
@@ -76,7 +76,7 @@ impl Bucket {
         self: &Arc<Self>,
         object: ObjectInfo,
         range: Range<u64>,
-        (response, resumes): (ReadObjectResponse, Resumes),
+        (response, resumes): (ReadObjectResponse, DownloadRetrier),
     ) -> ExternalBlob {
         let body = Body {
             bucket: self.clone(),
@@ -98,8 +98,8 @@ impl Bucket {
         name: &str,
         range: Option<Range<u64>>,
         generation: Option<i64>,
-    ) -> Result<(ReadObjectResponse, Resumes), Cause> {
-        let resumes = Resumes::default();
+    ) -> Result<(ReadObjectResponse, DownloadRetrier), Cause> {
+        let resumes = DownloadRetrier::default();
         // The client adds offset and length as `i64`, and panics on overflow in a debug build.
         let range = range.map_or_else(ReadRange::all, |range| {
             let end = range.end.min(OBJECT_BYTES_MAX);
@@ -130,7 +130,7 @@ struct Body {
     object: ObjectInfo,
     rest: Range<u64>,
     response: ReadObjectResponse,
-    resumes: Resumes,
+    resumes: DownloadRetrier,
 }
 
 impl Body {

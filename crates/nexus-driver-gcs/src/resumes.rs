@@ -13,16 +13,16 @@ const RESUMES_MAX: u32 = 5;
 
 /// Resumes an interrupted download as long as the attempts make progress.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Resumes(Arc<AtomicU32>);
+pub(crate) struct DownloadRetrier(Arc<AtomicU32>);
 
-impl Resumes {
+impl DownloadRetrier {
     /// Records that bytes were received, which resets the count.
     pub(crate) fn progressed(&self) {
         self.0.store(0, Ordering::Relaxed);
     }
 }
 
-impl ReadResumePolicy for Resumes {
+impl ReadResumePolicy for DownloadRetrier {
     fn on_error(&self, query: &ResumeQuery, error: Error) -> ResumeResult {
         match Recommended.on_error(query, error) {
             ResumeResult::Continue(error)

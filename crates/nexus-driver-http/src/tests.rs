@@ -15,7 +15,7 @@ const HELLO: &str =
     "HTTP/1.1 201 Created\r\nX-Said: hi\r\ncontent-length: 5\r\nconnection: close\r\n\r\nhello";
 
 #[derive(Clone, Copy)]
-enum Then {
+enum AfterResponse {
     Close,
     Wait,
     Flood,
@@ -26,7 +26,7 @@ struct Server {
     heads: UnboundedReceiver<String>,
 }
 
-async fn server(answer: &str, then: Then) -> Server {
+async fn server(answer: &str, then: AfterResponse) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let (answer, (heard, heads)) = (answer.to_owned(), unbounded_channel());
@@ -39,9 +39,9 @@ async fn server(answer: &str, then: Then) -> Server {
             let _ = heard.send(head);
             socket.write_all(answer.as_bytes()).await.unwrap();
             match then {
-                Then::Close => socket.shutdown().await.unwrap(),
-                Then::Wait => {}
-                Then::Flood => while socket.write_all(&[b'x'; 4096]).await.is_ok() {},
+                AfterResponse::Close => socket.shutdown().await.unwrap(),
+                AfterResponse::Wait => {}
+                AfterResponse::Flood => while socket.write_all(&[b'x'; 4096]).await.is_ok() {},
             }
             let _ = socket.read_to_end(&mut Vec::new()).await;
         }
@@ -68,7 +68,7 @@ fn client(hosts: &str) -> GuardedClient {
 
 #[tokio::test]
 async fn a_listed_host_is_asked() {
-    let mut server = server(HELLO, Then::Close).await;
+    let mut server = server(HELLO, AfterResponse::Close).await;
     for (hosts, host) in [
         ("127.0.0.1", "127.0.0.1"),
         ("localhost", "localhost"),
@@ -85,7 +85,7 @@ async fn a_listed_host_is_asked() {
 
 #[tokio::test]
 async fn what_is_not_allowed_is_never_asked() {
-    let mut server = server(HELLO, Then::Close).await;
+    let mut server = server(HELLO, AfterResponse::Close).await;
     for hosts in ["none", "public", "*.localhost", "10.0.0.0/8"] {
         for host in ["localhost", "127.0.0.1", "2130706433", "[::ffff:7f00:1]"] {
             let error = client(hosts).send(server.request(host)).await.unwrap_err();
@@ -99,8 +99,8 @@ async fn what_is_not_allowed_is_never_asked() {
 
 #[tokio::test]
 async fn a_name_that_is_listed_for_one_port_is_resolved_strictly_for_another() {
-    let listed = server(HELLO, Then::Close).await;
-    let other = server(HELLO, Then::Close).await;
+    let listed = server(HELLO, AfterResponse::Close).await;
+    let other = server(HELLO, AfterResponse::Close).await;
     let client = client(&format!("public, localhost:{}", listed.port));
     client.send(listed.request("localhost")).await.unwrap();
     let request = other.request("localhost");
@@ -111,10 +111,12 @@ async fn a_name_that_is_listed_for_one_port_is_resolved_strictly_for_another() {
 
 #[tokio::test]
 async fn a_redirect_is_an_answer() {
-    let mut other = server(HELLO, Then::Close).await;
+    let mut other = server(HELLO, AfterResponse::Close).await;
     let location = other.request("127.0.0.1").url;
     let redirect = format!("HTTP/1.1 307 Go\r\nlocation: {location}\r\n\r\n");
-    let request = server(&redirect, Then::Close).await.request("127.0.0.1");
+    let request = server(&redirect, AfterResponse::Close)
+        .await
+        .request("127.0.0.1");
     let answer = client("127.0.0.1").send(request).await.unwrap();
     assert_eq!(answer.status, 307);
     assert!(other.heads.try_recv().is_err());
@@ -123,7 +125,11 @@ async fn a_redirect_is_an_answer() {
 #[tokio::test]
 async fn an_answer_that_does_not_come_whole_is_unavailable() {
     let half = "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nha";
-    for (answer, then) in [("", Then::Wait), (half, Then::Wait), (half, Then::Close)] {
+    for (answer, then) in [
+        ("", AfterResponse::Wait),
+        (half, AfterResponse::Wait),
+        (half, AfterResponse::Close),
+    ] {
         let mut request = server(answer, then).await.request("127.0.0.1");
         request.timeout = Duration::from_millis(200);
         let error = client("127.0.0.1").send(request).await.unwrap_err();
@@ -135,7 +141,7 @@ async fn an_answer_that_does_not_come_whole_is_unavailable() {
 
 #[tokio::test]
 async fn an_endless_body_is_cut() {
-    let server = server("HTTP/1.1 200 OK\r\n\r\n", Then::Flood).await;
+    let server = server("HTTP/1.1 200 OK\r\n\r\n", AfterResponse::Flood).await;
     let mut request = server.request("127.0.0.1");
     request.answer_bytes_max = 100_000;
     let answer = client("127.0.0.1").send(request).await.unwrap();
@@ -144,7 +150,7 @@ async fn an_endless_body_is_cut() {
 
 #[tokio::test]
 async fn a_malformed_request_is_invalid() {
-    let mut server = server(HELLO, Then::Close).await;
+    let mut server = server(HELLO, AfterResponse::Close).await;
     let changes: [fn(&mut HttpRequest); 9] = [
         |it| it.url = it.url.replace("//", "//me:secret@"),
         |it| it.url = it.url.replace("http", "ftp"),
@@ -169,7 +175,7 @@ async fn a_malformed_request_is_invalid() {
 /// Runs another test in a process of its own, since the environment is the whole process's.
 #[tokio::test]
 async fn plain_http_needs_no_certificates_and_takes_no_proxy() {
-    let mut proxy = server(HELLO, Then::Close).await;
+    let mut proxy = server(HELLO, AfterResponse::Close).await;
     let mut test = std::process::Command::new(std::env::current_exe().unwrap());
     test.args(["--exact", "tests::a_listed_host_is_asked"])
         .env_clear()

@@ -29,7 +29,7 @@ mod non_root;
 mod reads;
 mod ready;
 
-pub(crate) use alignment::Goal;
+pub(crate) use alignment::TargetMembership;
 use catching_up::CatchingUp;
 use entries::Entries;
 use leading::Leading;

@@ -39,7 +39,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The thread in which the committer is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RunsIn {
+pub(crate) enum CommitterThread {
     /// A caller's thread, which other tasks need. It waits for at most one flush, and never for the
     /// barrier.
     Caller,
@@ -116,13 +116,13 @@ impl Committer {
 
     /// Commits the relaxed transactions at the head of the queue, and then as many waiting requests
     /// as fit in one group, and responds to them.
-    pub(crate) fn serve_waiting(&mut self, place: RunsIn) {
+    pub(crate) fn serve_waiting(&mut self, place: CommitterThread) {
         self.serve_in_memory();
-        if self.flushing || (place == RunsIn::Caller && !self.is_light()) {
+        if self.flushing || (place == CommitterThread::Caller && !self.is_light()) {
             return;
         }
         let group = self.queue.take_group();
-        if place == RunsIn::Caller && !self.barrier.is_clean() {
+        if place == CommitterThread::Caller && !self.barrier.is_clean() {
             self.queue.put_back(group);
         } else if !group.is_empty() {
             self.serve(group, place);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use nexus_kernel::{RestoreStep, Result, Txn};
 use parking_lot::Mutex;
 
-use crate::committer::{Committer, RunsIn};
+use crate::committer::{Committer, CommitterThread};
 use crate::config::RedbConfig;
 use crate::evaluate::Verdict;
 use crate::queue::{Closed, Queue};
@@ -48,7 +48,7 @@ impl CommitterLock {
         while self.queue.wait_for_work() {
             let _file = self.file.lock();
             let flush = self.with_committer(|committer| {
-                committer.serve_waiting(RunsIn::Thread);
+                committer.serve_waiting(CommitterThread::Thread);
                 committer.begin_flush()
             });
             if let Some(flush) = flush.flatten() {
@@ -81,7 +81,7 @@ impl CommitterLock {
         if let Some(mut committer) = self.committer.try_lock()
             && let Some(committer) = committer.as_mut()
         {
-            committer.serve_waiting(RunsIn::Caller);
+            committer.serve_waiting(CommitterThread::Caller);
         }
     }
 

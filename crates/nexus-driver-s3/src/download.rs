@@ -49,7 +49,7 @@ impl Bucket {
         let etag = answer.e_tag.clone();
         let object = self.object(&name, size, answer.last_modified, etag)?;
         let range = object.select(range)?;
-        let reading = Reading {
+        let reading = DownloadState {
             bucket: self.clone(),
             name,
             etag: object.etag.clone(),
@@ -141,7 +141,7 @@ fn header(range: &Range<u64>) -> String {
     format!("bytes={}-{}", range.start, (range.end - 1).min(LAST_BYTE))
 }
 
-struct Reading {
+struct DownloadState {
     bucket: Arc<Bucket>,
     name: String,
     etag: String,
@@ -151,7 +151,7 @@ struct Reading {
     quiet_since: Instant,
 }
 
-impl Reading {
+impl DownloadState {
     fn body(self) -> ByteStream {
         let next = |reading: Option<Self>| async {
             let mut reading = reading?;

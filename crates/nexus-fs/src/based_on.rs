@@ -45,7 +45,7 @@ impl Session {
         options: WriteOptions,
     ) -> Result<MergedWrite> {
         for _ in 0..REWRITES_MAX {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             let made = self.read_base(|at| self.written_over(path, &content, base, at));
             let (text, expected) = made.await??;
             let options = WriteOptions {

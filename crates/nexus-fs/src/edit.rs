@@ -21,7 +21,7 @@ mod work;
 
 use nexus_kernel::{Error, Result};
 
-use fit::{Fit, LineEnds, Passage};
+use fit::{EditAlignment, LineEnds, Passage};
 use fuzzy::begins_a_line;
 use place::{Candidates, Place};
 use work::{WORK_MAX, Work, cost};
@@ -222,7 +222,7 @@ fn choose<'a>(candidates: &'a Candidates<'_>, edit: &Edit) -> &'a [Place] {
 fn replace(text: &str, candidates: &Candidates<'_>, places: &[Place]) -> Result<String> {
     let edit = candidates.edit.as_ref();
     let is_exact = candidates.strategy == Strategy::Exact;
-    let fit = (!is_exact || has_other_line_ends(text, edit)).then(|| Fit::new(edit));
+    let fit = (!is_exact || has_other_line_ends(text, edit)).then(|| EditAlignment::new(edit));
     let mut result = String::with_capacity(text.len());
     let mut line_ends = LineEnds::of(text);
     let mut end = 0;

@@ -11,10 +11,10 @@ use nexus_kernel::{Durability, Entry, Error, KeyRange, Op, Result, Revision};
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
 
-use crate::care::chunks;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
 use crate::log::ChangeKind;
+use crate::maintenance::chunks;
 use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, place};
 use crate::resolve::not_found;
 use crate::retention::Released;
@@ -145,7 +145,7 @@ impl Session {
         std::mem::take(&mut erasure.released)
             .into_ops()
             .for_each(|op| tx.also(op));
-        tx.before_collection_goes_on(collecting);
+        tx.guard_against_collection(collecting);
         // Force a retry of any transaction that has read a state but not yet committed, such as an
         // undo or a write in a fork.
         tx.moves_directory();

@@ -31,7 +31,7 @@ use crate::path;
 use crate::places::gone;
 use crate::read::stat_of;
 use crate::records::kind_of;
-use crate::resolve::Asked;
+use crate::resolve::InodeTarget;
 use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::{ByInode, Step, TORN_MAX, clear_metadata};
@@ -42,7 +42,7 @@ use crate::types::{At, DirEntry, Ino, SetAttributes, Stat};
 use crate::view::Child;
 
 pub(crate) use aging::run as write_back_by_age;
-use file_state::{OpenFile, Writing};
+use file_state::{OpenFile, WritableGuard};
 use open_file::in_background;
 use open_inodes::{Closed, OpenInodes};
 pub use past::{PastFile, PastZone};
@@ -56,7 +56,7 @@ pub struct Handle {
     session: Session,
     file: Arc<OpenFile>,
     /// `None` if the handle is read-only or closed.
-    writing: Option<Writing>,
+    writing: Option<WritableGuard>,
     mode: OpenMode,
     /// The file's version when it was opened.
     version: u64,
@@ -102,7 +102,7 @@ impl Session {
         loop {
             let (path, chain) = self.caller.place_of(ino).await?;
             for action in actions {
-                let asked = Asked::inode(ino.0);
+                let asked = InodeTarget::inode(ino.0);
                 self.caller
                     .permit_asked(*action, asked, (&path, &chain))
                     .await?;
@@ -128,7 +128,7 @@ impl Session {
             let view = self.zone.view(At::Latest).await?;
             let found = view.dentry(parent.0, name).await?;
             chain.extend(found.map(|(dentry, _)| dentry.ino));
-            let asked = Asked::child(parent.0, name);
+            let asked = InodeTarget::child(parent.0, name);
             self.caller
                 .permit_asked(Action::Stat, asked, (&path, &chain))
                 .await?;
@@ -233,7 +233,7 @@ impl Session {
             if !visible.is_empty() || last.is_none() {
                 return Ok(visible);
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             after = last;
         }
     }
@@ -467,7 +467,11 @@ async fn check_leases(session: &Session) -> Result<()> {
     fence_guards(&session.caller, now).await.map(drop)
 }
 
-async fn close(session: Session, file: Arc<OpenFile>, writing: Option<Writing>) -> Result<()> {
+async fn close(
+    session: Session,
+    file: Arc<OpenFile>,
+    writing: Option<WritableGuard>,
+) -> Result<()> {
     let (written, closed) = loop {
         let written = file.write_back(&session).await;
         match session.zone.handles.close(&file, written.is_err()) {

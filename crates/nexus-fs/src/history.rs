@@ -195,7 +195,9 @@ impl Session {
     /// Returns the states of the file that is at `path` now, newest first.
     pub(crate) async fn states(&self, path: &str) -> Result<States<'_>> {
         let view = self.zone.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Read, path, true).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Read, path, true)
+            .await?;
         if found.place.kind() == Some(FileKind::Directory) {
             return Err(is_a_directory(&found.place.path));
         }

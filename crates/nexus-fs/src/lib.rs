@@ -58,8 +58,8 @@
 //! ```
 
 mod archive;
+mod attached;
 mod based_on;
-mod care;
 mod checkpoint;
 mod config;
 mod diff_tree;
@@ -74,20 +74,20 @@ mod fork;
 mod handles;
 mod history;
 mod idempotency;
-mod journal;
 mod lineage;
 mod list;
 mod locator;
 mod locks;
 mod log;
+mod maintenance;
 mod manifests;
 mod meta;
-mod mounted;
 mod override_access;
 mod parts;
 mod path_locks;
 mod pattern;
 mod privacy;
+mod progress_records;
 mod projection;
 mod purge;
 mod read;
@@ -108,15 +108,15 @@ mod zone;
 
 // Modules of `nexus-tree`, imported so that the features can refer to them as `crate::...`.
 use nexus_tree::{
-    cache, caller, compute, content, etag, external, forks, hooks, keys, path, places, records,
+    cache, callbacks, caller, compute, content, etag, external, forks, keys, path, places, records,
     resolve, steps, tree, tx, types, view,
 };
 
 pub use nexus_tree::time;
 
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
+pub use attached::NewStoreMount;
 pub use based_on::{BASE_CHANGES_MAX, MergedWrite};
-pub use care::{Duplicates, GcProgress, GcReport, VerifyProgress};
 pub use checkpoint::Checkpoint;
 pub use config::ZoneConfig;
 pub use content::{CONTENT_BYTES_MAX, ChunkSizes, WHOLE_BYTES_MAX, is_intact_blob};
@@ -140,7 +140,6 @@ pub use fork::{
 };
 pub use handles::{Handle, OpenMode, PastFile, PastZone};
 pub use history::{VERSIONS_LIMIT_MAX, VersionAt};
-pub use journal::{Journal, JournalEdits};
 pub use lineage::{
     LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
     LineageQuery, LineageSource, SOURCE_BYTES_MAX, SourceKind,
@@ -154,12 +153,15 @@ pub use log::{
     Change, ChangeKind, EndedLease, LOG_LIMIT_MAX, LogPage, LogQuery, Record, ServiceRow,
     record_in_parts,
 };
-pub use mounted::NewStoreMount;
+pub use maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
 pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::quota::Meter;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use pattern::PathPattern;
+pub use progress_records::{ProgressEdits, ProgressRecords};
+#[doc(hidden)]
+pub use progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
 pub use projection::{NameChange, NameChanges, NamedFile};
 pub use read::READ_WHOLE_BYTES_MAX;
 pub use retained::RetainedContents;

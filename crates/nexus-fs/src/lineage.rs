@@ -167,7 +167,9 @@ impl Session {
         let limit = within(query.limit, LIMIT, LINEAGE_LIMIT_MAX, "limit")?;
         let after = query.cursor.as_deref().map(str::parse).transpose()?;
         let view = self.view(query.at).await?;
-        let Found { place, ino, inode } = self.seek(&view, Action::Read, path, true).await?;
+        let Found { place, ino, inode } = self
+            .resolve_permitted(&view, Action::Read, path, true)
+            .await?;
         let until = match view.at {
             Some(at) => at,
             None => self.zone.revision().await?,

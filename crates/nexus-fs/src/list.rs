@@ -41,7 +41,9 @@ impl Session {
                 .with("limit", options.limit));
             }
             let view = self.view(options.at).await?;
-            let Found { place, .. } = self.seek(&view, Action::Stat, path, true).await?;
+            let Found { place, .. } = self
+                .resolve_permitted(&view, Action::Stat, path, true)
+                .await?;
             if place.kind() != Some(FileKind::Directory) {
                 return Err(not_a_directory(&place.path));
             }
@@ -91,7 +93,7 @@ impl Session {
             for stat in page.entries.into_iter().filter_map(|entry| entry.stat) {
                 count(&mut usage, &mut linked, &stat);
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             match page.next {
                 Some(next) => options.cursor = Some(next),
                 None => return Ok(usage),
@@ -237,7 +239,7 @@ impl<'a> Walk<'a> {
     /// Returns whether an attached store has reported more entries. Fetching one extra entry to
     /// find out would import a whole page of them.
     fn goes_on_in_a_store(&self) -> bool {
-        let (Some(stores), Some(level)) = (self.session.zone.mounted.get(), self.levels.last())
+        let (Some(stores), Some(level)) = (self.session.zone.attached.get(), self.levels.last())
         else {
             return false;
         };
@@ -281,7 +283,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn load(&mut self, want: usize) -> Result<()> {
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         let level = self.levels.last_mut().expect("there is a level to load");
         let (children, last) = self
             .view

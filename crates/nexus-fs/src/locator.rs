@@ -23,7 +23,7 @@ impl Places for Locator {
             Session::new(&self.0, who.clone()),
             self.0.view(At::Latest).await?,
         );
-        let found = session.seek(&view, action, path, true).await?;
+        let found = session.resolve_permitted(&view, action, path, true).await?;
         let above = &found.place.chain[..found.place.chain.len() - 1];
         let stores = self.0.external();
         Ok(Place {

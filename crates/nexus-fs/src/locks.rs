@@ -168,7 +168,7 @@ impl LockCommit {
         // Allow this on a full disk: a caller may need a lock before it can free space.
         tx.makes_room();
         for guard in self.guards {
-            tx.insist(guard);
+            tx.add_guard(guard);
         }
         for op in self.ops {
             tx.also(op);

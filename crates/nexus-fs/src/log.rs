@@ -180,7 +180,7 @@ impl Session {
                     return Ok(found);
                 }
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             if !more {
                 return Ok(found);
             }

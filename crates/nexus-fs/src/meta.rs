@@ -172,7 +172,7 @@ impl Session {
                     });
                 }
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
         }
         Ok(ListPage {
             entries,

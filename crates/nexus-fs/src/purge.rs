@@ -13,9 +13,9 @@ use nexus_kernel::{Durability, Error, Guard, Op, Result};
 use nexus_service_api::Context;
 use tokio::time::timeout;
 
+use crate::attached::without_write_through;
 use crate::fork::{is_forked, part_of, release_fork};
 use crate::keys;
-use crate::mounted::quietly;
 use crate::parts::Parts;
 use crate::records::kind_of;
 use crate::session::Session;
@@ -45,7 +45,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
     loop {
         // The tree is out of the namespace, so files that an attached store has under the same
         // names are not part of it.
-        match quietly(session.purge_all_queued()).await {
+        match without_write_through(session.purge_all_queued()).await {
             Ok(()) => {
                 wait = RETRY_AFTER;
                 session.zone.detached.notified().await;
@@ -199,7 +199,7 @@ impl Session {
             if tx.view().get(queued).await?.is_none() {
                 return Ok(Purged::Cancelled);
             }
-            tx.insist(Guard::Present(queued.clone()));
+            tx.add_guard(Guard::Present(queued.clone()));
             clear(&mut tx, work(), queued).await?;
             if tx.commit(Durability::Relaxed).await?.is_some() {
                 return Ok(Purged::Yes);

@@ -40,7 +40,9 @@ impl Session {
 
     async fn stat_place(&self, path: &str, at: At, follow: bool) -> Result<Stat> {
         let view = self.view(at).await?;
-        let found = self.seek(&view, Action::Stat, path, follow).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Stat, path, follow)
+            .await?;
         stat_of(&view, found.ino, &found.inode).await
     }
 
@@ -141,7 +143,9 @@ impl Session {
     /// Resolves a path to a regular file that the caller may read.
     pub(crate) async fn file(&self, path: &str, at: At) -> Result<(Stat, Arc<CachedInode>)> {
         let view = self.view(at).await?;
-        let found = self.seek(&view, Action::Read, path, true).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Read, path, true)
+            .await?;
         if found.place.kind() == Some(FileKind::Directory) {
             return Err(is_a_directory(&found.place.path));
         }
@@ -155,7 +159,7 @@ impl Session {
     /// Resolves a path and checks that the caller may perform `action` on it. An inode can
     /// disappear after its entry was read, usually because another file replaced it; the lookup is
     /// then retried.
-    pub(crate) async fn seek<'p>(
+    pub(crate) async fn resolve_permitted<'p>(
         &self,
         view: &View<'_>,
         action: Action,

@@ -52,9 +52,9 @@ mod rows;
 mod step;
 
 pub(crate) use contents::Released;
-pub(crate) use places::Places;
+pub(crate) use places::PathResolver;
 
-pub(crate) use collector::{Manner, run, run_once};
+pub(crate) use collector::{CollectionMode, run, run_once};
 pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy};
 pub(crate) use nexus_tree::floor::collected;
 
@@ -186,9 +186,9 @@ impl Session {
                 if tx.view().get(key).await?.is_none() {
                     return Err(no_such_policy(pattern));
                 }
-                tx.insist(Guard::Present(key.clone()));
+                tx.add_guard(Guard::Present(key.clone()));
             }
-            tx.before_collection_goes_on(collecting);
+            tx.guard_against_collection(collecting);
             tx.makes_room();
             tx.also(op.clone());
             let change = tx.note(kind, "/", Ino::ROOT.0, 0);

@@ -103,7 +103,7 @@ impl ServiceRows for ZoneRows {
             let mut tx = Tx::begin(&caller, 0);
             let mut changes = Vec::new();
             for entry in page.entries {
-                tx.insist(Guard::RevisionIs(entry.key.clone(), entry.value.revision));
+                tx.add_guard(Guard::RevisionIs(entry.key.clone(), entry.value.revision));
                 tx.also(Op::Delete(entry.key.clone()));
                 let Setting { name, value, .. } = named(entry, &prefix);
                 changes.push(RowChange {
@@ -148,7 +148,7 @@ impl ZoneRows {
                 .with("service", self.service.name)
                 .with("name", shown(name)));
             }
-            tx.insist(guard);
+            tx.add_guard(guard);
             match before {
                 Some(before) => {
                     let ended = records::encode(&Ended::new(before.revision, before.bytes));

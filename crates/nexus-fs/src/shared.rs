@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
+use crate::attached::registry::AttachedStores;
 use crate::config::ZoneConfig;
 use crate::feed::tail::Tail;
 use crate::file_locks::table::FileLocks;
 use crate::handles::open_inodes::OpenInodes;
 use crate::locks::memory::LocksInMemory;
-use crate::mounted::registry::MountedStores;
 use crate::path_locks::PathLocks;
 use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
@@ -41,7 +41,7 @@ pub(crate) struct Shared {
     /// The newest commits, shared by the change feeds.
     pub tail: Tail,
     /// The attached stores, if they are enabled.
-    pub mounted: OnceLock<Arc<MountedStores>>,
+    pub attached: OnceLock<Arc<AttachedStores>>,
 }
 
 impl Deref for Shared {

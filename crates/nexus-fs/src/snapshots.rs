@@ -221,7 +221,7 @@ impl Session {
                     return Ok(SnapshotPage { snapshots, next });
                 }
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
         }
         Ok(SnapshotPage {
             snapshots,

@@ -2,7 +2,6 @@
 
 use nexus_api::{self as api, conversions};
 
-use crate::care::Duplicates;
 use crate::diff_tree::{TreeChange, TreeDiffPage};
 use crate::edit::EditMatch;
 use crate::edits::Edited;
@@ -10,6 +9,7 @@ use crate::file_diff::FileDiff;
 use crate::fork::{MergeChange, MergeConflict, MergeReport};
 use crate::lineage::{Lineage, LineageDirection, LineageEntry, LineageFile, LineageSource};
 use crate::log::LogPage;
+use crate::maintenance::Duplicates;
 use crate::snapshots::{Snapshot, SnapshotPage};
 use crate::undo::{UndoEffect, UndoKind, UndoReport};
 use crate::workspaces::{Fork, Workspace};

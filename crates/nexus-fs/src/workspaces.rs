@@ -365,7 +365,7 @@ impl<'v> Rows<'v> {
         if found == self.limit || self.looked == LOOK_MAX {
             return Ok(None);
         }
-        session.caller.check_goes_on()?;
+        session.caller.check_may_continue()?;
         let row = self.rows.next_row().await?;
         self.looked += 1;
         self.last = row.as_ref().map(|row| keys::last_number(&row.key));
@@ -386,7 +386,7 @@ async fn register(
 ) -> Result<Workspace> {
     let (path, directory) = tx.writable_directory(path).await?;
     let (standing, guard) = session.registered(&tx.view(), directory).await?;
-    tx.insist(guard);
+    tx.add_guard(guard);
     if standing.is_some() {
         return Err(Error::already_exists(
             "the directory is already a workspace; unregister it first",
@@ -415,7 +415,7 @@ async fn register(
 async fn unregister(session: &Session, tx: &mut Tx<'_>, path: &str) -> Result<Workspace> {
     let (path, directory) = tx.writable_directory(path).await?;
     let (standing, guard) = session.registered(&tx.view(), directory).await?;
-    tx.insist(guard);
+    tx.add_guard(guard);
     let record = standing.ok_or_else(|| not_registered(&path))?;
     session
         .permit_override(tx.view(), directory, ("workspace", &record.actor))

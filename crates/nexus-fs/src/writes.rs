@@ -9,10 +9,10 @@ use futures::StreamExt;
 use nexus_kernel::{ByteStream, Durability, Error, Kind, Result};
 
 use crate::Etag;
+use crate::attached::is_unsupported_in_store;
 use crate::cache::CachedInode;
 use crate::content::{CONTENT_BYTES_MAX, Stored};
 use crate::lineage::Source;
-use crate::mounted::is_unsupported_in_store;
 use crate::path;
 use crate::resolve::not_found;
 use crate::session::Session;
@@ -281,7 +281,7 @@ impl Session {
         let path = path::normalize(path)?;
         let _alone = self.zone.rewriting.lock(path).await;
         for _ in 0..REWRITES_MAX {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             let before = match self.read_base(|at| self.file(path, at)).await? {
                 Ok(file) => Some(file),
                 Err(error) if error.kind() == Kind::NotFound => None,

@@ -15,19 +15,19 @@ use nexus_tree::quota::Meter;
 use tokio::sync::Semaphore;
 
 use crate::archive::EXPORTS_MAX;
+use crate::attached::registry::all_mounts;
+use crate::callbacks::{CommitCallbacks, Removal};
 use crate::caller::Caller;
 use crate::config::ZoneConfig;
 use crate::feed::tail::Tail;
 use crate::file_locks::table::FileLocks;
 use crate::handles;
 use crate::handles::open_inodes::OpenInodes;
-use crate::hooks::{CommitHooks, Removal};
-use crate::journal::Journal;
 use crate::keys;
 use crate::locator::Locator;
 use crate::locks::memory::LocksInMemory;
-use crate::mounted::registry::all_mounts;
 use crate::path_locks::PathLocks;
+use crate::progress_records::ProgressRecords;
 use crate::projection::Projection;
 use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
@@ -194,8 +194,8 @@ impl Zone {
 
     /// Returns the progress records of this zone's services.
     #[must_use]
-    pub fn journal(&self) -> Journal {
-        Journal(Arc::clone(&self.shared.tree))
+    pub fn journal(&self) -> ProgressRecords {
+        ProgressRecords(Arc::clone(&self.shared.tree))
     }
 
     /// Installs an interceptor, which is consulted on all later changes and reads. It should not
@@ -270,8 +270,8 @@ async fn open_shared(
     quota: Option<Quota>,
 ) -> Result<Arc<Shared>> {
     let handles = Arc::new(OpenInodes::default());
-    let hooks = Hooks(Arc::clone(&handles));
-    let mut tree = Tree::open(stores, authorizer, Arc::new(hooks), config.of_tree()).await?;
+    let callbacks = ZoneCallbacks(Arc::clone(&handles));
+    let mut tree = Tree::open(stores, authorizer, Arc::new(callbacks), config.of_tree()).await?;
     if let Some(quota) = quota {
         tree.meter = Some(Arc::new(Meter::count(&*tree.metastore, quota).await?));
     }
@@ -290,15 +290,15 @@ async fn open_shared(
         held_trees: HeldTrees::default(),
         uploads: UploadLocks::default(),
         tail: Tail::default(),
-        mounted: OnceLock::new(),
+        attached: OnceLock::new(),
     }))
 }
 
 /// The commit callbacks through which the tree consults leases and open files.
-struct Hooks(Arc<OpenInodes>);
+struct ZoneCallbacks(Arc<OpenInodes>);
 
 #[async_trait]
-impl CommitHooks for Hooks {
+impl CommitCallbacks for ZoneCallbacks {
     async fn conditions(
         &self,
         tree: &Arc<Tree>,

@@ -73,7 +73,7 @@ impl Bridge {
         work: impl Future<Output = FuseResult<T>> + Send + 'static,
         answer: impl FnOnce(R, T) + Send + 'static,
     ) where
-        R: Refuse,
+        R: ErrorReply,
         T: Send,
     {
         let deadline = self.deadline;
@@ -96,7 +96,7 @@ impl Bridge {
         work: impl Future<Output = FuseResult<T>> + Send + 'static,
         answer: impl FnOnce(R, T) + Send + 'static,
     ) where
-        R: Refuse,
+        R: ErrorReply,
         T: Send,
     {
         self.runtime.spawn(async move {
@@ -108,7 +108,7 @@ impl Bridge {
     }
 
     /// Like [`serve`](Self::serve), for a reply that `work` fills itself.
-    pub(crate) fn fill<R: Fill>(
+    pub(crate) fn fill<R: IncrementalReply>(
         &self,
         operation: &'static str,
         work: impl Future<Output = (R, FuseResult<()>)> + Send + 'static,
@@ -215,18 +215,18 @@ impl RequestError {
 }
 
 /// A reply that can be an error.
-pub(crate) trait Refuse: Send + 'static {
+pub(crate) trait ErrorReply: Send + 'static {
     fn refuse(self, errno: Errno);
 }
 
 /// A reply that is filled one entry at a time.
-pub(crate) trait Fill: Refuse {
+pub(crate) trait IncrementalReply: ErrorReply {
     fn filled(self);
 }
 
 macro_rules! refuse {
     ($($reply:ident),+) => {
-        $(impl Refuse for $reply {
+        $(impl ErrorReply for $reply {
             fn refuse(self, errno: Errno) {
                 self.error(errno);
             }

@@ -10,7 +10,7 @@ use fuser::{
 use nexus_types::Stat;
 
 use crate::attributes::{attributes, file_type};
-use crate::bridge::{Fill, Refuse};
+use crate::bridge::{ErrorReply, IncrementalReply};
 use crate::filesystem::ZoneFilesystem;
 use crate::history::{States, attributes_kept_for};
 use crate::listing::{Listed, Sink};
@@ -81,7 +81,7 @@ impl Sink for ReplyDirectory {
     }
 }
 
-impl Fill for ReplyDirectory {
+impl IncrementalReply for ReplyDirectory {
     fn filled(self) {
         self.ok();
     }
@@ -94,13 +94,13 @@ pub(crate) struct Plus {
     pub(crate) states: Arc<States>,
 }
 
-impl Refuse for Plus {
+impl ErrorReply for Plus {
     fn refuse(self, errno: Errno) {
         self.reply.error(errno);
     }
 }
 
-impl Fill for Plus {
+impl IncrementalReply for Plus {
     fn filled(self) {
         self.reply.ok();
     }

@@ -87,7 +87,7 @@ fn scope_at(within: &str) -> (MemoryScope, &str) {
 }
 
 /// The names of a caller's personal memory directories.
-struct Own {
+struct PersonalDirectories {
     /// The name of the agent directory. A user who requests the agent scope has one too.
     agent: String,
     /// The directory that earlier versions of Nexus created for each delegation.
@@ -96,7 +96,7 @@ struct Own {
     is_agent: bool,
 }
 
-impl Own {
+impl PersonalDirectories {
     fn of(caller: &Requester) -> Self {
         let who = &caller.files.context().principal;
         let is_agent = who.kind == PrincipalKind::Agent;
@@ -254,7 +254,7 @@ impl Knowledge {
             &root,
             &format!(
                 "{}/{}.md",
-                Own::of(caller).directory(scope)?,
+                PersonalDirectories::of(caller).directory(scope)?,
                 name.trim_end_matches(".md")
             ),
         ))

@@ -83,7 +83,7 @@ pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
         .map(|candidate| candidate.digest.passages())
         .sum();
     let mut evidence = Evidence {
-        passages: vec![OfPassage::default(); passages],
+        passages: vec![PassageScores::default(); passages],
         files: vec![0.0; candidates.len()],
     };
     if let Some(query) = &wanted.words {
@@ -124,7 +124,7 @@ pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
 }
 
 #[derive(Clone, Copy, Default)]
-struct OfPassage {
+struct PassageScores {
     own: f32,
     around: f32,
     cosine: f32,
@@ -132,7 +132,7 @@ struct OfPassage {
 
 /// The raw signals for all passages and files of all candidates, in order.
 struct Evidence {
-    passages: Vec<OfPassage>,
+    passages: Vec<PassageScores>,
     files: Vec<f32>,
 }
 
@@ -311,8 +311,9 @@ struct Scales {
 impl Scales {
     fn of(evidence: &Evidence, cosines: Option<(f32, f32)>) -> Self {
         const TINY: f32 = 1e-6;
-        let most =
-            |(own, around): (f32, f32), it: &OfPassage| (own.max(it.own), around.max(it.around));
+        let most = |(own, around): (f32, f32), it: &PassageScores| {
+            (own.max(it.own), around.max(it.around))
+        };
         let (own, around) = evidence.passages.iter().fold((TINY, TINY), most);
         let cosine = cosines.map(|(least, most)| {
             let least = least.min(most - SIMILAR);
@@ -326,7 +327,7 @@ impl Scales {
         }
     }
 
-    fn score(&self, candidate: &Candidate<'_>, own: &[OfPassage], at: usize, file: f32) -> f32 {
+    fn score(&self, candidate: &Candidate<'_>, own: &[PassageScores], at: usize, file: f32) -> f32 {
         // Most memories have only one passage, so avoid reading their digests again.
         let around = if own.len() == 1 {
             0..1

@@ -80,11 +80,11 @@ struct Question {
     path: PathBuf,
     /// The subtree to which the answer will apply.
     subtree: PathBuf,
-    need: Need,
+    need: RequiredAccess,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Need {
+enum RequiredAccess {
     Read,
     Change,
 }
@@ -104,12 +104,12 @@ impl From<io::Error> for Stop {
 type Done<T> = Result<T, Stop>;
 
 /// The real or staged entry that a path or an inode shows.
-enum Shown {
+enum VisibleEntry {
     Real(Metadata),
     Staged(FileState),
 }
 
-impl Shown {
+impl VisibleEntry {
     fn thing(self, path: &Path) -> io::Result<FileState> {
         match self {
             Self::Real(found) => real::state_of(path, &found),
@@ -146,12 +146,12 @@ impl View {
         self.verdict(path).access == Access::Hidden && !self.rules.shows_below(path)
     }
 
-    fn permit(&mut self, path: &Path, need: Need) -> Done<()> {
+    fn permit(&mut self, path: &Path, need: RequiredAccess) -> Done<()> {
         let Verdict { access, from } = self.verdict(path);
         let errno = match (access, need) {
-            (Access::Allow, _) | (Access::ReadOnly, Need::Read) => return Ok(()),
+            (Access::Allow, _) | (Access::ReadOnly, RequiredAccess::Read) => return Ok(()),
             // The directory can be listed, and shows only its visible entries.
-            (Access::Hidden, Need::Read) if self.rules.shows_below(path) => return Ok(()),
+            (Access::Hidden, RequiredAccess::Read) if self.rules.shows_below(path) => return Ok(()),
             (Access::Ask, _) => {
                 let is_top = from == path || real::is_directory(path);
                 let subtree = if is_top { path } else { parent(path) }.to_owned();
@@ -161,7 +161,7 @@ impl View {
                     need,
                 }));
             }
-            (Access::ReadOnly, Need::Change) => Errno::EROFS,
+            (Access::ReadOnly, RequiredAccess::Change) => Errno::EROFS,
             (Access::Deny | Access::Hidden, _) => Errno::EACCES,
         };
         if self.refused.len() < REFUSALS_MAX && self.refused.insert(path.to_owned()) {
@@ -188,10 +188,10 @@ impl View {
     }
 
     /// Returns the entry at a path, ignoring the rules.
-    fn at(&self, path: &Path) -> io::Result<Option<Shown>> {
+    fn at(&self, path: &Path) -> io::Result<Option<VisibleEntry>> {
         Ok(match self.run.state.stage.get(path) {
-            Some(entry) => entry.now.clone().map(Shown::Staged),
-            None => self.real(path)?.map(Shown::Real),
+            Some(entry) => entry.now.clone().map(VisibleEntry::Staged),
+            None => self.real(path)?.map(VisibleEntry::Real),
         })
     }
 
@@ -201,7 +201,7 @@ impl View {
 
     /// Returns an inode's entry with one of its paths, or with its last path if it has been
     /// unlinked.
-    fn of(&self, ino: Ino) -> Done<(Arc<Path>, Shown)> {
+    fn of(&self, ino: Ino) -> Done<(Arc<Path>, VisibleEntry)> {
         let node = self.nodes.get(ino)?;
         let path = node.path();
         let shown = match node.orphan.as_deref() {
@@ -209,8 +209,8 @@ impl View {
             Some(FileState {
                 body: Body::Real { .. },
                 ..
-            }) => real::metadata(&path)?.map(Shown::Real),
-            Some(thing) => Some(Shown::Staged(thing.clone())),
+            }) => real::metadata(&path)?.map(VisibleEntry::Real),
+            Some(thing) => Some(VisibleEntry::Staged(thing.clone())),
         };
         Ok((path, shown.ok_or(Errno::ENOENT)?))
     }
@@ -238,7 +238,7 @@ impl View {
         };
         let mut attributes = self.attributes(&path, &shown)?;
         let names = match &shown {
-            Shown::Staged(FileState {
+            VisibleEntry::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }) => self.run.state.stage.names(*content),
@@ -283,7 +283,7 @@ impl View {
         }
     }
 
-    fn check_open(&mut self, ino: Ino, need: Need) -> Done<()> {
+    fn check_open(&mut self, ino: Ino, need: RequiredAccess) -> Done<()> {
         self.permit(&self.nodes.get(ino)?.path(), need)
     }
 
@@ -292,13 +292,13 @@ impl View {
             return Ok(Arc::clone(file));
         }
         let (path, shown) = self.of(ino)?;
-        self.permit(&path, Need::Read)?;
+        self.permit(&path, RequiredAccess::Read)?;
         let file = match shown {
-            Shown::Staged(FileState {
+            VisibleEntry::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }) => self.run.contents.open_to_write(content)?,
-            Shown::Real(found) if found.is_file() => {
+            VisibleEntry::Real(found) if found.is_file() => {
                 let node = self.nodes.get_mut(ino)?;
                 node.read = Some(Stamp::of(&found));
                 let file = real::open(&path)?;
@@ -343,7 +343,7 @@ impl View {
         let mut files = Vec::new();
         if let (
             _,
-            Shown::Staged(FileState {
+            VisibleEntry::Staged(FileState {
                 body: Body::Staged(content),
                 ..
             }),

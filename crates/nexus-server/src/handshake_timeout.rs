@@ -17,10 +17,10 @@ pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// itself apply only after that.
 pub struct HandshakeTimeout<S> {
     stream: S,
-    opening: Option<Opening>,
+    opening: Option<PendingHandshake>,
 }
 
-struct Opening {
+struct PendingHandshake {
     until: Pin<Box<Sleep>>,
     /// The number of preface bytes received so far.
     matched: usize,
@@ -29,7 +29,7 @@ struct Opening {
 impl<S> HandshakeTimeout<S> {
     /// Wraps a stream. The timeout starts now.
     pub fn new(stream: S, within: Duration) -> Self {
-        let opening = Opening {
+        let opening = PendingHandshake {
             until: Box::pin(tokio::time::sleep(within)),
             matched: 0,
         };
@@ -40,7 +40,7 @@ impl<S> HandshakeTimeout<S> {
     }
 }
 
-impl Opening {
+impl PendingHandshake {
     /// Returns whether the HTTP version is still undetermined after these bytes.
     fn is_open_after(&mut self, bytes: &[u8]) -> bool {
         let expected = &PREFACE[self.matched..];

@@ -55,7 +55,10 @@ pub async fn serve_with(
     shutdown: impl Future<Output = ()>,
 ) {
     let accepted = stream::unfold(listener, async |listener| {
-        Some((Arriving::Accepted(accept(&listener).await), listener))
+        Some((
+            IncomingConnection::Accepted(accept(&listener).await),
+            listener,
+        ))
     });
     serve_all(accepted.boxed(), app, services, shutdown).await;
 }
@@ -67,17 +70,17 @@ pub async fn serve_relayed(
     services: Services,
     shutdown: impl Future<Output = ()>,
 ) {
-    let relayed = connections.map(Arriving::Relayed);
+    let relayed = connections.map(IncomingConnection::Relayed);
     serve_all(relayed.boxed(), app, services, shutdown).await;
 }
 
-enum Arriving {
+enum IncomingConnection {
     Accepted(TcpStream),
     Relayed(Box<dyn tls::Stream>),
 }
 
 async fn serve_all(
-    mut arriving: BoxStream<'static, Arriving>,
+    mut arriving: BoxStream<'static, IncomingConnection>,
     app: App,
     services: Services,
     shutdown: impl Future<Output = ()>,
@@ -132,15 +135,19 @@ struct Port {
 }
 
 impl Port {
-    async fn serve(self: Arc<Self>, stream: Arriving, watcher: Watcher) -> Result<(), BoxError> {
+    async fn serve(
+        self: Arc<Self>,
+        stream: IncomingConnection,
+        watcher: Watcher,
+    ) -> Result<(), BoxError> {
         let (app, tls) = (&self.root.app, self.root.services.tls.as_ref());
         let (stream, is_refused) = match stream {
-            Arriving::Accepted(stream) => tokio::select! {
+            IncomingConnection::Accepted(stream) => tokio::select! {
                 biased;
                 opened = tokio::time::timeout(app.limits.silence_max, tls::open(tls, stream)) => opened??,
                 () = app.closing.cancelled() => return Ok(()),
             },
-            Arriving::Relayed(stream) => (stream, false),
+            IncomingConnection::Relayed(stream) => (stream, false),
         };
         let (root, router) = (self.root.clone(), self.router.clone());
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {

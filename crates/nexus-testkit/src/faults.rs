@@ -27,7 +27,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
 type Body = BoxBody<Bytes, io::Error>;
-type Choose = Box<dyn FnMut(&Asked) -> Fault + Send>;
+type Choose = Box<dyn FnMut(&ProxiedRequest) -> Fault + Send>;
 
 /// The fault to inject into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub enum Fault {
 
 /// The details of a request from which a test chooses a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct ProxiedRequest {
     /// The HTTP method.
     pub method: Method,
     /// The request URI.
@@ -69,6 +69,9 @@ pub struct Asked {
     /// The number of requests that the proxy received before this one.
     pub before: usize,
 }
+
+#[doc(hidden)]
+pub use ProxiedRequest as Asked;
 
 /// A proxy that listens on a free loopback port, forwards requests to a server and injects faults.
 /// It supports HTTP/1 and HTTP/2 without TLS. Dropping the proxy stops it and closes all its
@@ -123,7 +126,7 @@ impl FaultyLink {
     }
 
     /// Sets the function that chooses the fault for each later request.
-    pub fn choose(&self, choose: impl FnMut(&Asked) -> Fault + Send + 'static) {
+    pub fn choose(&self, choose: impl FnMut(&ProxiedRequest) -> Fault + Send + 'static) {
         *self.state.choose.lock() = Box::new(choose);
     }
 
@@ -173,7 +176,7 @@ async fn listen(listener: TcpListener, state: Arc<State>) {
 impl State {
     fn fault_of(&self, request: &Request<Incoming>) -> Fault {
         let mut choose = self.choose.lock();
-        choose(&Asked {
+        choose(&ProxiedRequest {
             method: request.method().clone(),
             uri: request.uri().clone(),
             before: self.asked.fetch_add(1, Ordering::Relaxed),

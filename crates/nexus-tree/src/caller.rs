@@ -10,7 +10,7 @@ use nexus_service_api::{Action, Context, HIDDEN, Target};
 use crate::errors::{gone, not_found};
 use crate::path;
 pub use crate::resolve::TORN_MAX;
-use crate::resolve::{Asked, ResolvedPath, resolve};
+use crate::resolve::{InodeTarget, ResolvedPath, resolve};
 use crate::tree::Tree;
 use crate::types::{At, Ino};
 use crate::view::View;
@@ -59,7 +59,7 @@ impl Caller {
     pub async fn permit_asked(
         &self,
         action: Action,
-        asked: Asked<'_>,
+        asked: InodeTarget<'_>,
         (path, inodes): (&str, &[u64]),
     ) -> Result<()> {
         let refusal = match self.permit(action, path, inodes).await {
@@ -86,7 +86,7 @@ impl Caller {
     /// there.
     pub async fn permit_inode(&self, action: Action, ino: Ino) -> Result<(String, Vec<u64>)> {
         let (path, chain) = self.place_of(ino).await?;
-        self.permit_asked(action, Asked::inode(ino.0), (&path, &chain))
+        self.permit_asked(action, InodeTarget::inode(ino.0), (&path, &chain))
             .await?;
         Ok((path, chain))
     }
@@ -188,12 +188,17 @@ impl Caller {
     }
 
     /// Fails if the request's deadline has passed or its credential is no longer valid.
-    pub fn check_goes_on(&self) -> Result<()> {
+    pub fn check_may_continue(&self) -> Result<()> {
         self.check_in_force()?;
         if self.context.deadline.is_none() {
             return Ok(());
         }
         self.context.check_deadline(self.tree.clock.now())
+    }
+
+    #[doc(hidden)]
+    pub fn check_goes_on(&self) -> Result<()> {
+        self.check_may_continue()
     }
 
     fn check_in_force(&self) -> Result<()> {

@@ -23,7 +23,7 @@ pub struct Note {
 
 impl Note {
     pub fn stage(&self, tx: &mut Tx<'_>) {
-        tx.insist(Guard::Absent(self.key.clone()));
+        tx.add_guard(Guard::Absent(self.key.clone()));
         tx.also(Op::Put(self.key.clone(), self.value.clone()));
     }
 }

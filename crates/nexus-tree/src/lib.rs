@@ -9,11 +9,12 @@
 //! defines their values.
 //!
 //! The crate does not depend on the features that `nexus-fs` builds on it, such as undo, locks and
-//! the change feed. A commit calls them through [`CommitHooks`](hooks::CommitHooks).
+//! the change feed. A commit calls them through [`CommitCallbacks`](callbacks::CommitCallbacks).
 //!
 //! Programs should use `nexus-fs` instead of this crate.
 
 pub mod cache;
+pub mod callbacks;
 pub mod caller;
 pub mod compute;
 pub mod content;
@@ -22,7 +23,6 @@ pub mod errors;
 pub mod external;
 pub mod floor;
 pub mod forks;
-pub mod hooks;
 pub mod inos;
 pub mod intercept;
 pub mod journal;
@@ -46,6 +46,8 @@ pub mod tree;
 pub mod tx;
 pub mod view;
 
+#[doc(hidden)]
+pub use callbacks as hooks;
 pub use nexus_api::time;
 pub use nexus_types::{self as types, etag};
 

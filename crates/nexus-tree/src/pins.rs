@@ -14,7 +14,7 @@ impl Tx<'_> {
     pub async fn hold_revision(&mut self, revision: Revision, pin: Bytes) -> Result<()> {
         let collecting = self.collecting().await?;
         self.tree().check_readable(revision).await?;
-        self.before_collection_goes_on(collecting);
+        self.guard_against_collection(collecting);
         self.also(Op::Put(pin, records::encode(&Pin::default())));
         Ok(())
     }
@@ -27,13 +27,18 @@ impl Tx<'_> {
 
     /// Makes the commit conditional on the collector not having advanced since `collecting` was
     /// read, and forces the collector to reread its state before its next step.
-    pub fn before_collection_goes_on(&mut self, collecting: Option<Value>) {
+    pub fn guard_against_collection(&mut self, collecting: Option<Value>) {
         let key = Bytes::from_static(keys::COLLECTING);
         let (guard, value) = match collecting {
             Some(row) => (Guard::RevisionIs(key.clone(), row.revision), row.bytes),
             None => (Guard::Absent(key.clone()), Bytes::new()),
         };
-        self.insist(guard);
+        self.add_guard(guard);
         self.also(Op::Put(key, value));
+    }
+
+    #[doc(hidden)]
+    pub fn before_collection_goes_on(&mut self, collecting: Option<Value>) {
+        self.guard_against_collection(collecting);
     }
 }

@@ -45,12 +45,15 @@ impl Names for View<'_> {
 /// A target that the caller specified by inode number, or by a directory's inode number and a name,
 /// instead of by path.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked<'n> {
+pub struct InodeTarget<'n> {
     pub(crate) ino: u64,
     pub(crate) name: Option<&'n str>,
 }
 
-impl<'n> Asked<'n> {
+#[doc(hidden)]
+pub use InodeTarget as Asked;
+
+impl<'n> InodeTarget<'n> {
     pub const fn inode(ino: u64) -> Self {
         Self { ino, name: None }
     }
@@ -91,7 +94,7 @@ pub struct ResolvedPath<'p> {
     pub links: Vec<Link>,
     pub end: End,
     /// The original target, if the caller did not specify a path.
-    pub asked: Option<Asked<'p>>,
+    pub asked: Option<InodeTarget<'p>>,
 }
 
 /// The inode numbers on a path, starting at the root.

@@ -13,12 +13,12 @@ use nexus_service_api::{Authorizer, Clock};
 use tokio::sync::Notify;
 
 use crate::cache::MetaCache;
+use crate::callbacks::CommitCallbacks;
 use crate::content::{ContentConfig, ContentStore};
 use crate::etag::HashAlgorithm;
 use crate::external::External;
 use crate::floor::Floor;
 use crate::forks::{PARTS_KEPT, Part};
-use crate::hooks::CommitHooks;
 use crate::inos::InoAllocator;
 use crate::intercept::Interceptor;
 use crate::keys;
@@ -52,7 +52,7 @@ pub struct Tree {
     pub metastore: Arc<dyn Metastore>,
     pub authorizer: Arc<dyn Authorizer>,
     pub clock: Arc<dyn Clock>,
-    pub hooks: Arc<dyn CommitHooks>,
+    pub hooks: Arc<dyn CommitCallbacks>,
     pub interceptor: OnceLock<Arc<dyn Interceptor>>,
     pub cache: MetaCache,
     pub content: Arc<ContentStore>,
@@ -113,7 +113,7 @@ impl Tree {
     pub async fn open(
         stores: Stores,
         authorizer: Arc<dyn Authorizer>,
-        hooks: Arc<dyn CommitHooks>,
+        hooks: Arc<dyn CommitCallbacks>,
         mut config: TreeConfig,
     ) -> Result<Self> {
         let metastore = Arc::clone(&stores.metastore);

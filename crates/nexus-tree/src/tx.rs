@@ -15,10 +15,10 @@ use nexus_kernel::{Guard, Op, Result, Revision, Timestamp};
 use parking_lot::Mutex;
 
 use crate::cache::CachedDentry;
+use crate::callbacks::Removal;
 use crate::caller::Caller;
 use crate::content::Pinned;
 use crate::forks::is_forked;
-use crate::hooks::Removal;
 use crate::keys;
 use crate::metadata::KEYS_MAX;
 use crate::moments::Moment;

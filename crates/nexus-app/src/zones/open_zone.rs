@@ -23,7 +23,7 @@ pub struct OpenZone {
 }
 
 /// A guard that keeps the zone in use while a response is being sent.
-struct Use {
+struct UsageGuard {
     until: Arc<Mutex<Instant>>,
     outlasts_by: Duration,
 }
@@ -66,7 +66,7 @@ impl OpenZone {
     #[must_use]
     pub fn in_use(&self, outlasts_by: Duration) -> impl Send + Sync + use<> {
         let until = Arc::clone(&self.used_until);
-        Use { until, outlasts_by }
+        UsageGuard { until, outlasts_by }
     }
 
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
@@ -90,7 +90,7 @@ impl OpenZone {
     }
 }
 
-impl Drop for Use {
+impl Drop for UsageGuard {
     fn drop(&mut self) {
         let mut until = self.until.lock();
         *until = (Instant::now() + self.outlasts_by).max(*until);

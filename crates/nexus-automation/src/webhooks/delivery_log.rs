@@ -1,4 +1,4 @@
-//! The stored delivery state of a webhook. Its entries are in the zone's `Journal`, under
+//! The stored delivery state of a webhook. Its entries are in the zone's `ProgressRecords`, under
 //! `webhooks/ID/`:
 //!
 //! ```text
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
-use nexus_fs::{At, Journal, JournalEdits, Session};
+use nexus_fs::{At, ProgressEdits, ProgressRecords, Session};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -58,13 +58,13 @@ pub(super) struct Attempt {
 }
 
 pub(super) struct DeliveryLog {
-    journal: Journal,
+    journal: ProgressRecords,
     prefix: String,
     pub progress: Progress,
     /// The due time and number of each delivery that is waiting for a retry.
     pub due: BTreeSet<(i64, u64)>,
     /// The unsaved edits. `unsaved` counts the deliveries that they cover.
-    edits: JournalEdits,
+    edits: ProgressEdits,
     unsaved: usize,
     /// The time of the last save, and the position that was saved.
     saved: (Instant, Position),
@@ -109,7 +109,7 @@ impl DeliveryLog {
         Ok(Self {
             journal,
             prefix,
-            edits: JournalEdits::default(),
+            edits: ProgressEdits::default(),
             unsaved: 0,
             saved: (Instant::now(), progress.position),
             progress,
@@ -287,7 +287,7 @@ pub(super) async fn is_readable(files: &Session, event: &Value) -> Result<bool> 
 /// Returns one page of deliveries, omitting those whose changes are now hidden from the caller.
 pub(super) async fn page(
     files: &Session,
-    journal: &Journal,
+    journal: &ProgressRecords,
     of: &SubscriptionSpec,
     state: Option<DeliveryState>,
     cursor: Option<String>,

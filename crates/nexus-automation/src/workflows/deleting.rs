@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_api::WorkflowRun;
-use nexus_fs::{At, Journal, Session, TreeErasure, is_within};
+use nexus_fs::{At, ProgressRecords, Session, TreeErasure, is_within};
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use serde_json::Value;
@@ -189,7 +189,7 @@ fn names_one(value: &Value, paths: &BTreeSet<String>) -> bool {
 
 /// Reads all executions in pages, newest first.
 struct Pages {
-    journal: Journal,
+    journal: ProgressRecords,
     before: Option<String>,
 }
 

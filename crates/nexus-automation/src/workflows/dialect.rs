@@ -70,7 +70,7 @@ pub(super) fn environment() -> Environment<'static> {
 
 /// The kind of construct that an open bracket started.
 #[derive(PartialEq)]
-enum Inside {
+enum BracketKind {
     List,
     Parentheses,
     Arguments,
@@ -112,18 +112,20 @@ pub(super) fn check(template: &str) -> Result<(), &'static str> {
                 return Err("templates do not support multiplication or powers");
             }
             Token::BracketClose | Token::ParenClose => drop(open.pop()),
-            Token::Comma if open.last() == Some(&Inside::Parentheses) => return Err(CONSTANTS),
+            Token::Comma if open.last() == Some(&BracketKind::Parentheses) => {
+                return Err(CONSTANTS);
+            }
             Token::Comma if open.is_empty() && !matches!(before, Token::Ident(_) if count == 3) => {
                 return Err(CONSTANTS);
             }
             Token::Comma | Token::Str(_) | Token::String(_) | Token::Int(_) | Token::Float(_) => {}
             Token::BraceOpen => return Err(CONSTANTS),
-            _ if open.last() == Some(&Inside::List) => return Err(CONSTANTS),
+            _ if open.last() == Some(&BracketKind::List) => return Err(CONSTANTS),
             Token::BracketOpen | Token::ParenOpen if follows_a_value => {
-                open.push(Inside::Arguments);
+                open.push(BracketKind::Arguments);
             }
-            Token::BracketOpen => open.push(Inside::List),
-            Token::ParenOpen => open.push(Inside::Parentheses),
+            Token::BracketOpen => open.push(BracketKind::List),
+            Token::ParenOpen => open.push(BracketKind::Parentheses),
             _ => {}
         }
         before = token;

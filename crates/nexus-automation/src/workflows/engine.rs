@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use nexus_api::RunState;
-use nexus_fs::{Journal, JournalEdits};
+use nexus_fs::{ProgressEdits, ProgressRecords};
 use nexus_kernel::{Durability, Error, Result};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -166,7 +166,7 @@ struct Engine {
     runner: Arc<Runner>,
     context: Arc<ZoneContext>,
     status: Arc<EngineStatus>,
-    journal: Journal,
+    journal: ProgressRecords,
     /// The progress as it was last stored. `progress` is the current value.
     stored: Progress,
     progress: Progress,
@@ -185,7 +185,7 @@ struct Engine {
     ended: HashMap<u64, Run>,
     keys: HashMap<String, u64>,
     deleted: BTreeSet<u64>,
-    edits: JournalEdits,
+    edits: ProgressEdits,
     replies: Vec<(Reply, Result<u64>)>,
 }
 
@@ -210,7 +210,7 @@ impl Engine {
             ended: HashMap::new(),
             keys: HashMap::new(),
             deleted: BTreeSet::new(),
-            edits: JournalEdits::default(),
+            edits: ProgressEdits::default(),
             replies: Vec::new(),
             context,
         }

@@ -1,5 +1,5 @@
 //! The record of a workflow execution, and the layout of all workflow state in the zone's
-//! `Journal`:
+//! `ProgressRecords`:
 //!
 //! ```text
 //! workflows/progress       the feed position and the next ids
@@ -12,7 +12,7 @@
 //! ```
 
 use nexus_api::{RunFailure, RunState, RunStep, StepState, WorkflowRun};
-use nexus_fs::{Journal, Record};
+use nexus_fs::{ProgressRecords, Record};
 use nexus_kernel::{Error, Result, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -127,7 +127,7 @@ impl Run {
         }
     }
 
-    pub(super) async fn get(journal: &Journal, id: u64) -> Result<Option<Self>> {
+    pub(super) async fn get(journal: &ProgressRecords, id: u64) -> Result<Option<Self>> {
         read_entry(journal, &entry(RUNS, id)).await
     }
 
@@ -196,7 +196,10 @@ impl Run {
 }
 
 /// Returns an execution's finished steps, in the order in which the workflow defines them.
-pub(super) async fn finished_steps(journal: &Journal, id: u64) -> Result<Vec<(String, Finished)>> {
+pub(super) async fn finished_steps(
+    journal: &ProgressRecords,
+    id: u64,
+) -> Result<Vec<(String, Finished)>> {
     let entries = journal.all(&steps_of(id)).await?.into_iter();
     let mut steps = entries
         .map(|(name, entry)| Ok((name, decode::<Finished>(&entry)?)))
@@ -207,7 +210,7 @@ pub(super) async fn finished_steps(journal: &Journal, id: u64) -> Result<Vec<(St
 
 /// Returns the chain of workflows that caused a commit, earliest first. Any caller can choose a
 /// session name, so the commit's actor must also be the execution's owner.
-pub(crate) async fn causes_of(journal: &Journal, record: &Record) -> Result<Vec<String>> {
+pub(crate) async fn causes_of(journal: &ProgressRecords, record: &Record) -> Result<Vec<String>> {
     let Some(id) = record
         .session
         .as_deref()

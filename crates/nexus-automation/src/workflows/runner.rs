@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_api::StepState;
-use nexus_fs::JournalEdits;
+use nexus_fs::ProgressEdits;
 use nexus_kernel::{Durability, Error, Result};
 use serde_json::{Value, json};
 use tracing::Instrument;
@@ -316,7 +316,7 @@ impl Runner {
                 .and_then(|(state, output)| entry.value(state, output, self.context.now()))
             {
                 Ok(value) => {
-                    let mut edits = JournalEdits::default();
+                    let mut edits = ProgressEdits::default();
                     edits.put(&entry.name, value.clone());
                     journal.commit(edits, Durability::Sync).await?;
                     value

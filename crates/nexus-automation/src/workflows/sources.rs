@@ -2,7 +2,7 @@
 //! are shown only to a caller who may still read the source files.
 
 use nexus_api::WorkflowRun;
-use nexus_fs::{At, Journal, Session};
+use nexus_fs::{At, ProgressRecords, Session};
 use nexus_kernel::{Result, Revision, Timestamp};
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ pub(super) async fn may_read_workflow(files: &Session, run: &Run) -> Result<bool
 /// including through the executions that triggered it.
 pub(super) async fn may_read_all(
     files: &Session,
-    journal: &Journal,
+    journal: &ProgressRecords,
     mut id: u64,
     run: &Run,
 ) -> Result<bool> {

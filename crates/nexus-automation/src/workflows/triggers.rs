@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use nexus_api::RunState;
-use nexus_fs::{Change, FeedBatch, FeedPosition, FeedQuery, FeedStart, JournalEdits, Record};
+use nexus_fs::{Change, FeedBatch, FeedPosition, FeedQuery, FeedStart, ProgressEdits, Record};
 use nexus_kernel::{Error, Kind, Result};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -105,7 +105,7 @@ impl Triggers {
     /// Returns the executions for the earliest schedule that is due, if any is.
     pub(super) async fn of_next_tick(
         &mut self,
-        edits: &mut JournalEdits,
+        edits: &mut ProgressEdits,
     ) -> Result<Option<Vec<Run>>> {
         let now = self.context.now();
         if std::mem::replace(&mut self.looked, now) > now.saturating_add(AHEAD_MAX) {

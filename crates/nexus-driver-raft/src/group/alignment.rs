@@ -10,7 +10,7 @@ use crate::wire::Membership;
 
 /// The membership that every zone must reach.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Goal {
+pub(crate) struct TargetMembership {
     pub(super) voters: Vec<u64>,
     pub(super) removed: Vec<u64>,
     /// The voters that were reachable when the goal was set. The others are not waited for.
@@ -23,7 +23,7 @@ pub(crate) struct Goal {
 #[derive(Default)]
 pub(super) struct Alignment {
     /// Each goal with its outcome, once that is known.
-    goals: Vec<(Goal, Option<Result<()>>)>,
+    goals: Vec<(TargetMembership, Option<Result<()>>)>,
     pub(super) zones_behind: u64,
 }
 
@@ -35,7 +35,7 @@ impl Group {
     ///
     /// The error with which the goal failed. It is returned once, and the next call tries again.
     pub(super) fn are_zones_ready(&mut self, next: &Membership) -> Result<bool> {
-        let goal = Goal {
+        let goal = TargetMembership {
             voters: next.voters().collect(),
             removed: self.members().outgoing(),
             has_newcomer: next.voters().count() > self.members().voters().count(),
@@ -59,7 +59,7 @@ impl Group {
         }
     }
 
-    pub(crate) fn next_goal(&self) -> Option<Goal> {
+    pub(crate) fn next_goal(&self) -> Option<TargetMembership> {
         let mut goals = self.leading.as_ref()?.alignment.goals.iter();
         goals
             .find(|(_, outcome)| outcome.is_none())
@@ -72,7 +72,7 @@ impl Group {
         }
     }
 
-    pub(crate) fn note_outcome(&mut self, term: u64, goal: &Goal, outcome: Result<()>) {
+    pub(crate) fn note_outcome(&mut self, term: u64, goal: &TargetMembership, outcome: Result<()>) {
         self.note_zones_behind(0);
         let mut goals = self
             .leading_in(term)

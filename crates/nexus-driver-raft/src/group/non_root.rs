@@ -11,7 +11,7 @@ use raft::StateRole;
 use raft::eraftpb::{ConfChangeType, Message, MessageType};
 use tokio::sync::watch;
 
-use super::{Goal, Group, Role, Term, logger};
+use super::{Group, Role, TargetMembership, Term, logger};
 use crate::config::UNHEARD_TICKS;
 use crate::error::not_leading;
 use crate::wire::{Member, Membership, shown};
@@ -235,7 +235,7 @@ impl Group {
     /// # Errors
     ///
     /// `Unavailable` if this member is not the leader, or if a future voter is unreachable.
-    pub(crate) fn has_reached(&mut self, goal: &Goal, vote: bool) -> Result<bool> {
+    pub(crate) fn has_reached(&mut self, goal: &TargetMembership, vote: bool) -> Result<bool> {
         if !self.serves() {
             return Err(not_leading());
         }

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Host;
 use crate::config::TICK;
-use crate::group::Goal;
+use crate::group::TargetMembership;
 use crate::leadership::Leadership;
 use crate::log::Log;
 use crate::wire::LogEnds;
@@ -34,7 +34,7 @@ impl Host {
         }
     }
 
-    async fn align_all(&self, root: &Leadership, goal: &Goal) -> Result<()> {
+    async fn align_all(&self, root: &Leadership, goal: &TargetMembership) -> Result<()> {
         for vote in [false, true]
             .into_iter()
             .filter(|vote| *vote || goal.has_newcomer)
@@ -53,7 +53,13 @@ impl Host {
         Ok(())
     }
 
-    async fn align(&self, root: &Leadership, zone: &str, goal: &Goal, vote: bool) -> Result<()> {
+    async fn align(
+        &self,
+        root: &Leadership,
+        zone: &str,
+        goal: &TargetMembership,
+        vote: bool,
+    ) -> Result<()> {
         let led = match self.lead(root, zone, false).await {
             // The zone has been destroyed in the meantime.
             Err(error) if error.kind() == Kind::NotFound => return Ok(()),

@@ -1,7 +1,7 @@
 //! Runs the kernel's store contract suites on the leader of a one-member and a three-member
 //! cluster, covering the root zone and one other zone.
 
-use super::world::{Chance, World};
+use super::world::{SharedRng, World};
 use crate::{Leadership, ROOT};
 
 /// Starts a cluster and returns the leader of `zone`. The members share one thread until the test's
@@ -14,7 +14,7 @@ async fn leader_of(voters: u64, zone: &'static str) -> Leadership {
             .enable_time()
             .build();
         runtime.unwrap().block_on(async {
-            let world = World::new(Chance::without_delays(), 1 << 20, false).await;
+            let world = World::new(SharedRng::without_delays(), 1 << 20, false).await;
             world.grow(voters, 0).await;
             if zone != ROOT {
                 world.found(zone).await.unwrap();

@@ -17,13 +17,13 @@ use nexus_service_api::SystemClock;
 use nexus_testkit::object_store::{Layer, Layered};
 use parking_lot::Mutex;
 
-use super::world::Chance;
+use super::world::SharedRng;
 use crate::{Disk, ZoneDisk};
 
 /// The state that all stores on one simulated disk share.
 #[derive(Clone)]
 pub(super) struct Drive {
-    pub(super) chance: Chance,
+    pub(super) chance: SharedRng,
     /// If set, the next flush fails.
     pub(super) fails: Arc<AtomicBool>,
     /// If set, a flush reports success without making anything durable.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use raft::eraftpb::Entry;
 
 use super::disk::{Drive, Rows};
-use super::world::Chance;
+use super::world::SharedRng;
 use crate::log::{FORMAT, Log, Write};
 use crate::wire::{Head, Membership};
 
@@ -36,7 +36,7 @@ fn entry(index: u64, bytes: usize) -> Entry {
 #[tokio::test]
 async fn an_entry_is_whole_or_not_there_after_a_crash() {
     let drive = Drive {
-        chance: Chance::without_delays(),
+        chance: SharedRng::without_delays(),
         fails: Arc::default(),
         hangs: Arc::default(),
         lies: false,

@@ -19,9 +19,9 @@ use crate::{ROOT, ZoneDisk};
 
 /// A commit observer that accepts every commit except one that starts with a put of `stop`.
 #[derive(Default)]
-struct Told(Arc<Mutex<Vec<Option<Revision>>>>);
+struct RecordingObserver(Arc<Mutex<Vec<Option<Revision>>>>);
 
-impl CommitObserver for Told {
+impl CommitObserver for RecordingObserver {
     fn before(&self, ops: &[Op]) -> Option<AfterCommit> {
         let told = Arc::clone(&self.0);
         (ops[0] != put("stop", ""))
@@ -46,7 +46,10 @@ async fn a_follower_stays_at_the_last_state_that_its_observer_could_follow() {
         world.leader().await.metastore(),
         world.host(2).unwrap().follow(ROOT).await.unwrap(),
     );
-    let (rows, told) = (following.metastore(), Arc::new(Told::default()));
+    let (rows, told) = (
+        following.metastore(),
+        Arc::new(RecordingObserver::default()),
+    );
     rows.observe(told.clone()).await.unwrap();
     let revision = write(&leader, [put("a", "1")]).await;
     following.confirm().await.unwrap();

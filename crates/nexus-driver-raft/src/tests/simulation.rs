@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::disk::body;
-use super::world::{Chance, Weather, World};
+use super::world::{NetworkFaults, SharedRng, World};
 use crate::state::read_blob;
 use crate::{Leadership, ROOT, ZoneDisk};
 
@@ -265,7 +265,7 @@ async fn fault(world: &Arc<World>, number: usize) {
     }
     let ids = world.ids();
     if chance.one_in(2) {
-        *world.weather.lock() = Weather::default();
+        *world.weather.lock() = NetworkFaults::default();
         for id in ids.into_iter().filter(|id| world.host(*id).is_none()) {
             world.restart(id).await;
         }
@@ -368,7 +368,7 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         .start_paused(true)
         .build();
     runtime.unwrap().block_on(async {
-        let world = World::new(Chance::new(seed), KEPT_BYTES, disks_lie).await;
+        let world = World::new(SharedRng::new(seed), KEPT_BYTES, disks_lie).await;
         let (histories, mut clients) = (ZONES.map(|_| Shared::default()), JoinSet::new());
         for (zone, history) in ZONES.into_iter().zip(&histories) {
             if zone == "late" {
@@ -387,7 +387,7 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         for number in 0..FAULTS {
             fault(&world, number).await;
         }
-        *world.weather.lock() = Weather::default();
+        *world.weather.lock() = NetworkFaults::default();
         for node in world.nodes.lock().values() {
             node.disk.drive.fails.store(false, Ordering::Relaxed);
         }

@@ -10,13 +10,13 @@ use nexus_testkit::object_store::IF_ABSENT;
 use tokio::time::sleep;
 
 use super::disk::body;
-use super::world::{Chance, World};
+use super::world::{SharedRng, World};
 use crate::log::Log;
 use crate::state::{State, read_blob};
 use crate::{Disk, ROOT, ZoneDisk};
 
 pub(super) async fn three() -> Arc<World> {
-    let world = World::new(Chance::without_delays(), 4096, false).await;
+    let world = World::new(SharedRng::without_delays(), 4096, false).await;
     world.grow(3, 0).await;
     world
 }

@@ -24,9 +24,9 @@ use crate::replica::Tasks;
 use crate::wire::{BlobName, Finding, Listing, LogEnds, Member};
 
 #[derive(Clone)]
-pub(super) struct Chance(Arc<Mutex<StdRng>>, Option<u64>);
+pub(super) struct SharedRng(Arc<Mutex<StdRng>>, Option<u64>);
 
-impl Chance {
+impl SharedRng {
     pub(super) fn new(seed: u64) -> Self {
         Self(
             Arc::new(Mutex::new(StdRng::seed_from_u64(seed))),
@@ -62,7 +62,7 @@ pub(super) struct Node {
 }
 
 #[derive(Default)]
-pub(super) struct Weather {
+pub(super) struct NetworkFaults {
     /// From one node to another, nothing arrives.
     pub(super) cut: BTreeSet<(u64, u64)>,
     /// One in so many messages is lost, and as many come twice.
@@ -70,9 +70,9 @@ pub(super) struct Weather {
 }
 
 pub(super) struct World {
-    pub(super) chance: Chance,
+    pub(super) chance: SharedRng,
     pub(super) nodes: Mutex<BTreeMap<u64, Node>>,
-    pub(super) weather: Mutex<Weather>,
+    pub(super) weather: Mutex<NetworkFaults>,
     /// How many were sent for other zones than the root zone.
     pub(super) letters: AtomicUsize,
     kept_bytes: usize,
@@ -81,7 +81,7 @@ pub(super) struct World {
 
 impl World {
     /// With one node, which runs.
-    pub(super) async fn new(chance: Chance, kept_bytes: usize, disks_lie: bool) -> Arc<Self> {
+    pub(super) async fn new(chance: SharedRng, kept_bytes: usize, disks_lie: bool) -> Arc<Self> {
         let world = Arc::new(Self {
             chance,
             nodes: Mutex::default(),

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::disk::LISTED;
 use super::trouble::{fill_the_log, three};
-use super::world::{Chance, World};
+use super::world::{SharedRng, World};
 use crate::config::IDLE;
 use crate::log::Log;
 use crate::{Disk, REVISIONS_LEFT_OUT, Recovery};
@@ -89,7 +89,7 @@ async fn a_node_that_was_away_catches_up_in_a_zone_that_nobody_uses() {
 
 #[tokio::test(start_paused = true)]
 async fn a_witness_passes_on_a_zone_that_began_while_the_second_node_was_away() {
-    let world = World::new(Chance::without_delays(), 4096, false).await;
+    let world = World::new(SharedRng::without_delays(), 4096, false).await;
     world.grow(3, 1).await;
     world.crash(2).await;
     world.found(ZONE).await.unwrap();
@@ -102,7 +102,7 @@ async fn a_witness_passes_on_a_zone_that_began_while_the_second_node_was_away() 
 /// The new node never gets all of one zone.
 #[tokio::test(start_paused = true)]
 async fn a_new_node_votes_in_no_zone_before_it_has_all() {
-    let world = World::new(Chance::without_delays(), 4096, false).await;
+    let world = World::new(SharedRng::without_delays(), 4096, false).await;
     for zone in [ZONE, "stuck"] {
         world.found(zone).await.unwrap();
         fill_the_log(&world, zone).await;
@@ -128,7 +128,7 @@ async fn a_new_node_votes_in_no_zone_before_it_has_all() {
 
 #[tokio::test(start_paused = true)]
 async fn a_closed_zone_moves_with_the_members() {
-    let world = World::new(Chance::without_delays(), 4096, false).await;
+    let world = World::new(SharedRng::without_delays(), 4096, false).await;
     world.found(ZONE).await.unwrap();
     set(&world, "1").await;
     sleep(3 * IDLE).await;
@@ -206,7 +206,7 @@ async fn a_term_that_is_lent_again_ends_for_who_had_it() {
 /// The witness has to keep all that the second node lacks, however long its log is by that.
 #[tokio::test(start_paused = true)]
 async fn what_only_a_witness_has_left_is_not_lost() {
-    let world = World::new(Chance::without_delays(), 4096, false).await;
+    let world = World::new(SharedRng::without_delays(), 4096, false).await;
     world.found(ZONE).await.unwrap();
     world.grow(3, 1).await;
     have_lead(&world, 1).await;

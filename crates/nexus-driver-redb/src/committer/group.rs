@@ -7,7 +7,7 @@ use std::time::Instant;
 use nexus_kernel::{Commit, Durability, Revision, Txn, TxnId};
 use redb::StorageError;
 
-use super::{CloseQueueOnPanic, Committer, RunsIn};
+use super::{CloseQueueOnPanic, Committer, CommitterThread};
 use crate::batch::{Batch, Failure, Reserved};
 use crate::evaluate::{Evaluated, Verdict, evaluate};
 use crate::layers::{FileRows, FrozenLayers, Layers};
@@ -30,7 +30,7 @@ struct Group {
 
 impl Committer {
     /// Commits a group and responds to its requests. An I/O error closes the queue.
-    pub(super) fn serve(&mut self, group: Vec<Waiting>, place: RunsIn) {
+    pub(super) fn serve(&mut self, group: Vec<Waiting>, place: CommitterThread) {
         let _panics = CloseQueueOnPanic(self.queue.clone());
         match self.commit(&group, place) {
             Ok(verdicts) => self.answer(group, verdicts),
@@ -110,7 +110,11 @@ impl Committer {
         }
     }
 
-    fn commit(&mut self, waiting: &[Waiting], place: RunsIn) -> Result<Vec<Verdict>, Failure> {
+    fn commit(
+        &mut self,
+        waiting: &[Waiting],
+        place: CommitterThread,
+    ) -> Result<Vec<Verdict>, Failure> {
         let before = self.visible;
         let mut group = Group::after(before);
         for waiting in waiting {
@@ -123,7 +127,7 @@ impl Committer {
         if has_changes || (group.must_sync && self.durable < self.visible) {
             // A caller's thread has already found the barrier clean after taking the group, so
             // everything that the group refers to is durable.
-            if place == RunsIn::Thread {
+            if place == CommitterThread::Thread {
                 self.barrier.flush().map_err(Failure::Barrier)?;
             }
             self.make_durable(&mut group)?;

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use http::Method;
 use nexus_kernel::{Kind, ObjectStore, Outcome, PutOutcome};
 use nexus_store_api::{Changed, Condition, ExternalStore};
-use nexus_testkit::faults::{Asked, Fault, FaultyLink};
+use nexus_testkit::faults::{Fault, FaultyLink, ProxiedRequest};
 use nexus_testkit::object_store::{IF_ABSENT, OVERWRITE, Store, body, collect, key, pattern};
 use nexus_testkit::slow_line::{DEADLINE, SlowLine};
 
@@ -77,7 +77,7 @@ async fn every_request_survives_every_fault() {
 }
 
 /// What makes an object visible: its only put, or the completion of its upload.
-fn makes_visible(asked: &Asked) -> bool {
+fn makes_visible(asked: &ProxiedRequest) -> bool {
     let in_parts = asked
         .uri
         .query()

@@ -63,9 +63,9 @@ async fn a_wrong_setting_is_told_at_once() {
 }
 
 #[derive(Debug)]
-struct Wrong(SystemTime);
+struct WrongClock(SystemTime);
 
-impl TimeSource for Wrong {
+impl TimeSource for WrongClock {
     fn now(&self) -> SystemTime {
         self.0
     }
@@ -83,7 +83,7 @@ async fn clocks_that_differ_are_told() {
     let now = SystemTime::now();
     for time in [now + hour, now - hour] {
         let mut config = config(server.address);
-        config.clock = Some(SharedTimeSource::new(Wrong(time)));
+        config.clock = Some(SharedTimeSource::new(WrongClock(time)));
         says(&refusal(config).await, Kind::Unavailable, "clocks");
     }
 }

@@ -15,10 +15,10 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{PAGE, STALLED_MAX};
-use crate::care::{DAMAGED_MAX, DamageSearch, is_zero};
 use crate::content::Pinned;
 use crate::etag::{Etag, HashAlgorithm};
 use crate::keys;
+use crate::maintenance::{DAMAGED_MAX, DamageSearch, is_zero};
 use crate::session::Session;
 use crate::types::At;
 use crate::uploads::is_upload_row;
@@ -160,7 +160,7 @@ struct Export {
 
 impl Export {
     async fn send(&self, block: Bytes) -> Result<()> {
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         match timeout(STALLED_MAX, self.out.send(Ok(block))).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(Error::unavailable("the client stopped reading the export")),
@@ -265,7 +265,7 @@ impl Export {
     async fn finish(mut self) -> Result<()> {
         self.list_damaged_files().await?;
         let last = self.writer.finish()?;
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         // A failed send means that the consumer is gone or stalled, so there is nothing to report.
         let _ = timeout(STALLED_MAX, self.out.send(Ok(last))).await;
         Ok(())

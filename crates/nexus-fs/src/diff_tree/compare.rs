@@ -37,7 +37,7 @@ pub(super) async fn changes(
     let mut rows = Vec::with_capacity(pairs.len());
     for (i, pair) in pairs.into_iter().enumerate() {
         if i % LOOK_EVERY == 0 {
-            session.caller.check_goes_on()?;
+            session.caller.check_may_continue()?;
         }
         rows.extend(row(&sides, pair).await?);
     }

@@ -214,7 +214,7 @@ impl<'a> Collector<'a> {
     async fn expand(&mut self, side: usize, ino: u64) -> Result<bool> {
         let mut pages = self.sides[side].view.child_pages(ino, PAGE);
         while let Some(children) = pages.next_page().await? {
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             if !self.spend(children.len()) {
                 return Ok(false);
             }

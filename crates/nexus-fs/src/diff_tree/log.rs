@@ -236,7 +236,7 @@ async fn read_log(session: &Session, after: Revision, until: Revision) -> Result
     let scan = Scan::forward(keys::log_between(after, until), PAGE);
     let mut heads = session.zone.scanner(scan.bytes_max(log::HEADS_BYTES_MAX));
     while let Some(page) = heads.next_page().await? {
-        session.caller.check_goes_on()?;
+        session.caller.check_may_continue()?;
         for entry in page {
             let head = log::decode(&entry.key, entry.value.bytes)?;
             let whole = head.whole(&**store).await?;

@@ -46,7 +46,7 @@ impl Collector<'_> {
             }
             let views = [self.sides[OLD].view, self.sides[NEW].view];
             let names = level.names.next_page(views).await?;
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             if names.is_empty() {
                 levels.pop();
                 continue;

@@ -8,7 +8,7 @@ use super::diff::kept;
 use super::tokens::Tokens;
 
 /// The new text of an edit, aligned with its old text.
-pub(super) struct Fit<'a> {
+pub(super) struct EditAlignment<'a> {
     old: Tokens<'a>,
     new: Tokens<'a>,
     /// For each token of the new text, the index of the old token that it repeats.
@@ -25,7 +25,7 @@ pub(super) struct Passage<'a> {
     pub(super) is_exact: bool,
 }
 
-impl<'a> Fit<'a> {
+impl<'a> EditAlignment<'a> {
     pub(super) fn new(edit: &'a Edit) -> Self {
         let (old, new) = (Tokens::of(&edit.old), Tokens::of(&edit.new));
         let kept = kept(&old.tokens, &new.tokens);

@@ -160,7 +160,7 @@ impl Session {
                 drop_metadata(&mut tx, *ino).await?;
             }
             erasure.released.into_ops().for_each(|op| tx.also(op));
-            tx.before_collection_goes_on(collecting);
+            tx.guard_against_collection(collecting);
             // Force a retry of any transaction that has read a state but not yet committed, such as
             // an undo or a write in a fork.
             tx.moves_directory();

@@ -9,7 +9,7 @@ use nexus_kernel::{Result, Revision};
 use tokio::sync::watch;
 
 use super::slots::Owner;
-use super::tail::{Demand, Found, PAUSE_MIN};
+use super::tail::{AwaitedRange, Found, PAUSE_MIN};
 use crate::session::Session;
 use crate::shared::Shared;
 
@@ -97,7 +97,7 @@ pub(crate) async fn run(zone: Arc<Shared>) {
 }
 
 /// Reads commits that change files until every waiting feed has something new.
-async fn read_on(zone: &Shared, asked: Demand) -> Result<()> {
+async fn read_on(zone: &Shared, asked: AwaitedRange) -> Result<()> {
     let tail = &zone.tail;
     tail.begin_at(asked.earliest);
     let mut end = tail.end();

@@ -40,7 +40,7 @@ pub(crate) struct Tail {
     /// The revision at which the ring ends. A change wakes the readers.
     pub(super) end: watch::Sender<Revision>,
     /// The positions of the readers that are waiting for new commits.
-    asked: Mutex<Option<Demand>>,
+    asked: Mutex<Option<AwaitedRange>>,
     asks: Notify,
     pub(super) readers: FeedSlots,
     /// Every commit up to this revision is known to be durable.
@@ -49,7 +49,7 @@ pub(crate) struct Tail {
 
 /// The range of positions at which readers are waiting. The store has reached all of them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Demand {
+pub(super) struct AwaitedRange {
     pub earliest: Revision,
     pub latest: Revision,
 }
@@ -140,11 +140,11 @@ impl Tail {
 
     pub(super) fn ask(&self, after: Revision) {
         let mut asked = self.asked.lock();
-        let others = asked.unwrap_or(Demand {
+        let others = asked.unwrap_or(AwaitedRange {
             earliest: after,
             latest: after,
         });
-        *asked = Some(Demand {
+        *asked = Some(AwaitedRange {
             earliest: others.earliest.min(after),
             latest: others.latest.max(after),
         });
@@ -153,7 +153,7 @@ impl Tail {
     }
 
     /// Waits for readers to request more commits, and returns the requests since the last call.
-    pub(super) async fn next_demand(&self) -> Demand {
+    pub(super) async fn next_demand(&self) -> AwaitedRange {
         loop {
             if let Some(asked) = self.asked.lock().take() {
                 return asked;

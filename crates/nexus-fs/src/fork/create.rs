@@ -200,7 +200,7 @@ async fn check_readers(
 async fn guard_crossing_files(tx: &mut Tx<'_>) -> Result<()> {
     let key = Bytes::from_static(keys::FILES_CROSSED);
     let crossed = tx.view().get(&key).await?;
-    tx.insist(match crossed {
+    tx.add_guard(match crossed {
         Some(row) => Guard::RevisionIs(key, row.revision),
         None => Guard::Absent(key),
     });
@@ -229,7 +229,7 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
     let view = tx.view();
     let mut parts = vec![part_of(dir)];
     add_fork_of(tx, part_of(dir), &mut parts).await?;
-    let mut below = Below::of(view, dir);
+    let mut below = DescendantCache::of(view, dir);
     let mut range = keys::all_borders();
     loop {
         let page = view.scan(range.clone(), PAGE).await?;
@@ -250,7 +250,7 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
             // One name that leads into the part is enough.
             range.start = keys::borders_into(part).end;
         }
-        tx.caller.check_goes_on()?;
+        tx.caller.check_may_continue()?;
         if !page.more {
             return Ok(parts);
         }
@@ -258,12 +258,12 @@ async fn parts_below(tx: &Tx<'_>, dir: u64) -> Result<Vec<u64>> {
 }
 
 /// A cache of which directories are below a given directory.
-struct Below<'v> {
+struct DescendantCache<'v> {
     view: View<'v>,
     known: HashMap<u64, bool>,
 }
 
-impl<'v> Below<'v> {
+impl<'v> DescendantCache<'v> {
     fn of(view: View<'v>, top: u64) -> Self {
         let known = HashMap::from([(top, true), (Ino::ROOT.0, top == Ino::ROOT.0)]);
         Self { view, known }
@@ -338,7 +338,7 @@ async fn take_parts(tx: &mut Tx<'_>, sources: Vec<u64>) -> Result<Vec<PartPair>>
              new zone",
         ));
     }
-    tx.insist(match counter {
+    tx.add_guard(match counter {
         Some(row) => Guard::RevisionIs(key.clone(), row.revision),
         None => Guard::Absent(key.clone()),
     });

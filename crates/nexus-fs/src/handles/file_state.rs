@@ -38,9 +38,9 @@ pub(crate) struct OpenFile {
 }
 
 /// A guard that counts a handle as writable until it is dropped.
-pub(super) struct Writing(Arc<OpenFile>);
+pub(super) struct WritableGuard(Arc<OpenFile>);
 
-impl Drop for Writing {
+impl Drop for WritableGuard {
     fn drop(&mut self) {
         self.0.writers.fetch_sub(1, Ordering::AcqRel);
     }
@@ -91,9 +91,9 @@ impl OpenFile {
         }
     }
 
-    pub(super) fn writing(self: &Arc<Self>) -> Writing {
+    pub(super) fn writing(self: &Arc<Self>) -> WritableGuard {
         self.writers.fetch_add(1, Ordering::AcqRel);
-        Writing(Arc::clone(self))
+        WritableGuard(Arc::clone(self))
     }
 
     pub(super) fn writers(&self) -> usize {

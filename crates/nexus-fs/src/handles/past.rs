@@ -18,7 +18,7 @@ use crate::list::{add_details, visible};
 use crate::path;
 use crate::read::stat_of;
 use crate::records::InodeRecord;
-use crate::resolve::Asked;
+use crate::resolve::InodeTarget;
 use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::{is_a_directory, no_such_key, not_a_directory};
@@ -99,7 +99,7 @@ impl PastZone {
         let path = path::join(directory, name);
         let found = view.dentry(parent.0, name).await?;
         chain.extend(found.map(|(dentry, _)| dentry.ino));
-        let asked = Asked::child(parent.0, name);
+        let asked = InodeTarget::child(parent.0, name);
         self.session
             .caller
             .permit_asked(Action::Stat, asked, (&path, &chain))
@@ -152,7 +152,7 @@ impl PastZone {
             if !entries.is_empty() || last.is_none() {
                 return Ok(entries);
             }
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             after = last;
         }
     }
@@ -245,7 +245,7 @@ impl PastZone {
     /// Checks that `action` is permitted on an inode, and returns the inode's location.
     async fn permit(&self, action: Action, ino: Ino) -> Result<Arc<Located>> {
         let place = self.place_of(ino).await?;
-        let asked = Asked::inode(ino.0);
+        let asked = InodeTarget::inode(ino.0);
         self.session
             .caller
             .permit_asked(action, asked, (&place.0, &place.1))
@@ -341,7 +341,7 @@ impl PastFile {
     /// when stored content is damaged, `Unauthenticated`.
     pub async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
         super::check_length(length)?;
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         let record = &self.inode.record;
         let end = offset.saturating_add(length as u64).min(record.size);
         if offset >= end {
@@ -358,7 +358,7 @@ impl PastFile {
     ///
     /// `Unauthenticated`, and any error from the object store.
     pub async fn local_file(&self) -> Result<Option<File>> {
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         self.session
             .zone
             .content

@@ -88,8 +88,8 @@ impl<'a> States<'a> {
 
     /// Skips to the newest state in history whose version is at most `version`. Returns information
     /// about the states after it.
-    pub(crate) async fn skip_to(&mut self, version: u64) -> Result<Newer> {
-        let mut newer = Newer {
+    pub(crate) async fn skip_to(&mut self, version: u64) -> Result<NewerStates> {
+        let mut newer = NewerStates {
             readable: self.newest_since,
             hides_older: self.session.zone.floor.get() > Revision::ZERO,
         };
@@ -121,7 +121,7 @@ impl<'a> States<'a> {
 
     /// Skips the states of this inode that have later versions. Versions never decrease along an
     /// inode's history, so a binary search finds the boundary however long the history is.
-    async fn search(&mut self, version: u64, newer: &mut Newer) -> Result<()> {
+    async fn search(&mut self, version: u64, newer: &mut NewerStates) -> Result<()> {
         let (mut low, mut high) = (Revision::ZERO, self.before);
         // Whether the rows on either side of the boundary are markers of collected states.
         let (mut above, mut below) = (false, false);
@@ -236,7 +236,7 @@ impl<'a> States<'a> {
     /// from.
     async fn older_of_inode(&mut self) -> Result<Option<State>> {
         while self.page.is_empty() {
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             let range = keys::inode_history_before(self.ino, self.before);
             let store = &self.session.zone.metastore;
             let page = store
@@ -299,7 +299,7 @@ fn ended(entry: Entry) -> Result<Option<State>> {
 }
 
 /// Information about the states that are newer than the requested version.
-pub(crate) struct Newer {
+pub(crate) struct NewerStates {
     /// The revision from which the newer states are readable.
     pub readable: Revision,
     /// Whether older versions may have been collected.

@@ -188,7 +188,7 @@ impl<'a> Trace<'a> {
     }
 
     async fn load(&mut self) -> Result<()> {
-        self.session.caller.check_goes_on()?;
+        self.session.caller.check_may_continue()?;
         let level = self.levels.last_mut().expect("there is a level to load");
         let steps = match level.direction {
             LineageDirection::Descendants => level.load_down(self.session, self.until).await,

@@ -53,14 +53,14 @@ impl Session {
 
     /// Returns, for each version of a path from `newest` down to `oldest`, the inode and version
     /// number under which it was written.
-    async fn made(&self, path: &str, newest: u64, oldest: u64) -> Result<Vec<Made>> {
+    async fn made(&self, path: &str, newest: u64, oldest: u64) -> Result<Vec<WrittenVersion>> {
         let mut states = self.states(path).await?;
         states.skip_to(newest).await?;
         let mut made = Vec::new();
         loop {
             let file = states.file();
             match states.first_of_version().await? {
-                Some(state) if state.record.version >= oldest => made.push(Made {
+                Some(state) if state.record.version >= oldest => made.push(WrittenVersion {
                     version: state.record.version,
                     file,
                     written: state.record.written_version(),
@@ -73,7 +73,7 @@ impl Session {
 }
 
 /// A version of a path, and the file that it was written in.
-struct Made {
+struct WrittenVersion {
     version: u64,
     file: u64,
     /// The version number that it had when it was written.

@@ -85,7 +85,7 @@ impl Session {
                 rows += state.leases.len() + state.waiters.len();
                 locks.push(state);
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
         }
         Ok(LockPage { locks, next: None })
     }

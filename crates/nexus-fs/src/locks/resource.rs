@@ -18,13 +18,13 @@ pub(super) struct Target {
     pub lock: Bytes,
     /// The lock's name, which renames do not change: `ino:42` or `name:deploy`.
     pub name: String,
-    on: On,
+    on: LockTarget,
     /// The file's current path, if it has one.
     pub path: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum On {
+enum LockTarget {
     Inode(Ino),
     Name,
 }
@@ -34,7 +34,7 @@ impl Target {
         Self {
             lock: keys::lock_of_inode(ino.0),
             name: format!("ino:{ino}"),
-            on: On::Inode(ino),
+            on: LockTarget::Inode(ino),
             path,
         }
     }
@@ -43,15 +43,15 @@ impl Target {
         Self {
             lock: keys::lock_of_name(name),
             name: format!("name:{name}"),
-            on: On::Name,
+            on: LockTarget::Name,
             path: None,
         }
     }
 
     pub(super) fn ino(&self) -> Option<Ino> {
         match self.on {
-            On::Inode(ino) => Some(ino),
-            On::Name => None,
+            LockTarget::Inode(ino) => Some(ino),
+            LockTarget::Name => None,
         }
     }
 

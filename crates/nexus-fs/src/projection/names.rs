@@ -116,7 +116,10 @@ impl Session {
     pub fn locate<'a>(&'a self, path: &'a str, at: At) -> Compiled<'a, (String, Vec<u64>)> {
         Box::pin(async move {
             let view = self.view(at).await?;
-            let place = self.seek(&view, Action::Stat, path, true).await?.place;
+            let place = self
+                .resolve_permitted(&view, Action::Stat, path, true)
+                .await?
+                .place;
             Ok((place.path.into_owned(), place.chain.into_vec()))
         })
     }
@@ -141,7 +144,7 @@ impl Session {
         directory: Target<'_>,
         entries: &[(&str, u64)],
     ) -> Result<Vec<bool>> {
-        self.caller.check_goes_on()?;
+        self.caller.check_may_continue()?;
         let (authorizer, who) = (&self.zone.authorizer, self.context());
         let inos: Vec<u64> = entries.iter().map(|(_, ino)| *ino).collect();
         if authorizer.sees_entries(who, directory, &inos) {

@@ -17,7 +17,7 @@ use prost::Message;
 
 use super::clock::SlowClock;
 use super::contents::{Blobs, Release, Released};
-use super::places::Places;
+use super::places::PathResolver;
 use super::plan::Plan;
 use super::step::{Pass, Step};
 use crate::keys;
@@ -68,13 +68,15 @@ pub(crate) async fn run_once(zone: &Arc<Shared>) -> Result<()> {
 /// fails.
 async fn collect(zone: &Arc<Shared>, now: Timestamp) -> Result<()> {
     let session = Session::new(zone, Context::system());
-    let history = session.collect_history(now, Manner::InBackground).await;
+    let history = session
+        .collect_history(now, CollectionMode::InBackground)
+        .await;
     history.and(remove_expired(zone).await)
 }
 
 /// The mode in which a collection runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum CollectionMode {
     /// Pauses between steps, and resumes an interrupted pass.
     InBackground,
     /// Starts from the beginning and runs without pauses.
@@ -96,19 +98,23 @@ impl Session {
     /// removed before an error stays removed, and the next collection removes the rest.
     pub async fn compact(&self, now: Timestamp, dry_run: bool) -> Result<CompactReport> {
         self.caller.administer().await?;
-        let manner = if dry_run { Manner::DryRun } else { Manner::Now };
-        Ok(self.collect_history(now, manner).await?.report)
+        let mode = if dry_run {
+            CollectionMode::DryRun
+        } else {
+            CollectionMode::Now
+        };
+        Ok(self.collect_history(now, mode).await?.report)
     }
 
     pub(crate) fn collect_history<'a>(
         &'a self,
         now: Timestamp,
-        manner: Manner,
+        mode: CollectionMode,
     ) -> Compiled<'a, Compacted> {
         Box::pin(async move {
             let zone = &self.zone;
             let _turn = zone.retention.collecting.lock().await;
-            let dry_run = manner == Manner::DryRun;
+            let dry_run = mode == CollectionMode::DryRun;
             let expired = self.expire_snapshots(now, dry_run).await?;
             let mut report = CompactReport {
                 snapshots: expired.len() as u64,
@@ -121,12 +127,12 @@ impl Session {
                 zone,
                 plan: Plan::make(zone, now).await?,
                 now,
-                places: Places::default(),
+                places: PathResolver::default(),
                 left_out: if dry_run { expired } else { BTreeSet::new() },
                 sources: None,
                 dry_run,
             };
-            let released = self.run_steps(&mut pass, progress, manner, &mut report);
+            let released = self.run_steps(&mut pass, progress, mode, &mut report);
             let released = released.await?;
             report.oldest_readable = pass.plan.floor;
             let blobs = released.blobs(zone).await?;
@@ -139,18 +145,19 @@ impl Session {
         &self,
         pass: &mut Pass<'_>,
         mut progress: ProgressRow,
-        manner: Manner,
+        mode: CollectionMode,
         report: &mut CompactReport,
     ) -> Result<Released> {
         let zone = &self.zone;
-        let mut cursor = match manner {
-            Manner::InBackground => progress.cursor()?,
-            Manner::Now | Manner::DryRun => Bytes::new(),
+        let mut cursor = match mode {
+            CollectionMode::InBackground => progress.cursor()?,
+            CollectionMode::Now | CollectionMode::DryRun => Bytes::new(),
         };
         let mut released = Released::default();
         while !pass.plan.is_idle() {
-            self.caller.check_goes_on()?;
-            if manner != Manner::DryRun && !zone.raise_floor(pass.plan.floor, &mut progress).await?
+            self.caller.check_may_continue()?;
+            if mode != CollectionMode::DryRun
+                && !zone.raise_floor(pass.plan.floor, &mut progress).await?
             {
                 pass.reload_progress(&mut progress).await?;
                 continue;
@@ -159,7 +166,7 @@ impl Session {
             let (rows, versions) = (step.rows, step.versions);
             let end = next.is_none();
             let next = next.unwrap_or_default();
-            if manner == Manner::DryRun {
+            if mode == CollectionMode::DryRun {
                 released.add(step.released);
                 check_released(&released)?;
             } else if !zone.take(step, &next, &mut progress).await? {
@@ -172,7 +179,7 @@ impl Session {
                 break;
             }
             cursor = next;
-            if manner == Manner::InBackground {
+            if mode == CollectionMode::InBackground {
                 tokio::time::sleep(zone.config.retention_pause).await;
             }
         }

@@ -19,14 +19,14 @@ const DIRECTORIES_MAX: usize = 10_000;
 /// Resolves paths from the primary name in each inode's newest record. A directory that is deleted,
 /// or detached and waiting to be purged, keeps its last path.
 #[derive(Default)]
-pub(crate) struct Places {
+pub(crate) struct PathResolver {
     /// Cached directory paths. `None` marks a directory that has no path.
     directories: HashMap<u64, Option<String>>,
     /// The revision of the last directory move when the cache was filled.
     topology: u64,
 }
 
-impl Places {
+impl PathResolver {
     /// Clears the cache if any directory has moved.
     pub(super) fn forget_moved(&mut self, zone: &Shared) {
         let topology = zone.topology.load(Ordering::Acquire);

@@ -7,7 +7,7 @@ use nexus_kernel::{Entry, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp
 
 use super::contents::Released;
 use super::pinning::{Pins, has_lapsed};
-use super::places::Places;
+use super::places::PathResolver;
 use super::plan::Plan;
 use super::rows::{Row, remove};
 use crate::keys;
@@ -30,7 +30,7 @@ pub(super) struct Pass<'a> {
     pub plan: Plan,
     /// The time from which ages are measured.
     pub now: Timestamp,
-    pub places: Places,
+    pub places: PathResolver,
     /// Pins to ignore. In a dry run, these are the pins that would have been deleted.
     pub left_out: BTreeSet<Bytes>,
     /// The parts that forks were created from, loaded on first use.

@@ -10,7 +10,7 @@ use nexus_kernel::{Error, Result};
 
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
-use super::missed::Missed;
+use super::missed::SkippedFiles;
 use super::select::{Selection, single_file};
 use super::window::Window;
 use crate::cache::CachedInode;
@@ -38,7 +38,7 @@ pub(super) fn batches(
     session: Session,
     plan: Arc<Plan>,
     query: GrepQuery,
-    missed: Arc<Missed>,
+    missed: Arc<SkippedFiles>,
 ) -> BoxStream<'static, Result<Batch>> {
     Box::pin(try_stream! {
         let mut pieces = Box::pin(pieces(session, plan, query, missed));
@@ -59,7 +59,7 @@ fn pieces(
     session: Session,
     plan: Arc<Plan>,
     query: GrepQuery,
-    missed: Arc<Missed>,
+    missed: Arc<SkippedFiles>,
 ) -> impl Stream<Item = Result<Piece>> {
     try_stream! {
         let view = session.view(query.at.clone()).await?;
@@ -110,7 +110,7 @@ struct Reader<'a> {
     view: View<'a>,
     plan: &'a Plan,
     bytes_max: u64,
-    missed: &'a Missed,
+    missed: &'a SkippedFiles,
 }
 
 struct File {

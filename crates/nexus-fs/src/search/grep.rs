@@ -9,7 +9,7 @@ use nexus_kernel::Result;
 
 use super::batches::batches;
 use super::lines::{Batch, Found, Plan};
-use super::missed::Missed;
+use super::missed::SkippedFiles;
 use super::{GrepMatch, GrepQuery};
 use crate::compute::compute;
 use crate::session::Session;
@@ -24,7 +24,7 @@ pub(super) fn grep(
 ) -> BoxStream<'static, Result<GrepMatch>> {
     Box::pin(try_stream! {
         let plan = Arc::new(Plan::new(&query, all_is_text)?);
-        let missed = Arc::new(Missed::default());
+        let missed = Arc::new(SkippedFiles::default());
         let mut quota = Quota::new(plan.max_per_file);
         let batches = batches(session, Arc::clone(&plan), query, Arc::clone(&missed));
         let mut searched =

@@ -11,7 +11,7 @@ const NAMED_MAX: usize = 10;
 
 /// The files that a search has had to skip so far.
 #[derive(Default)]
-pub(super) struct Missed(Mutex<Files>);
+pub(super) struct SkippedFiles(Mutex<Files>);
 
 #[derive(Default)]
 struct Files {
@@ -20,7 +20,7 @@ struct Files {
     count: u64,
 }
 
-impl Missed {
+impl SkippedFiles {
     /// Records a file that cannot be searched and returns a default value in its place. An error
     /// that is not specific to this file is returned instead, which ends the search.
     pub(super) fn note<T: Default>(&self, path: &str, error: Error) -> Result<T> {

@@ -104,7 +104,7 @@ async fn create(
     if tx.view().get(&key).await?.is_some() {
         return Err(taken(&name));
     }
-    tx.insist(Guard::Absent(key.clone()));
+    tx.add_guard(Guard::Absent(key.clone()));
     let record = SnapshotRecord {
         directory,
         number,
@@ -137,7 +137,7 @@ async fn next_number(tx: &mut Tx<'_>, directory: u64) -> Result<u64> {
     let number = 1 + last
         .as_ref()
         .map_or(0, |last| keys::last_number(&last.bytes));
-    tx.insist(match last {
+    tx.add_guard(match last {
         Some(last) => Guard::RevisionIs(key.clone(), last.revision),
         None => Guard::Absent(key.clone()),
     });
@@ -155,7 +155,7 @@ async fn writable(session: &Session, tx: &mut Tx<'_>, name: &str) -> Result<Snap
     session
         .permit_override(then, record.directory, ("snapshot", &record.actor))
         .await?;
-    tx.insist(Guard::RevisionIs(keys::snapshot(name), written));
+    tx.add_guard(Guard::RevisionIs(keys::snapshot(name), written));
     Ok(record)
 }
 

@@ -195,7 +195,7 @@ async fn cancel_purge(tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         let comes_back = comes_back.is_some_and(|moves| !moves.is_removal());
         let page = tx.view().scan(keys::purges_of(top), 2).await?;
         for entry in page.entries {
-            tx.insist(match entry.value.bytes == BEGUN {
+            tx.add_guard(match entry.value.bytes == BEGUN {
                 false => Guard::RevisionIs(entry.key.clone(), entry.value.revision),
                 // Purging has resumed since the tree was rebuilt. This guard fails, which forces a
                 // retry.
@@ -240,7 +240,7 @@ fn revive(tx: &mut Tx<'_>, ino: u64, moves: &Moves, rows: Option<&InodeRows>) ->
 /// the commit.
 fn guard_history(tx: &mut Tx<'_>, ino: u64, contents: &Contents, rows: &InodeRows) {
     if let Some((ino, end)) = rows.ended(ino, contents) {
-        tx.insist(Guard::Present(keys::ended_inode(ino, end)));
+        tx.add_guard(Guard::Present(keys::ended_inode(ino, end)));
     }
 }
 

@@ -227,7 +227,7 @@ impl Session {
     /// Returns the log records that exist for these revisions. Callers pass only a few at a time,
     /// because a record can be megabytes in size.
     pub(super) async fn some_records(&self, revisions: &[Revision]) -> Result<Vec<Whole>> {
-        self.caller.check_goes_on()?;
+        self.caller.check_may_continue()?;
         debug_assert!(
             revisions.len() <= RECORDS,
             "the records are read in one request"
@@ -282,7 +282,7 @@ impl Session {
         let mut looked = 0;
         let mut pages = self.scan_log(keys::log_between(after, until));
         while let Some(rows) = pages.next_page().await? {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             looked += rows.len();
             if looked > LOOK_MAX {
                 return Err(Error::limit(
@@ -307,7 +307,7 @@ impl Session {
         let mut pages = self.scan_log(range);
         let mut revisions = Vec::new();
         while let Some(rows) = pages.next_page().await? {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             revisions.extend(rows.iter().map(|row| Revision(keys::last_number(&row.key))));
             check_count(revisions.len())?;
         }

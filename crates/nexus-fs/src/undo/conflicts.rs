@@ -20,12 +20,12 @@ pub(super) struct Cause {
     /// Whether the cause is that retention has collected the earlier state, instead of a later
     /// operation.
     pub collected: bool,
-    pub loses: Loss,
+    pub loses: LostWork,
 }
 
 /// The foreign work that would be lost if a conflict were overridden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Loss {
+pub(super) enum LostWork {
     /// Nothing would be lost, because the foreign operations only moved or removed an entry.
     Nothing,
     /// The foreign changes to this inode would be lost.
@@ -39,10 +39,10 @@ impl Cause {
         by: None,
         can_force: false,
         collected: true,
-        loses: Loss::Nothing,
+        loses: LostWork::Nothing,
     };
 
-    pub(super) const fn work(by: Option<Revision>, can_force: bool, loses: Loss) -> Self {
+    pub(super) const fn work(by: Option<Revision>, can_force: bool, loses: LostWork) -> Self {
         Self {
             by,
             can_force,
@@ -74,9 +74,9 @@ impl ConflictPolicy {
     pub(super) fn overrules(&self, ino: u64, cause: &Cause) -> bool {
         cause.can_force
             && match cause.loses {
-                Loss::Nothing => self.is_chosen(ino),
-                Loss::Inode(of) => self.discarded.contains(&of),
-                Loss::Below(_) => false,
+                LostWork::Nothing => self.is_chosen(ino),
+                LostWork::Inode(of) => self.discarded.contains(&of),
+                LostWork::Below(_) => false,
             }
     }
 }
@@ -89,7 +89,7 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
     rows: &Rows,
 ) -> (Conflicts, Vec<(Name, u64)>) {
     let (mut conflicts, mut taken) = (Conflicts::new(), Vec::new());
-    let mut add = |ino: u64, by: &[Revision], loses: Loss| {
+    let mut add = |ino: u64, by: &[Revision], loses: LostWork| {
         let by = by.iter().map(|by| Cause::work(Some(*by), true, loses));
         conflicts.entry(ino).or_default().extend(by);
     };
@@ -107,29 +107,29 @@ pub(super) fn row_conflicts<F: Fn(Revision) -> bool>(
             let loses = match classifier.named_by_others(timeline) {
                 Some(there) if !is_back && !classified.is_ours_alone(there.ino) => {
                     taken.push((name.clone(), there.ino));
-                    Loss::Inode(there.ino)
+                    LostWork::Inode(there.ino)
                 }
-                _ => Loss::Nothing,
+                _ => LostWork::Nothing,
             };
             add(dentry.ino, by, loses);
         }
     }
     for (ino, inode) in &classified.inodes {
         let loses = match classifier.has_stayed(&rows.inodes[ino]) {
-            true => Loss::Inode(*ino),
+            true => LostWork::Inode(*ino),
             // A foreign write has deleted the file.
-            false => Loss::Nothing,
+            false => LostWork::Nothing,
         };
         add(*ino, &inode.values_of_others(), loses);
-        add(*ino, &inode.namings, Loss::Nothing);
+        add(*ino, &inode.namings, LostWork::Nothing);
     }
     for (ino, instead, by) in &classified.displaced {
-        add(*ino, by, Loss::Inode(*instead));
+        add(*ino, by, LostWork::Inode(*instead));
     }
     for (ino, there) in displaced(classified, rows) {
         let merged = classified.inodes[&there].merged.as_ref();
         let by = merged.map_or(&[][..], |merged| &merged.by);
-        add(ino, by, Loss::Inode(there));
+        add(ino, by, LostWork::Inode(there));
     }
     conflicts.retain(|_, causes| !causes.is_empty());
     let inodes = classified.inodes.iter();

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Action;
 
-use super::conflicts::{ConflictPolicy, Conflicts, Loss};
-use super::places::Places;
+use super::conflicts::{ConflictPolicy, Conflicts, LostWork};
+use super::places::DirectoryPaths;
 use super::structure::{Findings, TreeCheck};
 use super::visibility::readable_path;
 use crate::path;
@@ -61,7 +61,7 @@ impl TreeCheck<'_, '_> {
     ) -> Result<Vec<String>> {
         let mut told = VisiblePaths {
             session: self.session,
-            now: Places::now(self.tx.view()),
+            now: DirectoryPaths::now(self.tx.view()),
             inodes: BTreeMap::new(),
         };
         for (ino, causes) in conflicts {
@@ -73,14 +73,14 @@ impl TreeCheck<'_, '_> {
                 .filter(|cause| seen.insert(cause.loses));
             for cause in open {
                 match cause.loses {
-                    Loss::Nothing => {}
-                    Loss::Inode(of) => {
+                    LostWork::Nothing => {}
+                    LostWork::Inode(of) => {
                         told.add(of).await?;
                         if of != *ino {
                             self.add_below(of, Revision::ZERO, &mut told).await?;
                         }
                     }
-                    Loss::Below(dir) => self.add_newer_below(dir, &mut told).await?,
+                    LostWork::Below(dir) => self.add_newer_below(dir, &mut told).await?,
                 }
             }
         }
@@ -115,7 +115,7 @@ impl TreeCheck<'_, '_> {
 /// Collects the paths of inodes, as far as the caller may read them.
 struct VisiblePaths<'t> {
     session: &'t Session,
-    now: Places<'t>,
+    now: DirectoryPaths<'t>,
     inodes: BTreeMap<u64, Option<String>>,
 }
 

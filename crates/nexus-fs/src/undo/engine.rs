@@ -10,7 +10,7 @@ use nexus_kernel::{Error, Result, Revision};
 use super::apply::{apply, is_dir_there};
 use super::classify::{Classified, Classifier, ForeignWrites};
 use super::collect::DeletedTree;
-use super::conflicts::{Cause, ConflictPolicy, Conflicts, Loss, displaced, row_conflicts};
+use super::conflicts::{Cause, ConflictPolicy, Conflicts, LostWork, displaced, row_conflicts};
 use super::discard::{inodes_at, normalized};
 use super::exclusions::Exclusions;
 use super::groups::Groups;
@@ -19,7 +19,7 @@ use super::report::{effects, permit, steps};
 use super::rows::Rows;
 use super::structure::{Problem, TreeCheck};
 use super::texts::Texts;
-use super::work::{Attempt, FinalPlan, Ours, Work};
+use super::work::{Attempt, FinalPlan, Work, WritesToUndo};
 use super::{OnConflict, UndoOptions, UndoReport, busy};
 use crate::keys;
 use crate::lineage::SourceKind;
@@ -91,7 +91,7 @@ impl Session {
                     lost.extend(touched.below(*top, paths.clone()));
                 }
                 let work = Work {
-                    ours: Ours::Operations(&operations),
+                    ours: WritesToUndo::Operations(&operations),
                     touched: &touched,
                     held: &held,
                     preview: looks.as_ref(),
@@ -216,14 +216,14 @@ impl Work<'_> {
         final_plan
             .guards
             .into_iter()
-            .for_each(|guard| tx.insist(guard));
+            .for_each(|guard| tx.add_guard(guard));
         let kind = match self.ours {
-            Ours::Operations(_) => SourceKind::Undo,
-            Ours::After(_) => SourceKind::Restore,
+            WritesToUndo::Operations(_) => SourceKind::Undo,
+            WritesToUndo::After(_) => SourceKind::Restore,
         };
         let steps = self::steps(&tx, &plan).await?;
         apply(&mut tx, rows, &plan, &steps, (kind, self.durability)).await?;
-        if let Ours::Operations(operations) = self.ours {
+        if let WritesToUndo::Operations(operations) = self.ours {
             let wholly = wholly && operations.are_whole();
             session.mark_undone(&mut tx, operations, wholly).await?;
             let about = operations.records.keys().map(|revision| revision.0);
@@ -279,7 +279,7 @@ impl Work<'_> {
 
     /// Fails a restore if retention has collected a state that it needs.
     fn check_known(&self, rows: &Rows, classified: &Classified) -> Result<()> {
-        let Ours::After(point) = self.ours else {
+        let WritesToUndo::After(point) = self.ours else {
             return Ok(());
         };
         let mut gone = classified
@@ -299,16 +299,16 @@ impl Work<'_> {
 
     fn operations(&self) -> Vec<Revision> {
         match self.ours {
-            Ours::Operations(operations) => operations.records.keys().copied().collect(),
-            Ours::After(_) => Vec::new(),
+            WritesToUndo::Operations(operations) => operations.records.keys().copied().collect(),
+            WritesToUndo::After(_) => Vec::new(),
         }
     }
 
     fn nothing_to_do(&self, report: UndoReport) -> Result<UndoReport> {
         match self.ours {
-            Ours::After(_) => Ok(report),
-            Ours::Operations(_) if report.conflicts.is_empty() => Err(nothing_to_undo()),
-            Ours::Operations(_) => Ok(report),
+            WritesToUndo::After(_) => Ok(report),
+            WritesToUndo::Operations(_) if report.conflicts.is_empty() => Err(nothing_to_undo()),
+            WritesToUndo::Operations(_) => Ok(report),
         }
     }
 
@@ -348,7 +348,7 @@ impl Work<'_> {
         let mut shared = BTreeSet::new();
         loop {
             for (ino, there) in staying.spread(classified, rows) {
-                let cause = Cause::work(None, true, Loss::Inode(there));
+                let cause = Cause::work(None, true, LostWork::Inode(there));
                 conflicts.entry(ino).or_default().insert(cause);
                 staying.leave(choice, ino, &cause);
             }
@@ -365,7 +365,7 @@ impl Work<'_> {
                 plan: &plan,
                 hidden: &self.touched.hidden,
                 discarded: &choice.discarded,
-                is_restore: matches!(self.ours, Ours::After(_)),
+                is_restore: matches!(self.ours, WritesToUndo::After(_)),
                 ours: &contains,
             };
             let found = structure.check().await?;

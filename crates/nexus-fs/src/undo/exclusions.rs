@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::classify::Classified;
 use super::collect::Name;
-use super::conflicts::{Cause, ConflictPolicy, Loss};
+use super::conflicts::{Cause, ConflictPolicy, LostWork};
 use super::groups::Groups;
 use super::rows::Rows;
 
@@ -79,7 +79,7 @@ impl<'g> Exclusions<'g> {
                 self.together.insert(self.groups.of(ino));
             }
             // The foreign changes to this inode are already preserved value by value.
-            Loss::Inode(of) if of == ino => {}
+            LostWork::Inode(of) if of == ino => {}
             _ => self.leave_named(ino),
         }
     }

@@ -114,14 +114,14 @@ async fn write_marks(
             // Undoing the commit that wrote this mark would change rows that a complete undo
             // already guards. A partial undo does not guard them all, so it guards the mark.
             Some(_) if wholly => {}
-            Some(row) => tx.insist(Guard::RevisionIs(key.clone(), row.revision)),
+            Some(row) => tx.add_guard(Guard::RevisionIs(key.clone(), row.revision)),
             None => absent.push(*of),
         }
     }
     // Use one guard for consecutive revisions, which a session's operations mostly are.
     for run in absent.chunk_by(|one, other| one.next() == *other) {
         let range = keys::undo_marks(run[0], run[run.len() - 1]);
-        tx.insist(Guard::RangeEmpty(range));
+        tx.add_guard(Guard::RangeEmpty(range));
     }
     for (key, becomes) in keys.into_iter().zip(all.values()) {
         match becomes {

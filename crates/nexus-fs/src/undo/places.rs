@@ -20,7 +20,7 @@ const NAMES: usize = 1_000;
 pub(super) type Found = (String, Vec<u64>);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Where {
+pub(super) enum DirectoryLocation {
     InTree(Found),
     /// The directory, or one of its ancestors, has no name in the tree.
     Gone,
@@ -28,7 +28,7 @@ pub(super) enum Where {
     Circle(Revision),
 }
 
-impl Where {
+impl DirectoryLocation {
     pub(super) fn found(&self) -> Option<&Found> {
         match self {
             Self::InTree(found) => Some(found),
@@ -38,15 +38,15 @@ impl Where {
 }
 
 /// Resolves the paths of directories and caches the results.
-pub(super) struct Places<'p> {
+pub(super) struct DirectoryPaths<'p> {
     view: View<'p>,
     /// The plan to assume, or `None` for the current state.
     plan: Option<&'p Plan>,
     homes: BTreeMap<u64, Name>,
-    known: HashMap<u64, Where>,
+    known: HashMap<u64, DirectoryLocation>,
 }
 
-impl<'p> Places<'p> {
+impl<'p> DirectoryPaths<'p> {
     pub(super) fn now(view: View<'p>) -> Self {
         Self {
             view,
@@ -69,7 +69,7 @@ impl<'p> Places<'p> {
         }
     }
 
-    pub(super) async fn directory(&mut self, ino: u64) -> Result<Where> {
+    pub(super) async fn directory(&mut self, ino: u64) -> Result<DirectoryLocation> {
         let stores = self.view.tree.external();
         if stores.is_some_and(|stores| !stores.holds(ino)) && !self.known.contains_key(&ino) {
             // Resolving the path also records whether the directory is in an attached store.
@@ -79,16 +79,16 @@ impl<'p> Places<'p> {
         let mut way: Vec<(u64, String)> = Vec::new();
         let end = loop {
             if here == Ino::ROOT.0 {
-                break Where::InTree(("/".to_owned(), vec![here]));
+                break DirectoryLocation::InTree(("/".to_owned(), vec![here]));
             }
             if let Some(known) = self.known.get(&here) {
                 break known.clone();
             }
             if way.iter().any(|(ino, _)| *ino == here) {
-                break Where::Circle(newest);
+                break DirectoryLocation::Circle(newest);
             }
             let Some(((parent, name), since)) = self.home(here).await? else {
-                break Where::Gone;
+                break DirectoryLocation::Gone;
             };
             newest = newest.max(since);
             way.push((here, name));
@@ -97,10 +97,10 @@ impl<'p> Places<'p> {
         Ok(self.remember(way, end))
     }
 
-    fn remember(&mut self, way: Vec<(u64, String)>, end: Where) -> Where {
+    fn remember(&mut self, way: Vec<(u64, String)>, end: DirectoryLocation) -> DirectoryLocation {
         let mut here = end;
         for (ino, name) in way.into_iter().rev() {
-            if let Where::InTree((path, chain)) = &mut here {
+            if let DirectoryLocation::InTree((path, chain)) = &mut here {
                 *path = path::join(path, &name);
                 chain.push(ino);
             }

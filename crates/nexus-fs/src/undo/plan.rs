@@ -8,7 +8,7 @@ use nexus_kernel::{Result, Revision};
 use super::classify::{Classified, ClassifiedInode};
 use super::collect::Name;
 use super::exclusions::Exclusions;
-use super::places::Places;
+use super::places::DirectoryPaths;
 use super::rows::Rows;
 use super::timeline::WriteStatus;
 use super::values::{Attributes, Contents, Merged};
@@ -154,7 +154,7 @@ impl Plan {
     /// directory is removed with its contents as they are, and is restored that way if this undo is
     /// undone. This does not apply in an attached store, which has to be notified of each name.
     pub(super) async fn without_removed_directories(self, tx: &Tx<'_>) -> Result<Self> {
-        let mut after = Places::after(tx.view(), &self);
+        let mut after = DirectoryPaths::after(tx.view(), &self);
         let mut going = BTreeSet::new();
         for (parent, _) in self.names.keys() {
             if after.directory(*parent).await?.found().is_some() {

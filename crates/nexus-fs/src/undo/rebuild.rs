@@ -15,7 +15,7 @@ use nexus_service_api::Action;
 
 use super::busy;
 use super::collect::{DeletedTree, Touched};
-use super::places::{Places, Where};
+use super::places::{DirectoryLocation, DirectoryPaths};
 use super::rows::before;
 use super::visibility::permit_one;
 use crate::keys;
@@ -105,7 +105,7 @@ impl Session {
             while let Some((dir, path)) = stack.pop() {
                 let mut pages = then.child_pages(dir, STEP);
                 while let Some(children) = pages.next_page().await? {
-                    self.caller.check_goes_on()?;
+                    self.caller.check_may_continue()?;
                     let below = |name: &str| format!("{path}/{name}");
                     let missing = self.put_back(dir, &children, then, &queued).await?;
                     lost.extend(missing.iter().map(|name| below(name)));
@@ -135,7 +135,7 @@ impl Session {
             match page.entries.into_iter().next() {
                 Some(entry) if entry.value.bytes.is_empty() => return Ok(None),
                 Some(entry) => {
-                    tx.insist(Guard::Present(entry.key.clone()));
+                    tx.add_guard(Guard::Present(entry.key.clone()));
                     tx.also(Op::Delete(entry.key));
                 }
                 // The directory is already back in the tree.
@@ -168,10 +168,12 @@ impl Session {
         let Some(inode) = then.inode(tree.top).await? else {
             return Ok(());
         };
-        let mut place = Where::Gone;
+        let mut place = DirectoryLocation::Gone;
         for view in [at(None), then] {
             if place.found().is_none() {
-                place = Places::now(view).directory(inode.record.parent).await?;
+                place = DirectoryPaths::now(view)
+                    .directory(inode.record.parent)
+                    .await?;
             }
         }
         let Some((parent, above)) = place.found() else {
@@ -213,7 +215,7 @@ impl Session {
     ) -> Result<Vec<String>> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt.max(1));
-            tx.insist(Guard::Present(queued.clone()));
+            tx.add_guard(Guard::Present(queued.clone()));
             let names = children.iter().map(|child| (dir, child.name.clone()));
             let inos = children.iter().map(|child| child.dentry.ino);
             tx.preload(inos, names).await?;
@@ -239,7 +241,7 @@ impl Session {
     async fn relaxed(&self, change: impl Fn(&mut Tx<'_>), queued: &Bytes) -> Result<()> {
         for attempt in 0..ATTEMPTS_MAX {
             let mut tx = Tx::begin(&self.caller, attempt.max(1));
-            tx.insist(Guard::Present(queued.clone()));
+            tx.add_guard(Guard::Present(queued.clone()));
             change(&mut tx);
             if tx.commit(Durability::Relaxed).await?.is_some() {
                 return Ok(());
@@ -276,7 +278,7 @@ async fn put_back_inode(
     }
     if let Some(end) = past.end {
         // Guard the history row, so that the content is not collected before the commit.
-        tx.insist(Guard::Present(keys::ended_inode(ino, end)));
+        tx.add_guard(Guard::Present(keys::ended_inode(ino, end)));
     }
     if alive.is_some() {
         // The file is open, and is no longer an orphan.

@@ -151,7 +151,7 @@ impl Session {
         while let Some((dir, path)) = stack.pop() {
             let mut pages = then.child_pages(dir, PAGE);
             while let Some(children) = pages.next_page().await? {
-                self.caller.check_goes_on()?;
+                self.caller.check_may_continue()?;
                 for child in children {
                     let below = format!("{path}/{}", child.name);
                     let ino = child.dentry.ino;

@@ -6,8 +6,8 @@ use nexus_kernel::{Guard, KeyRange, Result, Revision};
 
 use super::classify::{ClassifiedInode, ForeignWrites};
 use super::collect::Name;
-use super::conflicts::{Cause, Loss};
-use super::places::{Places, is_dir};
+use super::conflicts::{Cause, LostWork};
+use super::places::{DirectoryPaths, is_dir};
 use super::plan::Moves;
 use super::rows::{read_inode, read_name};
 use super::structure::{Findings, Problem, TreeCheck};
@@ -55,7 +55,7 @@ impl TreeCheck<'_, '_> {
         &self,
         ino: u64,
         moves: &Moves,
-        now: &mut Places<'_>,
+        now: &mut DirectoryPaths<'_>,
         findings: &mut Findings,
     ) -> Result<Option<Problem>> {
         let stored = self.tx.stored_inode(ino);
@@ -74,12 +74,12 @@ impl TreeCheck<'_, '_> {
             return Ok(None);
         };
         let loses = match self.is_restore {
-            true => Loss::Nothing,
+            true => LostWork::Nothing,
             false if stays.can_force && self.can_stay(ino, made).await? => {
                 findings.shared.push(ino);
                 return Ok(None);
             }
-            false => Loss::Below(ino),
+            false => LostWork::Below(ino),
         };
         let cause = Cause::work(stays.by, stays.can_force, loses);
         Ok(Some(Problem { ino, cause }))
@@ -152,7 +152,7 @@ impl TreeCheck<'_, '_> {
             findings,
         };
         while let Some(dir) = search.stack.pop().filter(|_| !search.is_over()) {
-            self.tx.caller.check_goes_on()?;
+            self.tx.caller.check_may_continue()?;
             self.look_into(dir, &mut search).await?;
         }
         Ok(search.found)

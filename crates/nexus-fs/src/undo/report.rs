@@ -6,7 +6,7 @@ use nexus_service_api::Action;
 use super::classify::Classified;
 use super::collect::Name;
 use super::conflicts::ConflictPolicy;
-use super::places::{Found, Places};
+use super::places::{DirectoryPaths, Found};
 use super::plan::{Moves, Plan};
 use super::rows::Rows;
 use super::visibility::{permit_one, readable_path, visible_actors};
@@ -37,8 +37,8 @@ impl Step {
 /// Returns the steps of a plan that affect paths in the tree before or after the undo.
 pub(super) async fn steps(tx: &Tx<'_>, plan: &Plan) -> Result<Vec<Step>> {
     let mut paths = Paths {
-        now: Places::now(tx.view()),
-        after: Places::after(tx.view(), plan),
+        now: DirectoryPaths::now(tx.view()),
+        after: DirectoryPaths::after(tx.view(), plan),
     };
     let mut steps = Vec::new();
     for (ino, moves) in &plan.moves {
@@ -70,8 +70,8 @@ pub(super) async fn steps(tx: &Tx<'_>, plan: &Plan) -> Result<Vec<Step>> {
 }
 
 struct Paths<'p> {
-    now: Places<'p>,
-    after: Places<'p>,
+    now: DirectoryPaths<'p>,
+    after: DirectoryPaths<'p>,
 }
 
 impl Paths<'_> {
@@ -195,7 +195,7 @@ impl Work<'_> {
         revisions.sort_unstable();
         revisions.dedup();
         let actors = visible_actors(session, &revisions).await?;
-        let mut now = Places::now(tx.view());
+        let mut now = DirectoryPaths::now(tx.view());
         let mut told = ReportedConflicts::default();
         for (ino, by) in conflicts {
             let Some(path) = self.path_of_conflict(session, *ino, rows, &mut now).await? else {
@@ -234,7 +234,7 @@ impl Work<'_> {
         tx: &Tx<'_>,
         classified: &Classified,
     ) -> Result<Vec<UndoMerged>> {
-        let mut now = Places::now(tx.view());
+        let mut now = DirectoryPaths::now(tx.view());
         let mut told = Vec::new();
         for (ino, inode) in &classified.inodes {
             let Some(merged) = &inode.merged else {
@@ -285,7 +285,7 @@ impl Work<'_> {
         session: &Session,
         ino: u64,
         rows: &Rows,
-        now: &mut Places<'_>,
+        now: &mut DirectoryPaths<'_>,
     ) -> Result<Option<String>> {
         if let Some(path) = readable_path(session, ino, now).await? {
             return Ok(Some(path));

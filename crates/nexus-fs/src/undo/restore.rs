@@ -13,9 +13,9 @@ use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Action;
 
 use super::collect::{DeletedTree, Name, Touched};
-use super::places::Places;
+use super::places::DirectoryPaths;
 use super::texts::Texts;
-use super::work::{Attempt, Ours, Work};
+use super::work::{Attempt, Work, WritesToUndo};
 use super::{OnConflict, UndoReport, busy};
 use crate::path;
 use crate::records::{DentryRecord, InodeRecord, kind_of};
@@ -66,7 +66,7 @@ impl Session {
                 }
                 let comparison = comparison.walk().await?;
                 let work = Work {
-                    ours: Ours::After(point),
+                    ours: WritesToUndo::After(point),
                     touched: &comparison.touched,
                     held: &held,
                     preview: None,
@@ -182,7 +182,7 @@ impl<'c> Comparison<'c> {
         }
         if let Some((Some((parent, _)), _)) = &was
             && !has_directory
-            && Places::now(self.now)
+            && DirectoryPaths::now(self.now)
                 .directory(*parent)
                 .await?
                 .found()
@@ -226,11 +226,11 @@ impl<'c> Comparison<'c> {
 
     async fn walk(mut self) -> Result<Self> {
         while let Some((dir, path)) = self.stack.pop() {
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             self.compare(dir, &path).await?;
         }
         while let Some((dir, path)) = self.added.pop() {
-            self.session.caller.check_goes_on()?;
+            self.session.caller.check_may_continue()?;
             self.look_through(dir, &path).await?;
         }
         self.send_back().await?;

@@ -31,7 +31,7 @@ const BYTES_MAX: usize = 256 << 20;
 const RETURN: Revision = Revision(u64::MAX - 1);
 
 /// The revision from which each row's history has been read.
-struct Since {
+struct HistoryStarts {
     names: BTreeMap<Name, Revision>,
     inodes: BTreeMap<u64, Revision>,
 }
@@ -141,7 +141,7 @@ impl Rows {
         let named = named.map(|dentry| dentry.ino);
         let all: Vec<u64> = inodes.keys().copied().chain(named).collect();
         tx.preload(all, []).await?;
-        let mut since = Since {
+        let mut since = HistoryStarts {
             names: touched.names.clone(),
             inodes: BTreeMap::new(),
         };
@@ -149,7 +149,7 @@ impl Rows {
         while !inodes.is_empty() {
             tx.preload(inodes.keys().copied(), []).await?;
             for (ino, first) in &inodes {
-                tx.caller.check_goes_on()?;
+                tx.caller.check_may_continue()?;
                 let more_than_names = touched.values.contains(ino) || replaced.contains(ino);
                 let own = touched.inodes.get(ino).copied();
                 let mut found =
@@ -178,7 +178,7 @@ impl Rows {
         &mut self,
         tx: &Tx<'_>,
         inodes: BTreeMap<u64, Revision>,
-        since: &mut Since,
+        since: &mut HistoryStarts,
         ours: &impl Fn(Revision) -> bool,
     ) -> Result<BTreeMap<u64, Revision>> {
         let mut more = BTreeMap::new();
@@ -276,7 +276,7 @@ pub(super) async fn read_name(
     first: Revision,
 ) -> Result<Timeline<DentryRecord>> {
     let range = keys::dentry_history_after(name.0, &name.1, before(first));
-    let ended: Ends<DentryRecord> = ended(tx.view(), range).await?;
+    let ended: PastStates<DentryRecord> = ended(tx.view(), range).await?;
     // Retention never leaves gaps in the history of names.
     let spans = ended.spans.into_iter().map(|span| match span.value {
         Known::Is(value) => Ok(Span {
@@ -304,7 +304,7 @@ pub(super) async fn read_inode(
     own: Option<Revision>,
 ) -> Result<InodeRows> {
     let range = keys::inode_history_after(ino, before(first));
-    let ended: Ends<InodeRecord> = ended(tx.view(), range).await?;
+    let ended: PastStates<InodeRecord> = ended(tx.view(), range).await?;
     let mut states = divide_holes(ended.spans, own);
     let now = match tx.stored_inode(ino) {
         Some(stored) => Some(stored.clone()),
@@ -374,7 +374,7 @@ pub(super) fn before(revision: Revision) -> Revision {
 }
 
 /// Past states, and the newest version among those that were collected.
-struct Ends<M> {
+struct PastStates<M> {
     spans: Vec<Span<Known<M>>>,
     collected_version: u64,
     bytes: usize,
@@ -382,7 +382,10 @@ struct Ends<M> {
 
 /// Reads the past states in a key range. Each row key contains the revision at which the state
 /// ended.
-async fn ended<M: prost::Message + Default>(view: View<'_>, range: KeyRange) -> Result<Ends<M>> {
+async fn ended<M: prost::Message + Default>(
+    view: View<'_>,
+    range: KeyRange,
+) -> Result<PastStates<M>> {
     let (mut spans, mut collected_version, mut bytes) = (Vec::new(), 0, 0);
     let mut pages = states(view, range);
     while let Some(page) = pages.next_page().await? {
@@ -402,7 +405,7 @@ async fn ended<M: prost::Message + Default>(view: View<'_>, range: KeyRange) -> 
         check_states(spans.len())?;
         check_bytes(bytes)?;
     }
-    Ok(Ends {
+    Ok(PastStates {
         spans,
         collected_version,
         bytes,

@@ -8,9 +8,9 @@ use nexus_kernel::{Guard, Result, Revision};
 
 use super::classify::Classified;
 use super::collect::Name;
-use super::conflicts::{Cause, Loss};
+use super::conflicts::{Cause, LostWork};
 use super::exclusions::Exclusions;
-use super::places::{Places, Where};
+use super::places::{DirectoryLocation, DirectoryPaths};
 use super::plan::{Moves, Plan};
 use super::rows::Rows;
 use crate::keys;
@@ -31,7 +31,7 @@ pub(super) struct Problem {
 
 impl Problem {
     fn new(ino: u64, by: Option<Revision>, can_force: bool) -> Self {
-        let cause = Cause::work(by, can_force, Loss::Nothing);
+        let cause = Cause::work(by, can_force, LostWork::Nothing);
         Self { ino, cause }
     }
 
@@ -82,7 +82,10 @@ impl Findings {
 impl TreeCheck<'_, '_> {
     pub(super) async fn check(&self) -> Result<Findings> {
         let view = self.tx.view();
-        let (mut now, mut after) = (Places::now(view), Places::after(view, self.plan));
+        let (mut now, mut after) = (
+            DirectoryPaths::now(view),
+            DirectoryPaths::after(view, self.plan),
+        );
         let newest = self.tx.tree().revision().await?;
         let mut findings = Findings::default();
         for (name, dentry) in &self.plan.names {
@@ -145,20 +148,22 @@ impl TreeCheck<'_, '_> {
         &self,
         name: &Name,
         dentry: DentryRecord,
-        after: &mut Places<'_>,
+        after: &mut DirectoryPaths<'_>,
     ) -> Result<Option<Problem>> {
         let parent = name.0;
         let by = match after.directory(parent).await? {
-            Where::InTree(_) => return Ok(None),
-            Where::Circle(by) => Some(by),
-            Where::Gone => match self.plan.removal_with(parent, self.tx.view()).await? {
-                // An older entry that was in a directory of ours still needs that directory.
-                Some(top) if self.was_there(dentry.ino) && !self.was_there(top) => {
-                    return Ok(Some(Problem::unforceable(top, None)));
+            DirectoryLocation::InTree(_) => return Ok(None),
+            DirectoryLocation::Circle(by) => Some(by),
+            DirectoryLocation::Gone => {
+                match self.plan.removal_with(parent, self.tx.view()).await? {
+                    // An older entry that was in a directory of ours still needs that directory.
+                    Some(top) if self.was_there(dentry.ino) && !self.was_there(top) => {
+                        return Ok(Some(Problem::unforceable(top, None)));
+                    }
+                    Some(_) => return Ok(None),
+                    None => self.tx.view().removal_of(parent).await?,
                 }
-                Some(_) => return Ok(None),
-                None => self.tx.view().removal_of(parent).await?,
-            },
+            }
         };
         Ok(Some(Problem::unforceable(dentry.ino, by)))
     }
@@ -177,8 +182,8 @@ impl TreeCheck<'_, '_> {
         &self,
         ino: u64,
         moves: &Moves,
-        now: &mut Places<'_>,
-        after: &mut Places<'_>,
+        now: &mut DirectoryPaths<'_>,
+        after: &mut DirectoryPaths<'_>,
     ) -> Result<Option<Problem>> {
         let Some((record, _)) = self.tx.stored_inode(ino) else {
             let comes_back = self.plan.inodes.get(&ino);
@@ -255,8 +260,8 @@ impl TreeCheck<'_, '_> {
     async fn of_inode(
         &self,
         ino: u64,
-        now: &mut Places<'_>,
-        after: &mut Places<'_>,
+        now: &mut DirectoryPaths<'_>,
+        after: &mut DirectoryPaths<'_>,
     ) -> Result<Option<Problem>> {
         let is_moved = self.plan.moves.contains_key(&ino);
         if is_moved || after.file(ino).await?.is_some() {

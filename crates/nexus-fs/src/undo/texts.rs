@@ -101,7 +101,7 @@ impl Texts {
         };
         let mut remains = RevertedText::of(&now, since);
         for (earlier, [before, after]) in course.ours.iter().enumerate().rev() {
-            session.caller.check_goes_on()?;
+            session.caller.check_may_continue()?;
             let before = self.text(session, before.as_ref()).await?;
             let after = self.text(session, after.as_ref()).await?;
             let (Some(before), Some(after)) = (before, after) else {
@@ -149,7 +149,7 @@ impl Texts {
         // A foreign write after one of our changes sorts before our next change.
         all.sort_by_key(|(changes, is_ours, _)| (*changes, *is_ours));
         for (changes, _, contents) in all {
-            session.caller.check_goes_on()?;
+            session.caller.check_may_continue()?;
             let Some(text) = self.text(session, contents.as_ref()).await? else {
                 return Ok(None);
             };

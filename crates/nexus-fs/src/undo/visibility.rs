@@ -7,8 +7,8 @@ use nexus_service_api::Action;
 use nexus_service_api::helpers::is_permitted;
 
 use super::collect::RECORDS;
-use super::places::Places;
-use crate::resolve::Asked;
+use super::places::DirectoryPaths;
+use crate::resolve::InodeTarget;
 use crate::session::Session;
 
 /// Checks one permission. The error includes the path only if the caller may see it.
@@ -29,7 +29,7 @@ pub(super) async fn permit_one(
             .await
             .is_err()
     {
-        return Err(Asked::inode(ino).without_path(&error));
+        return Err(InodeTarget::inode(ino).without_path(&error));
     }
     Err(error)
 }
@@ -54,7 +54,7 @@ pub(super) async fn visible_actors(
 pub(super) async fn readable_path(
     session: &Session,
     ino: u64,
-    now: &mut Places<'_>,
+    now: &mut DirectoryPaths<'_>,
 ) -> Result<Option<String>> {
     let Some((path, chain)) = now.file(ino).await? else {
         return Ok(None);

@@ -11,13 +11,13 @@ use super::{OnConflict, UndoReport};
 use crate::session::Session;
 
 /// The writes to undo.
-pub(super) enum Ours<'w> {
+pub(super) enum WritesToUndo<'w> {
     Operations(&'w Operations),
     /// Every write after a revision.
     After(Revision),
 }
 
-impl Ours<'_> {
+impl WritesToUndo<'_> {
     pub(super) fn contain(&self, revision: Revision) -> bool {
         match self {
             Self::Operations(operations) => operations.contain(revision),
@@ -49,7 +49,7 @@ pub(super) enum Attempt {
 
 /// One attempt at an undo or a restore.
 pub(super) struct Work<'w> {
-    pub ours: Ours<'w>,
+    pub ours: WritesToUndo<'w>,
     pub touched: &'w Touched,
     /// The trees that have been rebuilt and are protected from purging.
     pub held: &'w [PurgeHold],

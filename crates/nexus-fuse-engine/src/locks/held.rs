@@ -17,7 +17,7 @@ const TURNS: usize = 64;
 /// The locks that programs have taken through this mount.
 pub(crate) struct Locks {
     /// The owners that may hold a lock.
-    owners: Mutex<HashMap<Owner, Holding>>,
+    owners: Mutex<HashMap<Owner, LockAcquisition>>,
     /// Serialises each owner's calls to the volume, so that `owners` agrees with the volume.
     turns: [tokio::sync::Mutex<()>; TURNS],
     /// The `flock` owners whose open file has had a descriptor closed. If it was the last
@@ -36,7 +36,7 @@ pub(super) type Owner = (Ino, FileLockKind, u64);
 
 /// How an owner acquired its locks on a file.
 #[derive(Clone, Copy)]
-struct Holding {
+struct LockAcquisition {
     /// The open file through which the latest lock was taken.
     through: FileHandle,
     /// Whether any of the locks was exclusive.
@@ -153,7 +153,7 @@ impl Locks {
         let mut owners = self.owners.lock();
         let had = owners.get(&owner).copied();
         let exclusive = exclusive || had.is_some_and(|had| had.exclusive);
-        owners.insert(owner, Holding { through, exclusive });
+        owners.insert(owner, LockAcquisition { through, exclusive });
         had.is_some()
     }
 

@@ -55,7 +55,7 @@ impl Drop for Change<'_> {
     }
 }
 
-struct RetainedOf {
+struct RetainedInZone {
     own: Arc<OwnBucket>,
     zone: String,
 }
@@ -76,7 +76,7 @@ impl OwnBucket {
     /// Returns the handle through which a zone's garbage collection checks whether a backup needs a
     /// blob.
     pub(crate) fn retained_of(self: &Arc<Self>, zone: &str) -> Arc<dyn RetainedContents> {
-        Arc::new(RetainedOf {
+        Arc::new(RetainedInZone {
             own: Arc::clone(self),
             zone: zone.to_owned(),
         })
@@ -174,7 +174,7 @@ impl OwnBucket {
 }
 
 #[async_trait]
-impl RetainedContents for RetainedOf {
+impl RetainedContents for RetainedInZone {
     async fn is_needed(&self, blob: BlobName, dry_run: bool) -> Result<bool> {
         let is_needed = self.own.names(&self.zone, blob).await?;
         if is_needed && !dry_run {

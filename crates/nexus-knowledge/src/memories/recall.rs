@@ -10,7 +10,7 @@ use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_ranking::{Wanted, fetched_ahead, rank};
 
-use super::{Own, Roots, memory};
+use super::{PersonalDirectories, Roots, memory};
 use crate::index::{DirectoryView, Read, View, VisibleFile, WaitPolicy};
 use crate::note::{Facts, Note};
 use crate::search::{IndexGaps, rounded};
@@ -25,7 +25,7 @@ const WHOLE_BYTES_MAX: usize = 2_000;
 /// The criteria that select memories.
 pub(super) struct MemoryFilter {
     pub roots: Roots,
-    pub own: Own,
+    pub own: PersonalDirectories,
     pub now: Timestamp,
     pub ask: Recall,
     /// Whether to include memories in every state, including those that await approval.
@@ -41,7 +41,7 @@ pub(super) struct ScanReport {
     has_expired: bool,
 }
 
-pub(super) struct Chosen {
+pub(super) struct RecallCandidate {
     pub path: String,
     etag: Etag,
     written: Timestamp,
@@ -113,7 +113,7 @@ impl MemoryFilter {
         view: &View,
         wanted: Option<&Wanted>,
         limit: usize,
-    ) -> (Vec<Chosen>, ScanReport) {
+    ) -> (Vec<RecallCandidate>, ScanReport) {
         let count = view.directory_views.iter().map(DirectoryView::len).sum();
         let (mut all, mut candidates) = (
             Vec::with_capacity(count),
@@ -130,7 +130,7 @@ impl MemoryFilter {
                 )
             }));
         });
-        let chosen = |seen: &VisibleFile<'_>, passage, score| Chosen {
+        let chosen = |seen: &VisibleFile<'_>, passage, score| RecallCandidate {
             path: seen.path(),
             etag: seen.file.content.etag,
             written: seen.file.modified,
@@ -170,7 +170,7 @@ impl Knowledge {
         self.start()?;
         Ok(MemoryFilter {
             roots,
-            own: Own::of(caller),
+            own: PersonalDirectories::of(caller),
             now: caller.files.now(),
             ask,
             in_any_state: false,
@@ -201,7 +201,7 @@ impl Knowledge {
         choice: MemoryFilter,
         wanted: Option<Wanted>,
         limit: usize,
-    ) -> Result<(Vec<Chosen>, Revision, Vec<String>, MemoryFilter)> {
+    ) -> Result<(Vec<RecallCandidate>, Revision, Vec<String>, MemoryFilter)> {
         let (revision, mut missing) = (view.revision(), view.missing.clone());
         let by_meaning = wanted
             .as_ref()

@@ -28,13 +28,13 @@ pub struct Sources {
 /// have not.
 #[derive(Clone, Debug, Default)]
 pub struct RawConfig {
-    given: BTreeMap<&'static str, Given>,
+    given: BTreeMap<&'static str, RawValue>,
     /// The configuration file that was read, if any.
     pub(super) file: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug)]
-struct Given {
+struct RawValue {
     value: String,
     by: String,
     is_from_file: bool,
@@ -101,7 +101,7 @@ impl RawConfig {
         let setting = setting.ok_or_else(|| unknown(name, by))?;
         self.given.insert(
             setting.name,
-            Given {
+            RawValue {
                 value: value.to_owned(),
                 by: by.to_owned(),
                 is_from_file: false,

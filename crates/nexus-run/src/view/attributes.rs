@@ -7,7 +7,7 @@ use std::path::Path;
 
 use fuser::{FileAttr, FileType, INodeNo};
 
-use super::{Shown, View};
+use super::{View, VisibleEntry};
 use crate::clock;
 use crate::file_state::{Body, FileState};
 use crate::rules::Access;
@@ -22,10 +22,10 @@ pub(super) fn number_of(name: impl Hash) -> u64 {
 }
 
 impl View {
-    pub(super) fn attributes(&self, path: &Path, shown: &Shown) -> io::Result<FileAttr> {
+    pub(super) fn attributes(&self, path: &Path, shown: &VisibleEntry) -> io::Result<FileAttr> {
         let mut attributes = match shown {
-            Shown::Real(found) => FileAttr::try_from(found)?,
-            Shown::Staged(thing) => self.staged_attributes(path, thing)?,
+            VisibleEntry::Real(found) => FileAttr::try_from(found)?,
+            VisibleEntry::Staged(thing) => self.staged_attributes(path, thing)?,
         };
         if attributes.kind == FileType::Directory {
             // A link count of 1 means that subdirectories are not counted.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use fuser::{Errno, FileAttr, Owner};
 
 use super::nodes::Ino;
-use super::{Cached, Done, Need, Shown, View};
+use super::{Cached, Done, RequiredAccess, View, VisibleEntry};
 use crate::clock;
 use crate::file_state::{Body, FileState, Stamp};
 use crate::files::real;
@@ -167,7 +167,7 @@ impl View {
 
     fn free_name(&mut self, directory: Ino, name: &OsStr) -> Done<PathBuf> {
         let path = self.child(directory, name)?;
-        self.permit(&path, Need::Change)?;
+        self.permit(&path, RequiredAccess::Change)?;
         match self.at(&path)? {
             Some(_) => Err(Errno::EEXIST.into()),
             None => Ok(path),
@@ -228,7 +228,7 @@ impl View {
     ) -> Done<Cached<FileAttr>> {
         let to = self.free_name(directory, name)?;
         let (from, shown) = self.of(ino)?;
-        self.permit(&from, Need::Change)?;
+        self.permit(&from, RequiredAccess::Change)?;
         if self.nodes.get(ino)?.orphan.is_some() {
             return Err(Errno::ENOENT.into());
         }
@@ -243,7 +243,7 @@ impl View {
 
     /// Checks that the entry at a path may be removed, and returns it.
     fn removable(&mut self, path: &Path) -> Done<Option<FileState>> {
-        self.permit(path, Need::Change)?;
+        self.permit(path, RequiredAccess::Change)?;
         match self.state_at(path)? {
             Some(thing) if thing.is_directory() && !self.names(path)?.is_empty() => {
                 Err(Errno::ENOTEMPTY.into())
@@ -276,8 +276,8 @@ impl View {
         }
         let (mut moving, mut ahead) = (Vec::new(), vec![from.clone()]);
         while let Some(path) = ahead.pop() {
-            self.permit(&path, Need::Change)?;
-            self.permit(&moved(&path, &from, &to), Need::Change)?;
+            self.permit(&path, RequiredAccess::Change)?;
+            self.permit(&moved(&path, &from, &to), RequiredAccess::Change)?;
             let thing = self.state_at(&path)?.ok_or(Errno::ENOENT)?;
             if thing.is_directory() {
                 ahead.extend(self.names(&path)?.iter().map(|name| path.join(name)));
@@ -318,7 +318,7 @@ impl View {
             }
             return self.readable(ino);
         }
-        self.permit(&path, Need::Change)?;
+        self.permit(&path, RequiredAccess::Change)?;
         let contents = &self.run.contents;
         let content = match bytes {
             Bytes::Discarded => contents.create()?.0,
@@ -363,8 +363,8 @@ impl View {
             () => return self.get_attributes(ino),
         };
         let (path, old) = self.of(ino)?;
-        self.permit(&path, Need::Change)?;
-        let old = Shown::thing(old, &path)?;
+        self.permit(&path, RequiredAccess::Change)?;
+        let old = VisibleEntry::thing(old, &path)?;
         let new = FileState {
             mode: mode.unwrap_or(old.mode),
             uid: uid.unwrap_or(old.uid),

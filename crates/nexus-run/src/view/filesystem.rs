@@ -20,7 +20,7 @@ use fuser::{
 use parking_lot::Mutex;
 
 use super::changing::{Attributes, New};
-use super::{Cached, Done, Need, Question, Stop, View};
+use super::{Cached, Done, Question, RequiredAccess, Stop, View};
 use crate::clock;
 use crate::file_state::Body;
 use crate::journal::Record;
@@ -77,7 +77,11 @@ impl ViewFilesystem {
     ) -> Done<()> {
         let terminal = self.terminal.lock();
         let question = self.locked(request, |view| {
-            let verb = if need == Need::Read { "read" } else { "change" };
+            let verb = if need == RequiredAccess::Read {
+                "read"
+            } else {
+                "change"
+            };
             let (who, what, all) = (
                 view.callers.process().name,
                 view.run.shown(&path),
@@ -363,9 +367,9 @@ impl Filesystem for ViewFilesystem {
             return reply.error(Errno::ENOSYS);
         }
         let need = if flags.0 & libc::O_ACCMODE == libc::O_RDONLY {
-            Need::Read
+            RequiredAccess::Read
         } else {
-            Need::Change
+            RequiredAccess::Change
         };
         match self.serve(request, |view| view.check_open(ino, need)) {
             Ok(()) => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE),

@@ -9,7 +9,7 @@ use fuser::{Errno, FileAttr};
 
 use super::attributes::number_of;
 use super::nodes::Ino;
-use super::{Done, Need, Stop, View};
+use super::{Done, RequiredAccess, Stop, View};
 use crate::paths::parent;
 
 /// Names sorted by offset. The offsets start after those of `.` and `..`.
@@ -25,7 +25,7 @@ impl View {
     ) -> Done<()> {
         let (own, lasts) = self.get_attributes(directory)?;
         let path = self.nodes.get(directory)?.path();
-        self.permit(&path, Need::Read)?;
+        self.permit(&path, RequiredAccess::Read)?;
         if after == 0 || !self.listings.contains_key(&directory) {
             self.watch(directory)?;
             let names = self.names(&path)?.into_iter();

@@ -17,7 +17,9 @@ pub fn replaced(json: Bytes) -> Bytes {
         let at = from + found;
         from = match half(&json[at..]) {
             None => at + 2,
-            Some(Half::First) if matches!(half(&json[at + ESCAPE..]), Some(Half::Second)) => {
+            Some(SurrogateHalf::First)
+                if matches!(half(&json[at + ESCAPE..]), Some(SurrogateHalf::Second)) =>
+            {
                 at + 2 * ESCAPE
             }
             Some(_) => {
@@ -36,18 +38,18 @@ pub fn replaced(json: Bytes) -> Bytes {
     whole.into()
 }
 
-enum Half {
+enum SurrogateHalf {
     First,
     Second,
 }
 
 /// Returns which half of a surrogate pair the escape at the start of `json` is, if it is a
 /// surrogate.
-fn half(json: &[u8]) -> Option<Half> {
+fn half(json: &[u8]) -> Option<SurrogateHalf> {
     let digits = json.get(..ESCAPE)?.strip_prefix(b"\\u")?;
     match (digits[0], digits[1]) {
-        (b'd' | b'D', b'8' | b'9' | b'a' | b'b' | b'A' | b'B') => Some(Half::First),
-        (b'd' | b'D', b'c'..=b'f' | b'C'..=b'F') => Some(Half::Second),
+        (b'd' | b'D', b'8' | b'9' | b'a' | b'b' | b'A' | b'B') => Some(SurrogateHalf::First),
+        (b'd' | b'D', b'c'..=b'f' | b'C'..=b'F') => Some(SurrogateHalf::Second),
         _ => None,
     }
 }

@@ -21,13 +21,13 @@ const FILE: &str = "file";
 const LISTED_MAX: usize = 10_000;
 
 /// Converts between entities and the engine's objects and subjects.
-trait InEngine {
+trait EngineConversion {
     fn of(object: &Object) -> Self;
     fn subject(&self) -> Subject;
     fn object(&self) -> Object;
 }
 
-impl InEngine for Entity {
+impl EngineConversion for Entity {
     fn of(object: &Object) -> Self {
         Self::new(&object.kind, &unescaped(&object.id))
     }

@@ -23,7 +23,7 @@ use crate::log::ChangeKind;
 use crate::path;
 use crate::places::gone;
 use crate::records::{DentryRecord, kind_of};
-use crate::resolve::Asked;
+use crate::resolve::InodeTarget;
 use crate::resolve::{End, Names, ResolvedPath, blocked};
 use crate::tx::Tx;
 use crate::types::{
@@ -164,7 +164,7 @@ pub fn no_such_key(key: &str) -> Error {
 /// Resolves a name in a directory, without following a symbolic link.
 async fn child<'c>(tx: &mut Tx<'_>, at: &'c Child) -> Result<ResolvedPath<'c>> {
     path::check_name(&at.name)?;
-    let asked = Asked::child(at.parent, &at.name);
+    let asked = InodeTarget::child(at.parent, &at.name);
     let (directory, kind, mut chain) = located(tx, at.parent).await?;
     if kind_of(kind)? != FileKind::Directory {
         return Err(asked.without_path(&blocked(&directory)));
@@ -187,10 +187,10 @@ async fn place_of(tx: &mut Tx<'_>, ino: u64) -> Result<ResolvedPath<'static>> {
     let (path, kind, chain) = located(tx, ino).await?;
     let dentry = DentryRecord { ino, kind };
     let end = End::Found(dentry);
-    Ok(place(Asked::inode(ino), path, chain, end))
+    Ok(place(InodeTarget::inode(ino), path, chain, end))
 }
 
-fn place(asked: Asked<'_>, path: String, chain: Vec<u64>, end: End) -> ResolvedPath<'_> {
+fn place(asked: InodeTarget<'_>, path: String, chain: Vec<u64>, end: End) -> ResolvedPath<'_> {
     ResolvedPath {
         path: Cow::Owned(path),
         chain: SmallVec::from_vec(chain),

@@ -140,7 +140,7 @@ async fn add_children(
 ) -> Result<()> {
     let mut after: Option<String> = None;
     loop {
-        tx.caller.check_goes_on()?;
+        tx.caller.check_may_continue()?;
         let (children, last) = tx.children(dir.dentry.ino, after.as_deref(), PAGE).await?;
         for Child { name, dentry } in children {
             // Skip run forks, because a copy would be readable by everyone who can read the

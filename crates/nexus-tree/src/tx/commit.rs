@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 
 use super::{Slot, Tx};
 use crate::cache::{Changing, MetaCache};
+use crate::callbacks::Removal;
 use crate::content::Pinned;
-use crate::hooks::Removal;
 use crate::keys;
 use crate::quota::{Load, Reservation};
 use crate::records::{DentryRecord, InodeRecord, place, unreadable};

@@ -21,7 +21,7 @@ impl Tx<'_> {
             if self.view().get(count).await?.is_none() {
                 return Err(collected(self.tree().floor.get()));
             }
-            self.insist(Guard::Present(count.clone()));
+            self.add_guard(Guard::Present(count.clone()));
         }
         record.size = stored.size;
         record.etag = Bytes::copy_from_slice(&stored.etag.to_bytes());

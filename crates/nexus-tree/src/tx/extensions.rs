@@ -11,8 +11,13 @@ impl Tx<'_> {
     }
 
     /// Adds a guard to those for the rows that were read.
-    pub fn insist(&mut self, guard: Guard) {
+    pub fn add_guard(&mut self, guard: Guard) {
         self.guards.push(guard);
+    }
+
+    #[doc(hidden)]
+    pub fn insist(&mut self, guard: Guard) {
+        self.add_guard(guard);
     }
 
     /// Allows the commit even if the request's leases are no longer held.

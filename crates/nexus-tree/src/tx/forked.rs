@@ -132,7 +132,7 @@ impl Tx<'_> {
     pub async fn watch_names(&mut self, dir: u64) -> Result<()> {
         let key = keys::names_of_fork(dir);
         let row = self.view.get(&key).await?;
-        self.insist(match row {
+        self.add_guard(match row {
             Some(row) => Guard::RevisionIs(key, row.revision),
             None => Guard::Absent(key),
         });

@@ -8,11 +8,11 @@ pub(super) type State = Option<(u8, usize)>;
 /// The states that each key may have after power loss, oldest first.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
-    keys: Vec<Owed>,
+    keys: Vec<AllowedStates>,
 }
 
 #[derive(Clone, Debug)]
-struct Owed {
+struct AllowedStates {
     /// The last state that was confirmed as durable, and all later states.
     states: Vec<State>,
     /// Changes with an unknown outcome, which may become visible at any time.
@@ -21,7 +21,7 @@ struct Owed {
 
 impl Default for Model {
     fn default() -> Self {
-        let nothing = Owed {
+        let nothing = AllowedStates {
             states: vec![None],
             maybe: Vec::new(),
         };
@@ -86,7 +86,7 @@ impl Model {
     }
 }
 
-impl Owed {
+impl AllowedStates {
     fn has_maybe(&self, state: State) -> bool {
         self.maybe.iter().any(|maybe| same(*maybe, state))
     }

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::now;
 use crate::barrier::Barrier;
-use crate::committer::{Committer, RunsIn, SharedParts};
+use crate::committer::{Committer, CommitterThread, SharedParts};
 use crate::config::RedbConfig;
 use crate::flush::Flush;
 use crate::layers::{Shared, View};
@@ -76,11 +76,11 @@ impl Running {
 
     /// Commits and answers those who wait.
     pub(crate) fn serve(&mut self) {
-        self.committer.serve_waiting(RunsIn::Thread);
+        self.committer.serve_waiting(CommitterThread::Thread);
         if self.queue.len() > 0 {
             // What is left waits for the flush that is under way.
             self.end_flush();
-            self.committer.serve_waiting(RunsIn::Thread);
+            self.committer.serve_waiting(CommitterThread::Thread);
         }
     }
 

@@ -11,7 +11,7 @@ use crate::{At, FileKind, Ino, ListOptions, Session, Stat, TreeChange};
 
 /// A change in which the old and new state are reduced to their inode numbers.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Told {
+pub(super) struct ReportedChange {
     pub path: Vec<String>,
     pub kind: TreeChangeKind,
     pub old_path: Option<String>,
@@ -19,7 +19,7 @@ pub(super) struct Told {
     pub differs: [bool; 3],
 }
 
-impl Told {
+impl ReportedChange {
     pub(super) fn of(change: &TreeChange) -> Self {
         Self {
             path: change.path.split('/').map(str::to_owned).collect(),
@@ -110,7 +110,7 @@ pub(super) async fn diff(
     files: &Session,
     old: (&str, Revision),
     new: (&str, Revision),
-) -> Vec<Told> {
+) -> Vec<ReportedChange> {
     let mut gone = listing(files, old.0, old.1).await;
     let mut came = listing(files, new.0, new.1).await;
     join_tops(&mut gone, &mut came);
@@ -173,7 +173,7 @@ fn pair(
     })
 }
 
-fn compare(old: Option<Entry>, new: Option<Entry>, moved: bool) -> Option<Told> {
+fn compare(old: Option<Entry>, new: Option<Entry>, moved: bool) -> Option<ReportedChange> {
     let mut differs = [false; 3];
     if let (Some(old), Some(new)) = (&old, &new) {
         let attributes = |stat: &Stat| (stat.mode, stat.uid, stat.gid);
@@ -194,7 +194,7 @@ fn compare(old: Option<Entry>, new: Option<Entry>, moved: bool) -> Option<Told> 
     let inos = [&old, &new].map(|entry| entry.as_ref().map(|entry| entry.stat.ino));
     let [old, new] = [old, new].map(|entry| entry.map(|entry| entry.path));
     let path = new.clone().or_else(|| old.clone()).unwrap();
-    Some(Told {
+    Some(ReportedChange {
         old_path: old.filter(|old| new.is_some() && *old != path),
         path: path.split('/').map(str::to_owned).collect(),
         kind,

@@ -192,7 +192,11 @@ async fn compare(files: &Session, seed: u64, old: (&str, Revision), new: (&str, 
         return;
     }
     let expanded = both_ways(files, old, new, EXPANDED).await;
-    let told: Vec<naive::Told> = expanded.changes.iter().map(naive::Told::of).collect();
+    let told: Vec<naive::ReportedChange> = expanded
+        .changes
+        .iter()
+        .map(naive::ReportedChange::of)
+        .collect();
     assert_eq!(
         told,
         naive::diff(files, old, new).await,

@@ -7,7 +7,7 @@ use nexus_kernel::{Error, Result};
 
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
-use super::places::{Directory, Is, Location};
+use super::places::{Directory, DirectoryRef, Location};
 use super::plan::Plan;
 use crate::path::{self, is_within};
 use crate::steps::{Step, is_empty};
@@ -29,11 +29,11 @@ pub(super) enum Placement {
 /// A new file or link, or an entry whose directory is missing from the target. It is created after
 /// all directories are in place.
 pub(super) struct Addition {
-    pub at: Where,
+    pub at: Destination,
     pub made: NewEntry,
 }
 
-pub(super) enum Where {
+pub(super) enum Destination {
     Location(Location),
     /// A path whose missing parent directories are created too.
     Path(String),
@@ -67,8 +67,8 @@ impl Plan {
         let left = moves.place_all(tx, self.placements, wanted, top).await?;
         for Addition { at, made } in self.additions {
             match at {
-                Where::Path(path) => made.make_with_parents(tx, path).await?,
-                Where::Location(spot) => {
+                Destination::Path(path) => made.make_with_parents(tx, path).await?,
+                Destination::Location(spot) => {
                     let path = moves
                         .path_of(&spot)
                         .expect("the parent directory has been created");
@@ -102,7 +102,7 @@ impl Moves {
         top: &str,
     ) -> Result<Vec<RemovedDirectory>> {
         loop {
-            tx.caller.check_goes_on()?;
+            tx.caller.check_may_continue()?;
             let before = rest.len() + going.len();
             let mut full = Vec::new();
             for directory in going {
@@ -205,8 +205,8 @@ impl Moves {
     fn path_of(&self, spot: &Location) -> Option<String> {
         let Directory { path, is } = &spot.directory;
         let directory = match is {
-            Is::There(_) => self.now(path),
-            Is::New(ino) => self.made.get(ino)?.clone(),
+            DirectoryRef::There(_) => self.now(path),
+            DirectoryRef::New(ino) => self.made.get(ino)?.clone(),
         };
         Some(path::join(&directory, &spot.name))
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_kernel::Result;
 
-use super::change::{Ours, Planner};
+use super::change::{Planner, TargetEntry};
 use super::in_place::InPlaceAction;
 use super::{MergeChangeKind, MergeConflictKind};
 use crate::records::InodeRecord;
@@ -15,7 +15,7 @@ impl Planner<'_, '_> {
         &mut self,
         before: &InodeRecord,
         theirs: &InodeRecord,
-        ours: &Ours,
+        ours: &TargetEntry,
     ) {
         let all = |record: &InodeRecord| [record.mode, record.uid, record.gid];
         let three = all(before)
@@ -51,7 +51,7 @@ impl Planner<'_, '_> {
         &mut self,
         old: Option<u64>,
         new: u64,
-        ours: &Ours,
+        ours: &TargetEntry,
     ) -> Result<()> {
         let before = match old {
             Some(old) => self.sides.before().metadata_of(old).await?,

@@ -2,12 +2,12 @@
 
 use nexus_kernel::Result;
 
-use super::apply::{Addition, Placement, Where};
+use super::apply::{Addition, Destination, Placement};
 use super::contents::Texts;
 use super::in_place::InPlaceAction;
 use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
-use super::places::{Is, Location, Places, by_inode, name_in_fork};
+use super::places::{DirectoryRef, Location, TargetDirectories, by_inode, name_in_fork};
 use super::plan::Plan;
 use super::sides::Sides;
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
@@ -21,7 +21,7 @@ use crate::types::Stat;
 pub(super) struct Planner<'p, 'a> {
     pub tx: &'p mut Tx<'a>,
     pub sides: &'p Sides<'a>,
-    pub places: Places,
+    pub places: TargetDirectories,
     pub strategy: MergeStrategy,
     pub dry_run: bool,
     pub texts: &'p mut Texts,
@@ -29,7 +29,7 @@ pub(super) struct Planner<'p, 'a> {
 }
 
 /// A file or directory of the target.
-pub(super) struct Ours {
+pub(super) struct TargetEntry {
     pub path: String,
     pub ino: u64,
     pub record: InodeRecord,
@@ -38,7 +38,7 @@ pub(super) struct Ours {
 impl Planner<'_, '_> {
     /// Discards the plan built so far.
     pub(super) fn begin(&mut self) {
-        self.places = Places::default();
+        self.places = TargetDirectories::default();
         self.plan = Plan::default();
     }
 
@@ -58,7 +58,7 @@ impl Planner<'_, '_> {
         {
             return Ok(());
         }
-        let Ours { path, ino, .. } = ours;
+        let TargetEntry { path, ino, .. } = ours;
         if old.is_dir() {
             self.plan.going.push(RemovedDirectory { path, ino });
             return Ok(());
@@ -71,7 +71,7 @@ impl Planner<'_, '_> {
 
     /// Returns whether the target has changed a file's content, attributes or metadata. A move does
     /// not count.
-    async fn is_changed(&self, old: &Stat, ours: &Ours) -> Result<bool> {
+    async fn is_changed(&self, old: &Stat, ours: &TargetEntry) -> Result<bool> {
         let facts = |of: &InodeRecord| (of.etag.clone(), of.mode, of.uid, of.gid);
         let before = self.record_before(old).await?;
         if facts(&before) != facts(&ours.record) {
@@ -125,7 +125,7 @@ impl Planner<'_, '_> {
             self.places.made(ino, at.path());
             self.plan.placements.push(Placement::Make { ino, made, at });
         } else {
-            let at = Where::Location(at);
+            let at = Destination::Location(at);
             self.plan.additions.push(Addition { at, made });
         }
         Ok(())
@@ -152,7 +152,7 @@ impl Planner<'_, '_> {
             let made = NewEntry::of(self.sides.theirs(), path, new.ino.0, &theirs).await?;
             self.plan.note(MergeChangeKind::Added, target.clone());
             self.plan.taken.insert(target.clone());
-            let at = Where::Path(target);
+            let at = Destination::Path(target);
             self.plan.additions.push(Addition { at, made });
         }
         Ok(())
@@ -174,7 +174,7 @@ impl Planner<'_, '_> {
     pub(super) async fn take_changes(
         &mut self,
         (path, old, new): (&str, &Stat, &Stat),
-        ours: &Ours,
+        ours: &TargetEntry,
     ) -> Result<()> {
         if new.kind != old.kind || ours.record.file_kind() != new.kind {
             self.conflict(MergeConflictKind::Kind, ours.path.clone());
@@ -206,7 +206,7 @@ impl Planner<'_, '_> {
     /// Finds the target's counterpart of a file or directory in the fork's base. The candidates
     /// are, in order, the same inode under the same name, that inode at any other path, and
     /// whatever has the name now.
-    pub(super) async fn find(&mut self, path: &str, old: &Stat) -> Result<Option<Ours>> {
+    pub(super) async fn find(&mut self, path: &str, old: &Stat) -> Result<Option<TargetEntry>> {
         let spot = self.spot_in_before(path, old.ino.0).await?;
         let counterpart = self.sides.counterpart(old.ino.0).await?;
         let named = spot.and_then(|spot| Some((spot.path(), spot.found?.ino)));
@@ -217,7 +217,7 @@ impl Planner<'_, '_> {
         }
         let moved = by_inode(self.tx, self.sides, old.ino.0).await?;
         if let Some(moved) = moved
-            && let Is::There(ino) = moved.is
+            && let DirectoryRef::There(ino) = moved.is
         {
             return self.ours(moved.path, ino).await.map(Some);
         }
@@ -230,10 +230,10 @@ impl Planner<'_, '_> {
         }
     }
 
-    async fn ours(&mut self, path: String, ino: u64) -> Result<Ours> {
+    async fn ours(&mut self, path: String, ino: u64) -> Result<TargetEntry> {
         let record = self.tx.inode(ino).await?.cloned();
         let record = record.ok_or_else(|| unreadable("inode of a name"))?;
-        Ok(Ours { path, ino, record })
+        Ok(TargetEntry { path, ino, record })
     }
 
     pub(super) async fn spot_in_before(
@@ -280,7 +280,7 @@ impl Planner<'_, '_> {
         Ok(Some(Location {
             directory: super::places::Directory {
                 path: directory.to_owned(),
-                is: Is::There(parent),
+                is: DirectoryRef::There(parent),
             },
             name: name.to_owned(),
             found: Some(place.found()?),

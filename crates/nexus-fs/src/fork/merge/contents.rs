@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nexus_kernel::{Durability, Result};
 
-use super::change::{Ours, Planner};
+use super::change::{Planner, TargetEntry};
 use super::in_place::InPlaceAction;
 use super::new_entry::{Source, target_of};
 use super::text::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge};
@@ -34,7 +34,7 @@ impl Planner<'_, '_> {
         path: &str,
         source: u64,
         theirs: &InodeRecord,
-        ours: &Ours,
+        ours: &TargetEntry,
     ) -> Result<()> {
         self.plan.note(MergeChangeKind::Taken, ours.path.clone());
         if theirs.file_kind() == FileKind::Symlink {
@@ -46,7 +46,7 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    fn write(&mut self, path: &str, ino: u64, content: Arc<Stored>, ours: &Ours) {
+    fn write(&mut self, path: &str, ino: u64, content: Arc<Stored>, ours: &TargetEntry) {
         let path = path.to_owned();
         let source = Source { ino, path };
         let write = InPlaceAction::Write { content, source };
@@ -60,7 +60,7 @@ impl Planner<'_, '_> {
         before: Option<&InodeRecord>,
         source: u64,
         theirs: &InodeRecord,
-        ours: &Ours,
+        ours: &TargetEntry,
     ) -> Result<()> {
         let Some(text) = self.merged_text(before, theirs, &ours.record).await? else {
             let kind = match before {

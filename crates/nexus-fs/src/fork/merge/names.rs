@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 use nexus_kernel::Result;
 
 use super::apply::Placement;
-use super::change::{Ours, Planner};
+use super::change::{Planner, TargetEntry};
 use super::places::Location;
 use super::{MergeChange, MergeChangeKind, MergeConflictKind};
 use crate::diff_tree::{TreeChange, TreeChangeKind};
@@ -31,7 +31,7 @@ struct Move<'c> {
     new_path: &'c str,
     old: &'c Stat,
     new: &'c Stat,
-    ours: Ours,
+    ours: TargetEntry,
     /// Whether the move goes ahead: the target has the entry where the fork had it, and the move
     /// has not been excluded.
     goes: bool,
@@ -112,7 +112,7 @@ impl Planner<'_, '_> {
         let mut going = std::mem::take(&mut self.plan.going);
         going.sort_unstable_by(|one, other| other.path.cmp(&one.path));
         for directory in going {
-            self.tx.caller.check_goes_on()?;
+            self.tx.caller.check_may_continue()?;
             if self.is_emptied(&directory).await? {
                 self.plan.freed.insert(directory.path.clone());
                 self.plan

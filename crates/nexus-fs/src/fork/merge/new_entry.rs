@@ -17,14 +17,14 @@ use crate::view::View;
 
 /// A file, link or directory of the fork, with all its attributes and metadata except its times.
 pub(super) struct NewEntry {
-    what: What,
+    what: NewEntryKind,
     mode: u32,
     uid: u32,
     gid: u32,
     metadata: BTreeMap<String, Bytes>,
 }
 
-enum What {
+enum NewEntryKind {
     Directory,
     Link(String),
     File {
@@ -49,9 +49,9 @@ impl NewEntry {
         record: &InodeRecord,
     ) -> Result<Self> {
         let what = match record.file_kind() {
-            FileKind::Directory => What::Directory,
-            FileKind::Symlink => What::Link(target_of(record)),
-            FileKind::File => What::File {
+            FileKind::Directory => NewEntryKind::Directory,
+            FileKind::Symlink => NewEntryKind::Link(target_of(record)),
+            FileKind::File => NewEntryKind::File {
                 content: Stored::shared(record)?.into(),
                 source: Source {
                     ino,
@@ -84,9 +84,9 @@ impl NewEntry {
 
     async fn make_as(self, tx: &mut Tx<'_>, path: String, exist_ok: bool) -> Result<()> {
         let ino = match self.what {
-            What::Directory => make_directory(tx, path, exist_ok).await?,
-            What::Link(target) => applied(tx, &Step::Symlink { target, path }).await?,
-            What::File { content, source } => {
+            NewEntryKind::Directory => make_directory(tx, path, exist_ok).await?,
+            NewEntryKind::Link(target) => applied(tx, &Step::Symlink { target, path }).await?,
+            NewEntryKind::File { content, source } => {
                 let options = WriteOptions::default();
                 write(tx, path, content, options, &source).await?
             }

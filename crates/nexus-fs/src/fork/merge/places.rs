@@ -15,11 +15,11 @@ use crate::view::View;
 #[derive(Clone, Debug)]
 pub(super) struct Directory {
     pub path: String,
-    pub is: Is,
+    pub is: DirectoryRef,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Is {
+pub(super) enum DirectoryRef {
     There(u64),
     /// The merge creates the directory from this inode of the fork.
     New(u64),
@@ -42,12 +42,12 @@ impl Location {
 
 /// A cache of the target's directories, keyed by their inode numbers in the fork.
 #[derive(Default)]
-pub(super) struct Places(HashMap<u64, Option<Directory>>);
+pub(super) struct TargetDirectories(HashMap<u64, Option<Directory>>);
 
-impl Places {
+impl TargetDirectories {
     /// Records a directory that will be created.
     pub(super) fn made(&mut self, ino: u64, path: String) {
-        let is = Is::New(ino);
+        let is = DirectoryRef::New(ino);
         self.0.insert(ino, Some(Directory { path, is }));
     }
 
@@ -99,8 +99,8 @@ impl Places {
             return Ok(None);
         };
         let found = match parent.is {
-            Is::There(ino) => tx.name(ino, name).await?,
-            Is::New(_) => None,
+            DirectoryRef::There(ino) => tx.name(ino, name).await?,
+            DirectoryRef::New(_) => None,
         };
         Ok(Some(Location {
             directory: parent,
@@ -124,19 +124,19 @@ pub(super) async fn by_inode(
         return Ok(None);
     };
     let within = chain.contains(&sides.target.ino);
-    let is = Is::There(ino);
+    let is = DirectoryRef::There(ino);
     Ok(within.then_some(Directory { path, is }))
 }
 
 async fn by_name(tx: &mut Tx<'_>, parent: &Directory, name: &str) -> Result<Option<Directory>> {
-    let Is::There(ino) = parent.is else {
+    let DirectoryRef::There(ino) = parent.is else {
         return Ok(None);
     };
     let found = tx.name(ino, name).await?;
     let directory = found.filter(|found| kind_of(found.kind).ok() == Some(FileKind::Directory));
     Ok(directory.map(|found| Directory {
         path: path::join(&parent.path, name),
-        is: Is::There(found.ino),
+        is: DirectoryRef::There(found.ino),
     }))
 }
 

@@ -10,7 +10,7 @@ use super::change::Planner;
 use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
-use super::places::Places;
+use super::places::TargetDirectories;
 use super::sides::Sides;
 use super::{
     MERGE_CHANGES_MAX, MergeChange, MergeChangeKind, MergeConflict, MergeConflictKind,
@@ -57,7 +57,7 @@ impl Plan {
         let mut planner = Planner {
             tx,
             sides,
-            places: Places::default(),
+            places: TargetDirectories::default(),
             strategy: options.strategy,
             dry_run: options.dry_run,
             texts,
@@ -65,11 +65,11 @@ impl Plan {
         };
         planner.names(&differences).await?;
         for change in of_kind(&differences, TreeChangeKind::Added) {
-            planner.tx.caller.check_goes_on()?;
+            planner.tx.caller.check_may_continue()?;
             planner.added(change).await?;
         }
         for change in of_kind(&differences, TreeChangeKind::Modified) {
-            planner.tx.caller.check_goes_on()?;
+            planner.tx.caller.check_may_continue()?;
             planner.modified(change).await?;
         }
         let Planner { tx, plan, .. } = planner;

@@ -148,7 +148,7 @@ impl<'a> Sides<'a> {
         let merged = MergedRecord {
             revision: self.merged.0,
         };
-        tx.insist(self.guard.clone());
+        tx.add_guard(self.guard.clone());
         tx.also(Op::Put(self.record.clone(), records::encode(&merged)));
         let holder = |revision| keys::merge_pin(revision, self.part.fork(), self.target.ino);
         if self.base != self.part.since && self.base != self.merged {

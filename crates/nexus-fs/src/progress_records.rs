@@ -1,5 +1,5 @@
 //! Progress records: named values in which services, such as workflows, record how far their work
-//! has come. The type is called [`Journal`]; it is unrelated to the journal of `nexus run keep`.
+//! has come.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ use crate::tree::Tree;
 /// a change to files (see [`Session::noting`]). No permissions are checked, and each entry must
 /// have only one writer.
 #[derive(Clone)]
-pub struct Journal(pub(crate) Arc<Tree>);
+pub struct ProgressRecords(pub(crate) Arc<Tree>);
 
-/// A set of changes to a [`Journal`] that are committed together.
+/// A set of changes to a [`ProgressRecords`] that are committed together.
 #[derive(Default)]
-pub struct JournalEdits(Vec<Op>);
+pub struct ProgressEdits(Vec<Op>);
 
-impl JournalEdits {
+impl ProgressEdits {
     /// Sets an entry.
     pub fn put(&mut self, name: &str, value: Bytes) {
         self.0.push(Op::Put(key(name), value));
@@ -46,7 +46,7 @@ impl JournalEdits {
 
 /// Every method can fail with an error from the metastore.
 #[compile_once]
-impl Journal {
+impl ProgressRecords {
     /// Returns the value of an entry.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>> {
         let found = self
@@ -97,7 +97,7 @@ impl Journal {
     /// Commits the edits atomically.
     pub async fn commit(
         &self,
-        JournalEdits(ops): JournalEdits,
+        ProgressEdits(ops): ProgressEdits,
         durability: Durability,
     ) -> Result<()> {
         self.0.commit_rows(vec![], ops, durability).await.map(drop)
@@ -105,10 +105,10 @@ impl Journal {
 }
 
 impl Session {
-    /// Returns a `Session` for the same caller whose commit also writes this [`Journal`] entry. Use
-    /// it for one change of contents, names or metadata, one batch or one merge. If the entry
-    /// already exists, the change fails with `Conflict`. An operation that takes several commits,
-    /// such as moving a tree in an attached store, writes no entry.
+    /// Returns a `Session` for the same caller whose commit also writes this [`ProgressRecords`]
+    /// entry. Use it for one change of contents, names or metadata, one batch or one merge. If the
+    /// entry already exists, the change fails with `Conflict`. An operation that takes several
+    /// commits, such as moving a tree in an attached store, writes no entry.
     #[must_use]
     pub fn noting(&self, name: &str, value: Bytes) -> Self {
         Self {

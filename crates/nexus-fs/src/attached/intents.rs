@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::listing::Dir;
-use super::registry::{Mounted, MountedStores};
+use super::registry::{AttachedStore, AttachedStores};
 use crate::etag::Etag;
 use crate::external::NameChange;
 use crate::keys;
@@ -159,13 +159,13 @@ impl Intent {
 
 /// The intents of one attached store whose transactions will never commit.
 #[derive(Default)]
-pub(super) struct LeftOver {
+pub(super) struct LeftoverIntents {
     by_number: Mutex<BTreeMap<u64, Intent>>,
     /// Held while an intent is being recovered.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
 
-impl LeftOver {
+impl LeftoverIntents {
     fn add(&self, intent: Intent) {
         self.by_number.lock().insert(intent.number, intent);
     }
@@ -190,7 +190,7 @@ impl LeftOver {
 pub(super) struct PendingIntents {
     /// The intent number of the first change.
     first: u64,
-    intents: Vec<(Arc<Mounted>, Intent)>,
+    intents: Vec<(Arc<AttachedStore>, Intent)>,
 }
 
 impl PendingIntents {
@@ -216,7 +216,7 @@ impl Drop for PendingIntents {
     }
 }
 
-impl MountedStores {
+impl AttachedStores {
     /// Durably records that these changes are about to be made.
     pub(super) async fn intend(
         &self,

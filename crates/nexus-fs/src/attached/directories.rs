@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use nexus_kernel::{Durability, Error, Result};
 
 use super::listing::Dir;
-use super::registry::{MountedStores, quietly};
+use super::registry::{AttachedStores, without_write_through};
 use crate::caller::Caller;
 use crate::external::NameChange;
 use crate::records::InodeRecord;
@@ -19,7 +19,7 @@ use crate::steps::{CustomStep, Step};
 use crate::tx::Tx;
 use crate::types::{At, Ino};
 
-impl MountedStores {
+impl AttachedStores {
     /// Refuses to remove a tree that contains an attached store.
     pub(super) async fn check_removed_trees(&self, changes: &[NameChange<'_>]) -> Result<()> {
         let before = changes.iter().filter_map(|change| change.before.as_ref());
@@ -61,7 +61,7 @@ impl MountedStores {
             if self.store(&dir.mount).await?.has_empty_folders() {
                 continue;
             }
-            let (_, chain) = quietly(caller.place_of(Ino(dir.ino))).await?;
+            let (_, chain) = without_write_through(caller.place_of(Ino(dir.ino))).await?;
             for ino in chain {
                 let inode = view.inode(ino).await?;
                 if inode.is_some_and(|inode| inode.record.external.is_some()) {
@@ -73,7 +73,7 @@ impl MountedStores {
             return Ok(false);
         }
         let step = Step::Custom(Box::new(AdoptDirectories(kept)));
-        quietly(caller.run(step, Durability::Relaxed)).await?;
+        without_write_through(caller.run(step, Durability::Relaxed)).await?;
         Ok(true)
     }
 }

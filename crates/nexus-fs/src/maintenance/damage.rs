@@ -11,7 +11,7 @@ use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord, place};
-use crate::retention::Places;
+use crate::retention::PathResolver;
 use crate::shared::Shared;
 use crate::types::{At, FileKind};
 use crate::view::View;
@@ -29,7 +29,7 @@ pub(crate) struct DamageSearch<'a> {
     /// The inode and version numbers already reported. A version has one row for each change of its
     /// attributes, so it can be found more than once.
     found: HashSet<(u64, u64)>,
-    places: Places,
+    places: PathResolver,
 }
 
 impl<'a> DamageSearch<'a> {
@@ -47,7 +47,7 @@ impl<'a> DamageSearch<'a> {
             blobs,
             ranges,
             found: HashSet::new(),
-            places: Places::default(),
+            places: PathResolver::default(),
         }
     }
 
@@ -108,7 +108,7 @@ impl<'a> DamageSearch<'a> {
 }
 
 /// Returns an inode's current or last path, or its number if damage or retention left no path.
-pub(super) async fn name_of(zone: &Shared, places: &mut Places, ino: u64) -> String {
+pub(super) async fn name_of(zone: &Shared, places: &mut PathResolver, ino: u64) -> String {
     match places.path_of(zone, ino).await {
         Ok(Some(path)) => path,
         Ok(None) | Err(_) => format!("inode {ino}"),

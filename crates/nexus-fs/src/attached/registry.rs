@@ -17,7 +17,7 @@ use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use super::intents::LeftOver;
+use super::intents::LeftoverIntents;
 use super::listing::Dir;
 use crate::caller::Caller;
 use crate::records::ExternalRecord;
@@ -60,25 +60,25 @@ impl NewStoreMount {
 
 tokio::task_local! {
     /// Set while rows are being updated to match a store.
-    static QUIET: ();
+    static WRITE_THROUGH_DISABLED: ();
 }
 
 /// Runs `work` without writing its changes through to the stores or refreshing their listings.
-pub(crate) async fn quietly<F: Future>(work: F) -> F::Output {
-    QUIET.scope((), work).await
+pub(crate) async fn without_write_through<F: Future>(work: F) -> F::Output {
+    WRITE_THROUGH_DISABLED.scope((), work).await
 }
 
-pub(super) fn is_quiet() -> bool {
-    QUIET.try_with(|()| ()).is_ok()
+pub(super) fn is_write_through_disabled() -> bool {
+    WRITE_THROUGH_DISABLED.try_with(|()| ()).is_ok()
 }
 
 #[derive(nexus_macros::SendSync)]
-pub(crate) struct MountedStores {
+pub(crate) struct AttachedStores {
     /// The reference is weak because the tree also holds this registry.
     tree: Weak<Tree>,
     opener: Arc<dyn OpenExternal>,
     /// The attached stores, by number.
-    mounts: RwLock<BTreeMap<u64, Arc<Mounted>>>,
+    mounts: RwLock<BTreeMap<u64, Arc<AttachedStore>>>,
     /// Whether any store is attached, or has been since the zone was opened.
     pub(super) any: AtomicBool,
     /// The directories of attached stores seen so far, by inode number.
@@ -93,10 +93,10 @@ pub(crate) struct MountedStores {
 const STORED_MAX: usize = 1_000;
 
 /// An attached store.
-pub(super) struct Mounted {
+pub(super) struct AttachedStore {
     pub(super) number: u64,
     pub(super) kept: StoreConfig,
-    pub(super) left_over: LeftOver,
+    pub(super) left_over: LeftoverIntents,
     /// `None` until the store is first used.
     pub(super) store: Mutex<Option<Arc<dyn ExternalStore>>>,
 }
@@ -111,12 +111,12 @@ pub(super) struct StoreConfig {
     fresh_ms: u64,
 }
 
-impl Mounted {
+impl AttachedStore {
     fn new(number: u64, kept: StoreConfig, store: Option<Arc<dyn ExternalStore>>) -> Arc<Self> {
         Arc::new(Self {
             number,
             kept,
-            left_over: LeftOver::default(),
+            left_over: LeftoverIntents::default(),
             store: Mutex::new(store),
         })
     }
@@ -142,7 +142,7 @@ impl Mounted {
     }
 }
 
-impl MountedStores {
+impl AttachedStores {
     pub(super) async fn load(tree: &Arc<Tree>, opener: Arc<dyn OpenExternal>) -> Result<Self> {
         let stores = Self {
             tree: Arc::downgrade(tree),
@@ -163,13 +163,13 @@ impl MountedStores {
                 )
                 .with("setting", setting.name));
             };
-            stores.add(Mounted::new(number, kept, None));
+            stores.add(AttachedStore::new(number, kept, None));
         }
         stores.load_intents().await?;
         Ok(stores)
     }
 
-    fn add(&self, mount: Arc<Mounted>) {
+    fn add(&self, mount: Arc<AttachedStore>) {
         let directory = mount.kept.directory;
         let root = Dir::new(directory, Arc::clone(&mount), mount.record());
         self.any.store(true, Ordering::Relaxed);
@@ -206,7 +206,7 @@ impl MountedStores {
             read_only: new.read_only,
             fresh_ms: u64::try_from(new.fresh.as_millis()).unwrap_or(u64::MAX),
         };
-        let mount = Mounted::new(number, kept, Some(store));
+        let mount = AttachedStore::new(number, kept, Some(store));
         let value = serde_json::to_vec(&mount.kept).expect("it is plain data");
         let name = format!("{SETTINGS}{number}");
         self.settings()?
@@ -225,11 +225,11 @@ impl MountedStores {
         Ok(())
     }
 
-    pub(super) fn all(&self) -> Vec<Arc<Mounted>> {
+    pub(super) fn all(&self) -> Vec<Arc<AttachedStore>> {
         self.mounts.read().values().cloned().collect()
     }
 
-    pub(super) fn root(&self, directory: u64) -> Result<Arc<Mounted>> {
+    pub(super) fn root(&self, directory: u64) -> Result<Arc<AttachedStore>> {
         let mounts = self.mounts.read();
         let found = mounts
             .values()
@@ -260,7 +260,10 @@ impl MountedStores {
 
     /// Returns the path at which a store is attached and the inodes along it, or `None` if the
     /// directory no longer exists.
-    pub(super) async fn place_of(&self, mount: &Mounted) -> Result<Option<(String, Vec<u64>)>> {
+    pub(super) async fn place_of(
+        &self,
+        mount: &AttachedStore,
+    ) -> Result<Option<(String, Vec<u64>)>> {
         let caller = Caller::system(self.tree()?);
         let place = caller.place_of(Ino(mount.kept.directory)).await;
         none_if(Kind::NotFound, place)
@@ -276,7 +279,7 @@ impl MountedStores {
         self.root(ino).is_ok()
     }
 
-    pub(super) fn mount_of(&self, number: u64) -> Result<Arc<Mounted>> {
+    pub(super) fn mount_of(&self, number: u64) -> Result<Arc<AttachedStore>> {
         self.mounts.read().get(&number).cloned().ok_or_else(|| {
             Error::not_found(
                 "this content is in a store that is no longer attached; attach the store \
@@ -285,7 +288,7 @@ impl MountedStores {
         })
     }
 
-    pub(super) async fn store(&self, mount: &Mounted) -> Result<Arc<dyn ExternalStore>> {
+    pub(super) async fn store(&self, mount: &AttachedStore) -> Result<Arc<dyn ExternalStore>> {
         let (kept, mut open) = (&mount.kept, mount.store.lock().await);
         if let Some(store) = &*open {
             return Ok(Arc::clone(store));
@@ -304,7 +307,7 @@ impl MountedStores {
     }
 
     /// Returns the system caller that imports a store's changes.
-    pub(super) fn caller(&self, mount: &Mounted) -> Result<Caller> {
+    pub(super) fn caller(&self, mount: &AttachedStore) -> Result<Caller> {
         let mut context = Context::system();
         context.program = Some(mount.kept.store.as_str().into());
         Ok(Caller {

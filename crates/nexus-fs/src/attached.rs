@@ -42,9 +42,9 @@ mod recovery;
 pub(crate) mod registry;
 mod write_through;
 
-use registry::MountedStores;
+use registry::AttachedStores;
 pub use registry::NewStoreMount;
-pub(crate) use registry::quietly;
+pub(crate) use registry::without_write_through;
 
 /// Returns whether a change was refused because an attached store cannot apply it in one step.
 pub(crate) fn is_unsupported_in_store(refused: &Error) -> bool {
@@ -60,23 +60,23 @@ impl Zone {
     /// Any error from the metastore. The stores themselves are opened on first use, or in the
     /// background if an interrupted change needs recovery.
     pub async fn serve_external(&self, stores: Arc<dyn OpenExternal>) -> Result<()> {
-        let mounted = MountedStores::load(&self.shared.tree, stores).await?;
-        let mounted = Arc::new(mounted);
-        let known = Arc::clone(&mounted) as Arc<dyn External>;
+        let attached = AttachedStores::load(&self.shared.tree, stores).await?;
+        let attached = Arc::new(attached);
+        let known = Arc::clone(&attached) as Arc<dyn External>;
         let first = self.shared.content.external.set(known).is_ok();
-        if !first || self.shared.mounted.set(Arc::clone(&mounted)).is_err() {
+        if !first || self.shared.attached.set(Arc::clone(&attached)).is_err() {
             return Err(Error::conflict(
                 "attached stores are already enabled for this zone",
             ));
         }
-        mounted.recover_in_background();
+        attached.recover_in_background();
         Ok(())
     }
 
     /// Makes every attached store reopen on its next use, with the credentials current at that
     /// time.
     pub async fn reopen_external(&self) {
-        let mounts = self.shared.mounted.get().map(|stores| stores.all());
+        let mounts = self.shared.attached.get().map(|stores| stores.all());
         for mount in mounts.unwrap_or_default() {
             *mount.store.lock().await = None;
         }
@@ -108,7 +108,9 @@ impl Session {
         };
         self.mkdir(path, options).await?;
         let view = self.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Write, path, false).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Write, path, false)
+            .await?;
         if found.place.kind() != Some(FileKind::Directory) {
             return Err(not_a_directory(path));
         }
@@ -149,7 +151,9 @@ impl Session {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
         let view = self.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Write, path, false).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Write, path, false)
+            .await?;
         let mount = stores.of(path, found.ino).await?;
         stores.unmount(found.ino).await?;
         let options = RemoveOptions {
@@ -161,7 +165,7 @@ impl Session {
             options,
             only_directory: true,
         };
-        registry::quietly(self.caller.run(step, Durability::Sync)).await?;
+        registry::without_write_through(self.caller.run(step, Durability::Sync)).await?;
         Ok(mount)
     }
 
@@ -207,11 +211,13 @@ impl Session {
         let stores = self.stores().await?;
         let path = path::normalize(path)?;
         let view = self.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Write, path, false).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Write, path, false)
+            .await?;
         let mut sync = StoreSync::default();
         let mut dirs = stores.compare(found.ino, &mut sync).await?;
         while let Some(dir) = dirs.pop() {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             if let Some(checkpoint) = deep {
                 checkpoint.reached(&sync).await?;
                 dirs.extend(stores.compare(dir, &mut sync).await?);
@@ -226,11 +232,13 @@ impl Session {
     /// Copies into the zone the contents at or below `path` that only an attached store has. A copy
     /// elsewhere in the tree must not depend on later changes in that store.
     pub(crate) async fn read_into_zone(&self, path: &str) -> Result<()> {
-        let Some(stores) = self.zone.mounted.get().filter(|stores| stores.has_any()) else {
+        let Some(stores) = self.zone.attached.get().filter(|stores| stores.has_any()) else {
             return Ok(());
         };
         let view = self.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Read, path, false).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Read, path, false)
+            .await?;
         if found.place.kind() != Some(FileKind::Directory) {
             return stores.read_into_zone(found.ino, &found.inode.record).await;
         }
@@ -246,7 +254,10 @@ impl Session {
     /// Checks that a path may be moved by copying and deleting it, which changes its inode numbers.
     pub(crate) async fn check_renumbering(&self, path: &str) -> Result<()> {
         let view = self.view(At::Latest).await?;
-        let place = self.seek(&view, Action::Delete, path, false).await?.place;
+        let place = self
+            .resolve_permitted(&view, Action::Delete, path, false)
+            .await?
+            .place;
         if place.kind() != Some(FileKind::Directory) {
             return Ok(());
         }
@@ -264,7 +275,9 @@ impl Session {
         options: RemoveOptions,
     ) -> Result<Changed> {
         let view = self.view(At::Latest).await?;
-        let found = self.seek(&view, Action::Delete, path, false).await?;
+        let found = self
+            .resolve_permitted(&view, Action::Delete, path, false)
+            .await?;
         let mut walk = Walk::begin(self, view, &found.place, true).await?;
         let mut paths = vec![path.to_owned()];
         while let Some(entry) = walk.next(PAGE).await? {
@@ -277,7 +290,7 @@ impl Session {
         };
         let mut changed = None;
         while let Some(path) = paths.pop() {
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             let durability = match paths.is_empty() {
                 true => options.durability,
                 false => Durability::Relaxed,
@@ -291,9 +304,9 @@ impl Session {
         Ok(changed.expect("the directory itself was there"))
     }
 
-    async fn stores(&self) -> Result<&Arc<MountedStores>> {
+    async fn stores(&self) -> Result<&Arc<AttachedStores>> {
         self.caller.administer().await?;
-        self.zone.mounted.get().ok_or_else(|| {
+        self.zone.attached.get().ok_or_else(|| {
             Error::unsupported(
                 "this node cannot attach stores; its build or configuration disables them",
             )

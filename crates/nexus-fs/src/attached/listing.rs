@@ -17,10 +17,10 @@ use nexus_store_api::{ExternalObject, ExternalStore, ListRequest, Listing};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
-use super::import::{DirectoryDiff, Scanned, StoreEntry};
+use super::import::{DirectoryDiff, ScannedEntries, StoreEntry};
 use super::names::{name_of, part_of, part_of_second};
-use super::naming::Naming;
-use super::registry::{Mounted, MountedStores, quietly};
+use super::naming::NameAssigner;
+use super::registry::{AttachedStore, AttachedStores, without_write_through};
 use crate::caller::Caller;
 use crate::external::NameChange;
 use crate::records::{ExternalRecord, kind_of};
@@ -32,7 +32,7 @@ const PAGE: usize = 1_000;
 /// A directory in an attached store.
 pub(super) struct Dir {
     pub(super) ino: u64,
-    pub(super) mount: Arc<Mounted>,
+    pub(super) mount: Arc<AttachedStore>,
     /// The key prefix of everything in the directory.
     pub(super) prefix: String,
     /// When the directory was last listed to its end.
@@ -40,16 +40,16 @@ pub(super) struct Dir {
     /// Whether the cached listing has been invalidated.
     outdated: AtomicBool,
     /// The progress of the listing. Transactions that change the directory hold the read lock.
-    pub(super) listed: Arc<RwLock<Listed>>,
+    pub(super) listed: Arc<RwLock<ListingProgress>>,
 }
 
 /// How far a directory has been listed.
 #[derive(Default)]
-pub(super) struct Listed {
+pub(super) struct ListingProgress {
     since: Option<Instant>,
     reach: ListedRange,
     next: Option<String>,
-    naming: Naming,
+    naming: NameAssigner,
     /// Names that the store returned ahead of their position in name order.
     early: BTreeSet<String>,
     /// Names beyond the listed range that were looked up individually, and when.
@@ -85,7 +85,7 @@ impl ListedRange {
 }
 
 impl Dir {
-    pub(super) fn new(ino: u64, mount: Arc<Mounted>, object: ExternalRecord) -> Self {
+    pub(super) fn new(ino: u64, mount: Arc<AttachedStore>, object: ExternalRecord) -> Self {
         Self {
             ino,
             mount,
@@ -107,9 +107,9 @@ impl Dir {
         self.outdated.store(true, Ordering::Release);
     }
 
-    fn forget(&self, listed: &mut Listed) {
+    fn forget(&self, listed: &mut ListingProgress) {
         *self.whole.lock() = None;
-        *listed = Listed::default();
+        *listed = ListingProgress::default();
     }
 
     /// Returns the object key of an entry.
@@ -134,7 +134,7 @@ impl Dir {
     }
 
     /// Discards the cached listing if it is too old or has been invalidated.
-    fn discard_if_stale(&self, listed: &mut Listed) {
+    fn discard_if_stale(&self, listed: &mut ListingProgress) {
         let old = listed
             .since
             .is_some_and(|since| since.elapsed() >= self.mount.fresh());
@@ -144,7 +144,7 @@ impl Dir {
     }
 }
 
-impl MountedStores {
+impl AttachedStores {
     pub(super) fn dir(&self, ino: u64) -> Option<Arc<Dir>> {
         self.dirs.get(&ino).map(|dir| Arc::clone(&dir))
     }
@@ -231,7 +231,7 @@ impl MountedStores {
     }
 
     /// Looks up one name in a directory that is too large to list just for that name.
-    async fn take_name(&self, dir: &Dir, listed: &mut Listed, name: &str) -> Result<()> {
+    async fn take_name(&self, dir: &Dir, listed: &mut ListingProgress, name: &str) -> Result<()> {
         let mut seen = BTreeMap::new();
         let second = part_of_second(name);
         if let Some(part) = second.clone().or_else(|| part_of(name)) {
@@ -242,10 +242,10 @@ impl MountedStores {
             let has_folder = !is_file && store.has_folder(&key).await?;
             let folder = has_folder.then(|| key + "/");
             let keys = (Vec::from_iter(object), Vec::from_iter(folder));
-            (seen, _) = Naming::default().page(&dir.prefix, keys, None);
+            (seen, _) = NameAssigner::default().page(&dir.prefix, keys, None);
             seen.retain(|found, _| found == name);
         }
-        self.take(dir, seen, vec![name.to_owned()], &Scanned::default())
+        self.take(dir, seen, vec![name.to_owned()], &ScannedEntries::default())
             .await?;
         if listed.single.len() >= SINGLE_MAX {
             listed.single.clear();
@@ -254,7 +254,7 @@ impl MountedStores {
         Ok(())
     }
 
-    async fn take_page(&self, dir: &Dir, listed: &mut Listed) -> Result<Imported> {
+    async fn take_page(&self, dir: &Dir, listed: &mut ListingProgress) -> Result<ImportOutcome> {
         let began = Instant::now();
         let store = self.store(&dir.mount).await?;
         let request = ListRequest {
@@ -288,7 +288,7 @@ impl MountedStores {
         let scanned = if is_settled {
             scanned
         } else {
-            Scanned::default()
+            ScannedEntries::default()
         };
         let mut taken = self.take(dir, seen, gone, &scanned).await?;
         taken.sync.hidden = hidden;
@@ -304,18 +304,24 @@ impl MountedStores {
     }
 
     /// Reads the zone's entries that are beyond the `old` listed range and within the `new` one.
-    async fn scan(&self, dir: &Dir, old: &ListedRange, new: &ListedRange) -> Result<Scanned> {
+    async fn scan(
+        &self,
+        dir: &Dir,
+        old: &ListedRange,
+        new: &ListedRange,
+    ) -> Result<ScannedEntries> {
         let tree = self.tree()?;
         let view = tree.view(At::Latest).await?;
         let mut after = old.last().map(str::to_owned);
         let mut children = Vec::new();
         loop {
-            let (page, last) = quietly(view.children(dir.ino, after.as_deref(), PAGE)).await?;
+            let (page, last) =
+                without_write_through(view.children(dir.ino, after.as_deref(), PAGE)).await?;
             children.extend(page.into_iter().take_while(|child| new.has(&child.name)));
             after = last.filter(|last| new.has(last) && new.last() != Some(last));
             if after.is_none() {
                 let span = (old.clone(), new.clone());
-                return Ok(Scanned { span, children });
+                return Ok(ScannedEntries { span, children });
             }
         }
     }
@@ -326,17 +332,17 @@ impl MountedStores {
         dir: &Dir,
         mut seen: BTreeMap<String, StoreEntry>,
         mut gone: Vec<String>,
-        scanned: &Scanned,
-    ) -> Result<Imported> {
+        scanned: &ScannedEntries,
+    ) -> Result<ImportOutcome> {
         for waiting in self.recover_in(dir, &seen).await? {
             seen.remove(&waiting);
             gone.retain(|name| *name != waiting);
         }
-        let mut taken = Imported::default();
+        let mut taken = ImportOutcome::default();
         taken.sync.names = seen.len() as u64;
         let caller = self.caller(&dir.mount)?;
         let is_bucket = !self.store(&dir.mount).await?.has_empty_folders();
-        quietly(async {
+        without_write_through(async {
             let differing =
                 DirectoryDiff::find(&caller, dir, &seen, gone, scanned, is_bucket).await?;
             taken.sync.added = differing.added;
@@ -395,7 +401,7 @@ impl MountedStores {
 
 /// The result of importing one listing.
 #[derive(Default)]
-struct Imported {
+struct ImportOutcome {
     sync: StoreSync,
     /// The inode numbers of the subdirectories.
     folders: Vec<u64>,

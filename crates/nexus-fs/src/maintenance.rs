@@ -16,7 +16,7 @@ use crate::keys;
 pub(crate) use crate::manifests::chunks;
 use crate::manifests::{PAGE, manifest_release, page};
 use crate::records::{self, InodeRecord, place};
-use crate::retention::{Manner, Places};
+use crate::retention::{CollectionMode, PathResolver};
 use crate::session::Session;
 use crate::types::{At, FileKind};
 use crate::view::View;
@@ -64,9 +64,13 @@ impl Session {
         checkpoint: &dyn Checkpoint<GcProgress>,
     ) -> Result<GcReport> {
         self.caller.administer().await?;
-        let manner = if dry_run { Manner::DryRun } else { Manner::Now };
+        let mode = if dry_run {
+            CollectionMode::DryRun
+        } else {
+            CollectionMode::Now
+        };
         let now = self.zone.config.clock.now();
-        let compacted = self.collect_history(now, manner).await?;
+        let compacted = self.collect_history(now, mode).await?;
         if !dry_run {
             self.release_manifests().await?;
         }
@@ -97,7 +101,7 @@ impl Session {
                 so_far.checked_blobs += 1;
                 checkpoint.reached(&so_far).await?;
             }
-            self.caller.check_goes_on()?;
+            self.caller.check_may_continue()?;
             match page.objects.last().filter(|_| page.more) {
                 Some(last) => after = Some(last.key.clone()),
                 None => return Ok(so_far.report),
@@ -291,7 +295,7 @@ impl Session {
         let Some(problem) = problem else {
             return Ok(None);
         };
-        let name = name_of(&self.zone, &mut Places::default(), ino_of(key)).await;
+        let name = name_of(&self.zone, &mut PathResolver::default(), ino_of(key)).await;
         Ok(Some(name + &problem))
     }
 
@@ -339,7 +343,8 @@ impl Session {
             let still = view.get(&entry.key).await?;
             if still.is_some_and(|still| still.revision == entry.value.revision) {
                 let name = String::from_utf8_lossy(entry.key.get(9..).unwrap_or_default());
-                let parent = name_of(&self.zone, &mut Places::default(), ino_of(&entry.key)).await;
+                let parent =
+                    name_of(&self.zone, &mut PathResolver::default(), ino_of(&entry.key)).await;
                 let path = crate::path::join(&parent, &name);
                 problems.push(format!("{path}: its inode {} is missing", dentry.ino));
             }

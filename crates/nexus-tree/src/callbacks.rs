@@ -12,9 +12,12 @@ use crate::tree::Tree;
 /// A guard that prevents an inode from being opened until it is dropped.
 pub type Removal = Box<dyn Any + Send + Sync>;
 
+#[doc(hidden)]
+pub use CommitCallbacks as CommitHooks;
+
 /// The commit callbacks for locks and open files.
 #[async_trait]
-pub trait CommitHooks: Send + Sync {
+pub trait CommitCallbacks: Send + Sync {
     /// Returns the guards for the leases that the request is fenced by.
     ///
     /// # Errors

@@ -13,12 +13,12 @@ use super::names::{name_of, second_name_of};
 
 /// Assigns names to the keys of one directory, page by page.
 #[derive(Default)]
-pub(super) struct Naming {
+pub(super) struct NameAssigner {
     /// The non-empty objects on earlier pages. A later page may have a folder of the same name.
     files: BTreeSet<String>,
 }
 
-impl Naming {
+impl NameAssigner {
     /// Returns a page's entries below `prefix` by name, and the number of keys that are too long
     /// for a name. `last` is the last key component on the page.
     pub(super) fn page(

@@ -15,8 +15,8 @@ use nexus_store_api::{Changed, Condition, ExternalObject, ExternalStore};
 use tokio::sync::OwnedRwLockReadGuard;
 
 use super::intents::PendingIntents;
-use super::listing::{Dir, Listed};
-use super::registry::{MountedStores, is_quiet, quietly};
+use super::listing::{Dir, ListingProgress};
+use super::registry::{AttachedStores, is_write_through_disabled, without_write_through};
 use crate::caller::Caller;
 use crate::external::{Carried, External, Held, NameChange, Named};
 use crate::records::{ExternalRecord, InodeRecord, place};
@@ -25,13 +25,13 @@ use crate::tx::Tx;
 use crate::types::FileKind;
 
 #[async_trait]
-impl External for MountedStores {
+impl External for AttachedStores {
     fn has_any(&self) -> bool {
         self.any.load(Ordering::Relaxed)
     }
 
     fn holds(&self, dir: u64) -> bool {
-        self.dirs.contains_key(&dir) && !is_quiet()
+        self.dirs.contains_key(&dir) && !is_write_through_disabled()
     }
 
     async fn freshen(&self, dir: u64, name: &str) -> Result<()> {
@@ -71,7 +71,7 @@ impl External for MountedStores {
     }
 
     async fn carry_out(&self, by: &Context, changes: &[NameChange<'_>]) -> Result<Carried> {
-        if is_quiet() {
+        if is_write_through_disabled() {
             return Ok(Carried::default());
         }
         let mut changed = Vec::new();
@@ -120,7 +120,7 @@ impl External for MountedStores {
             }
         }
         carried.ops = intended.ends();
-        carried.held = Some(Box::new(Uncommitted {
+        carried.held = Some(Box::new(UncommittedChanges {
             intended,
             _guards: guards,
         }));
@@ -130,18 +130,18 @@ impl External for MountedStores {
 
 /// Changes that the stores have but the zone has not committed. The field order matters: the
 /// intents are dropped first, so a listing that waits on the guards finds them as leftovers.
-struct Uncommitted {
+struct UncommittedChanges {
     intended: PendingIntents,
-    _guards: Vec<OwnedRwLockReadGuard<Listed>>,
+    _guards: Vec<OwnedRwLockReadGuard<ListingProgress>>,
 }
 
-impl Held for Uncommitted {
+impl Held for UncommittedChanges {
     fn committed(mut self: Box<Self>) {
         self.intended.ended();
     }
 }
 
-impl MountedStores {
+impl AttachedStores {
     /// Refuses to move a directory of an attached store, or to remove one recursively in one step.
     fn check_moves(&self, change: &NameChange<'_>) -> Result<()> {
         let gone = change
@@ -186,7 +186,7 @@ impl MountedStores {
             return Ok(());
         };
         let caller = self.caller(&*self.mount_of(object.mount)?)?;
-        quietly(read_content(&caller, ino, record)).await
+        without_write_through(read_content(&caller, ino, record)).await
     }
 
     /// Copies into the zone the contents that are about to be replaced in their store. Returns

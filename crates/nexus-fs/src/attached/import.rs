@@ -34,12 +34,12 @@ pub(super) enum StoreEntry {
 /// The zone's entries in a directory, in order, that are beyond the first range of `span` and
 /// within the second.
 #[derive(Default)]
-pub(super) struct Scanned {
+pub(super) struct ScannedEntries {
     pub(super) span: (ListedRange, ListedRange),
     pub(super) children: Vec<Child>,
 }
 
-impl Scanned {
+impl ScannedEntries {
     /// Returns the names that are not in the store's listing.
     pub(super) fn without(&self, seen: &BTreeMap<String, StoreEntry>) -> Vec<String> {
         let mut seen = seen.keys().peekable();
@@ -94,7 +94,7 @@ impl DirectoryDiff {
         dir: &Dir,
         seen: &BTreeMap<String, StoreEntry>,
         gone: Vec<String>,
-        scanned: &Scanned,
+        scanned: &ScannedEntries,
         is_bucket: bool,
     ) -> Result<Self> {
         let (path, _) = match caller.place_of(Ino(dir.ino)).await {

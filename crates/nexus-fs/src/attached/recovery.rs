@@ -15,7 +15,7 @@ use super::import::StoreEntry;
 use super::intents::{IntendedChange, Intent, Version};
 use super::listing::Dir;
 use super::names::name_of;
-use super::registry::{Mounted, MountedStores, quietly};
+use super::registry::{AttachedStore, AttachedStores, without_write_through};
 use crate::caller::Caller;
 use crate::content::Stored;
 use crate::path;
@@ -24,7 +24,7 @@ use crate::steps::{CustomStep, Step};
 use crate::tx::Tx;
 use crate::types::{At, MkdirOptions, RemoveOptions, WriteOptions};
 
-impl MountedStores {
+impl AttachedStores {
     /// Recovers leftover intents in the background, so that opening a zone never waits for a store.
     pub(super) fn recover_in_background(self: &Arc<Self>) {
         for mount in self.all() {
@@ -60,7 +60,10 @@ impl MountedStores {
             if let Some(folder) = folder {
                 let tree = self.tree()?;
                 let view = tree.view(At::Latest).await?;
-                if quietly(view.dentry(dir.ino, folder)).await?.is_some() {
+                if without_write_through(view.dentry(dir.ino, folder))
+                    .await?
+                    .is_some()
+                {
                     continue;
                 }
             }
@@ -77,13 +80,13 @@ impl MountedStores {
         Ok(waiting)
     }
 
-    async fn recover(&self, mount: &Mounted, intent: &Intent) -> Result<()> {
+    async fn recover(&self, mount: &AttachedStore, intent: &Intent) -> Result<()> {
         let _turn = mount.left_over.turn.lock().await;
         if !mount.left_over.has(intent) {
             return Ok(());
         }
         let store = self.store(mount).await?;
-        match quietly(self.commit_if_done(mount, &*store, intent)).await {
+        match without_write_through(self.commit_if_done(mount, &*store, intent)).await {
             Ok(()) => {}
             Err(error) if matches!(error.kind(), Kind::Unavailable | Kind::PermissionDenied) => {
                 return Err(error);
@@ -104,7 +107,7 @@ impl MountedStores {
 
     async fn commit_if_done(
         &self,
-        mount: &Mounted,
+        mount: &AttachedStore,
         store: &dyn ExternalStore,
         intent: &Intent,
     ) -> Result<()> {
