@@ -8,7 +8,7 @@ use super::UndoLines;
 use crate::records::{ExternalRecord, InodeRecord};
 
 /// The content of a file, with its size, modification time and author.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(super) struct Contents {
     pub etag: Bytes,
     pub place: u32,
@@ -18,6 +18,24 @@ pub(super) struct Contents {
     pub author: String,
     /// The location of the content, if it exists only in an attached store.
     pub external: Option<ExternalRecord>,
+}
+
+/// Ignores the author. An undo makes its caller the author of the content that it restores, and a
+/// later undo must still recognise that content as the earlier one.
+impl PartialEq for Contents {
+    fn eq(&self, other: &Self) -> bool {
+        let Self {
+            etag,
+            place,
+            inline,
+            size,
+            modified,
+            author: _,
+            external,
+        } = self;
+        (etag, place, inline) == (&other.etag, &other.place, &other.inline)
+            && (size, modified, external) == (&other.size, &other.modified, &other.external)
+    }
 }
 
 impl Contents {

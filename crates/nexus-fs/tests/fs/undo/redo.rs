@@ -1,9 +1,12 @@
 //! Tests undoing an undo, and operations that cannot be undone.
 
+use std::sync::Arc;
+
 use nexus_fs::{
     At, BatchStep, LogQuery, MkdirOptions, OnConflict, UndoOptions, UndoWhat, WriteOptions,
 };
 use nexus_kernel::{Durability, Kind, Revision};
+use nexus_service_api::{Context, Principal, PrincipalKind};
 
 use super::common::{
     World, everything, label, mode, of, operation, overrule, refused, remove, rename, undo,
@@ -56,6 +59,35 @@ async fn undo_and_undo_of_undo_go_back_and_forth() {
         }
         world.assert_sound().await;
     }
+}
+
+/// It does not matter who undoes or redoes a write. The contents are not text, so a misjudged undo
+/// would be a conflict and could not be hidden by merging lines.
+#[tokio::test]
+async fn writes_can_be_undone_after_other_users_have_undone_and_redone_them() {
+    let world = World::new().await;
+    let [ann, bob] = ["ann", "bob"].map(|id| {
+        let principal = Principal {
+            kind: PrincipalKind::User,
+            id: id.to_owned(),
+            ..Principal::system()
+        };
+        world.zone.session(Context::new(Arc::new(principal)))
+    });
+    let mut writes = Vec::new();
+    for content in ["\0one", "\0two", "\0three"] {
+        put(&ann, "/a", content).await;
+        writes.push(ann.revision().await.unwrap());
+    }
+    let undone = undo(&ann, writes[2]).await.revisions[0];
+    undo(&bob, undone).await;
+    assert_eq!(text(&ann, "/a").await, "\0three");
+
+    undo(&bob, writes[2]).await;
+    assert_eq!(text(&ann, "/a").await, "\0two");
+    undo(&ann, writes[1]).await;
+    assert_eq!(text(&ann, "/a").await, "\0one");
+    world.assert_sound().await;
 }
 
 /// What is undone again only in part is not undone: the rest can be.
