@@ -257,7 +257,7 @@ fn undo_last_walks_back(node: &Node<'_>) {
     ok(&ann, &format!("undo {}", second["revisions"][0]));
     let again = &documents(&ann, "undo --last")[0];
     assert_eq!(again["operations"], second["operations"]);
-    ok(&ann, "undo --last");
+    assert_eq!(ok(&ann, "undo --last -q"), "");
     assert_eq!(outcome(&ann, "cat /n").0, Some(3));
     assert_eq!(outcome(&ann, "undo --last").0, Some(3));
     assert_eq!(ok(&ann, "cat /other"), "kept");

@@ -81,16 +81,9 @@ fn each_recalls_their_own_memories_and_those_for_all() {
         "{short}"
     );
 
-    refused(
-        &ann,
-        "remember x --in /project",
-        "not in a memory directory",
-    );
-    refused(
-        &ann,
-        "remember x --name ../../x",
-        "must not start with a dot",
-    );
+    let outside = "not in a memory directory";
+    refused(&ann, "remember x --in /project", outside);
+    refused(&ann, "remember x --name ../../x", "not start with a dot");
     refused(&ann, "memories register /project", "rights");
     ok(&node.cli(), "memories register /project");
     ok(

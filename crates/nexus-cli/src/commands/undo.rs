@@ -14,6 +14,7 @@ use crate::app::App;
 use crate::format::{printable, shell_word};
 use crate::location::RemotePath;
 use crate::points;
+use crate::report::{Verbosity, verbosity};
 use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
@@ -184,8 +185,10 @@ impl Restore {
 }
 
 pub(super) fn show(app: &mut App, report: &UndoReport, dry_run: bool) -> Result<()> {
-    app.out
-        .show_value(report, |style| text(report, dry_run, style))
+    app.out.show_value(report, |style| match verbosity() {
+        Verbosity::Quiet if !dry_run => conflict_lines(report, style).join("\n"),
+        _ => text(report, dry_run, style),
+    })
 }
 
 /// Prints the conflicts that prevented an undo.

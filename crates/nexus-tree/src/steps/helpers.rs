@@ -53,7 +53,7 @@ impl Tx<'_> {
             let (directory, _) = path::split(&place.path).expect("a missing place has a name");
             return Err(not_found(directory).with(
                 "hint",
-                "create the parent directory first, or use the parents option",
+                "create the parent directory first, or use the parents option (-p)",
             ));
         }
         let mut names = path::names(&place.path).skip(depth);

@@ -88,7 +88,7 @@ pub(super) async fn remove_empty(
 ) -> Result<()> {
     if !stays_empty(tx, dir).await? {
         return Err(Error::not_empty(
-            "the directory is not empty; empty it, or remove it recursively",
+            "the directory is not empty; empty it, or remove it recursively (-r)",
         )
         .with("path", path));
     }

@@ -10,6 +10,7 @@ use nexus_client::{
 use crate::app::App;
 use crate::commands::log::changes_files;
 use crate::format::{count, printable};
+use crate::report::{Verbosity, verbosity};
 
 /// The number of log records that one request fetches. The first record is usually the one wanted.
 const PAGE: u32 = 20;
@@ -80,7 +81,7 @@ async fn is_undone(
 
 /// Prints which operation was chosen. The JSON report has its revision in `operations`.
 pub(super) fn announce(app: &mut App, record: &Record) -> Result<()> {
-    if app.out.is_json() {
+    if app.out.is_json() || verbosity() == Verbosity::Quiet {
         return Ok(());
     }
     let time = app.out.style().time(record.time);
