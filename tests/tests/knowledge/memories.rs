@@ -30,14 +30,9 @@ fn each_recalls_their_own_memories_and_those_for_all() {
     ok(&bob, "remember Bob drinks coffee");
     ok(&bob, "remember The office drinks water --scope zone");
     let draft = ok(&bob, "remember Guests drink juice --scope zone --pending");
-    assert_eq!(
-        recalled(&coder, "drinks"),
-        [
-            "Ann drinks tea",
-            "The coder drinks nothing",
-            "The office drinks water"
-        ]
-    );
+    let (tea, water) = ("Ann drinks tea", "The office drinks water");
+    let nothing = "The coder drinks nothing";
+    assert_eq!(recalled(&coder, "drinks"), [tea, nothing, water]);
     assert_eq!(recalled(&ann, "drinks --scope user"), ["Ann drinks tea"]);
     assert_eq!(recalled(&ann, "coffee --scope all"), [""; 0]);
     ok(&bob, "restrict /memories/users/bob --lift");

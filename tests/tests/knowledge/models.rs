@@ -212,7 +212,10 @@ fn an_endpoint_sees_each_content_once_and_may_change_or_fall_silent() {
     endpoint.lock().unwrap().dimension = 0;
     let said = answer(&node.cli(), "search dog");
     assert!(
-        said["missing"][0].as_str().unwrap().contains("timed out")
+        said["missing"][0]
+            .as_str()
+            .unwrap()
+            .contains("did not respond")
             && said["hits"][0]["path"] == "/d/b",
         "{said}"
     );

@@ -41,7 +41,7 @@ fn another_number_is_never_forgiven() {
     check_never(
         "the limit is 1,000 bytes for each of the many files\n",
         "the limit is 1,001 bytes for each of the many files",
-        "`000` where `001`",
+        "`000` where the edit has `001`",
     );
     check_never(
         "timeout = 30\n",
@@ -49,7 +49,11 @@ fn another_number_is_never_forgiven() {
         "`30` where the edit has `3`",
     );
     check_never("v1.25\n", "v1.2", "`25` where the edit has `2`");
-    check_never("x = 0x1f;\n", "x = 0x1e;", "`0x1f` where `0x1e`");
+    check_never(
+        "x = 0x1f;\n",
+        "x = 0x1e;",
+        "`0x1f` where the edit has `0x1e`",
+    );
     check_never("a = 1.5\n", "a = 15", "closest is line 1: `a = 1.5`");
 }
 
@@ -60,7 +64,7 @@ fn another_name_is_never_forgiven() {
     check_never(
         long,
         "let total = compute_the_whole_sum_of_all(items, user_id);",
-        "`user_ids` where `user_id`",
+        "`user_ids` where the edit has `user_id`",
     );
     check_never(
         "for i in range(count):\n",
@@ -75,7 +79,7 @@ fn another_name_is_never_forgiven() {
     check_never(
         "x.length = receive;\n",
         "x.lenght = receive;",
-        "`length` where `lenght`",
+        "`length` where the edit has `lenght`",
     );
     check_never(
         "use std::collections::HashMap;\n",
@@ -85,7 +89,7 @@ fn another_name_is_never_forgiven() {
     check_never(
         "Path(\"/var/lib/data\")\n",
         "Path(\"/var/lib/date\")",
-        "`data` where `date`",
+        "`data` where the edit has `date`",
     );
     check_never("x = a + 1;\n", "x = a\n", "matches nothing");
     check_never(
@@ -112,7 +116,7 @@ fn another_operator_is_never_forgiven() {
     check_never(
         "curl --insecure x\n",
         "curl --secure x",
-        "`insecure` where `secure`",
+        "`insecure` where the edit has `secure`",
     );
     check_never(
         ".a.b { color: red }\n",
@@ -127,22 +131,26 @@ fn another_word_is_never_forgiven() {
     let sentence = |word: &str| {
         format!("The server must {word} restart while the others are writing to the disk.")
     };
-    check_never(&sentence("not"), &sentence("now"), "`not` where `now`");
+    check_never(
+        &sentence("not"),
+        &sentence("now"),
+        "`not` where the edit has `now`",
+    );
     check_never(
         &sentence("never"),
         &sentence("ever"),
-        "`never` where `ever`",
+        "`never` where the edit has `ever`",
     );
     let contract = "// Ask the others to sign the contract before they start.";
     check_never(
         contract,
         &contract.replace("contract", "contact"),
-        "`contract` where `contact`",
+        "`contract` where the edit has `contact`",
     );
     check_never(
         "Do it and the rest.",
         "Do it or the rest.",
-        "`and` where `or`",
+        "`and` where the edit has `or`",
     );
 }
 
@@ -164,7 +172,7 @@ fn another_literal_is_never_forgiven() {
     check_never(
         message,
         &message.replace("receive", "recieve"),
-        "`receive` where `recieve`",
+        "`receive` where the edit has `recieve`",
     );
 }
 
@@ -226,7 +234,7 @@ fn a_typing_error_in_a_sentence_is_forgiven_and_told() {
 fn a_name_is_no_typing_error() {
     let text = "// Returns the length of what the others have.\nlet length = 1;\n";
     let quote = "// Returns the lenght of what the others have.";
-    check_never(text, quote, "`length` where `lenght`");
+    check_never(text, quote, "`length` where the edit has `lenght`");
 }
 
 /// Line numbers that were copied along with a passage are forgiven.
@@ -312,7 +320,7 @@ fn a_refusal_says_how_to_quote_rightly() {
         "cafe\u{301} au lait",
         &[accent],
         0.85,
-        "\"cafe\\u{301}\" where `caf\u{e9}`",
+        "\"cafe\\u{301}\" where the edit has `caf\u{e9}`",
     );
 }
 
