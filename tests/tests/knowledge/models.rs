@@ -22,7 +22,13 @@ fn finds_by_meaning(model: &str, expected: f64) {
     write(&cli, "/a", "My automobile's engine is dead!");
     write(&cli, "/b", "Bake it with cinnamon.");
     ok(&cli, "search status --wait");
-    let hits = &answer(&cli, "search The car will not start.")["hits"];
+    // On a busy machine the model can miss the deadline of a query, and the search says so.
+    let mut said = Value::Null;
+    Polling::by_process().until("the model embeds the query", || {
+        said = answer(&cli, "search The car will not start.");
+        !said["missing"].to_string().contains("did not respond")
+    });
+    let hits = &said["hits"];
     assert_eq!(each(hits, "path"), ["/a"]);
     assert!(
         (hits[0]["similarity"].as_f64().unwrap() - expected).abs() < 0.02,
