@@ -23,6 +23,8 @@ const FILES: &[&str] = &[
     "nexus/v1/jobs.proto",
     "nexus/v1/sharing.proto",
     "nexus/v1/zones.proto",
+    "nexus/v1/federation.proto",
+    "nexus/v1/zone_api.proto",
     "nexus/v1/backups.proto",
     "nexus/v1/people.proto",
     "nexus/v1/links.proto",

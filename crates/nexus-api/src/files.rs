@@ -150,6 +150,9 @@ pub struct Stat {
     /// content.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub external: bool,
+    /// Whether this directory is a mount point, which leads into another zone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub mount: bool,
 }
 
 impl Stat {
@@ -190,6 +193,9 @@ pub struct EntryPage {
     pub entries: Vec<DirEntry>,
     /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,
+    /// The mount points on this page whose zones did not answer, so that their entries are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
 }
 
 /// The number and size of the files in a subtree.

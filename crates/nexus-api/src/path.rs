@@ -23,6 +23,22 @@ pub fn is_within(path: &str, dir: &str) -> bool {
     }
 }
 
+/// Returns the target for a symbolic link in `directory` that leads to `inside`, which is given
+/// relative to the root.
+#[must_use]
+pub fn relative(directory: &str, inside: &str) -> String {
+    let up = directory.split('/').filter(|name| !name.is_empty());
+    let names = up
+        .map(|_| "..")
+        .chain(Some(inside).filter(|path| !path.is_empty()));
+    let target = names.collect::<Vec<_>>().join("/");
+    if target.is_empty() {
+        ".".to_owned()
+    } else {
+        target
+    }
+}
+
 /// Truncates and escapes untrusted text so that it is safe to print.
 #[must_use]
 pub fn shown(text: &str) -> String {

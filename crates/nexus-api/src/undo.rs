@@ -80,6 +80,24 @@ pub struct UndoReport {
     /// The paths at which the work of others blocks the undo. That work is kept unless the path is
     /// listed in `discard`.
     pub kept: Vec<String>,
+    /// The mounted zones in which operations were undone. Each zone numbers its own revisions, so
+    /// `revisions` and `operations` do not include theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mounts: Vec<MountUndo>,
+}
+
+/// The part of an undo that took place in a mounted zone.
+#[serde_as]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct MountUndo {
+    /// The path of the mount point.
+    pub path: String,
+    /// The commits that were made in that zone, oldest first.
+    #[serde_as(as = "Vec<Number>")]
+    pub revisions: Vec<Revision>,
+    /// The operations of that zone that were undone, oldest first.
+    #[serde_as(as = "Vec<Number>")]
+    pub operations: Vec<Revision>,
 }
 
 /// A text file that others also changed, and into which the undo was merged.

@@ -71,6 +71,8 @@ pub struct CreateZone {
     /// The limits of the zone.
     #[serde(default)]
     pub quota: Quota,
+    /// Also mount the new zone at this path, which must not exist yet.
+    pub at: Option<String>,
 }
 
 /// List all zones except the root zone.
@@ -105,6 +107,8 @@ pub struct UpdateZone {
 }
 
 /// Destroy a zone with all its files, history and keys. This cannot be undone.
+///
+/// The request is refused while the zone is mounted anywhere or shared with a peer.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_automation::Automation;
+use nexus_federation::Federation;
 use nexus_fs::Zone;
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::Knowledge;
@@ -56,6 +57,8 @@ pub struct Services {
     pub automation: Option<Arc<Automation>>,
     /// Roles, groups and relations.
     pub shares: Option<Arc<Shares>>,
+    /// Mounts of other zones, composed roots and peers.
+    pub federation: Option<Arc<Federation>>,
     /// Users, agents and logins.
     pub people: Option<People>,
     /// Public links, which allow reading without a key.

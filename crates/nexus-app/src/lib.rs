@@ -13,6 +13,7 @@ mod app;
 pub mod audit;
 mod backups;
 pub mod encoded;
+mod federation;
 mod handles;
 mod jobs;
 mod local;
@@ -30,6 +31,9 @@ pub use app::{App, Limits, Services};
 pub use backups::{Backups, ServedZones};
 pub use jobs::Jobs;
 pub use local::Local;
+pub use nexus_federation::{
+    Federation, GUEST_HEADER, NewRouter, is_peer_credential, keep_revocations,
+};
 pub use nexus_services::identity::{csrf_token, zone_of_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};
 pub use paging::page_limit;

@@ -2,9 +2,10 @@
 
 use nexus_api::Retry;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
+use nexus_federation::session;
 use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
-use nexus_service_api::{Context, KeyService, PrincipalKind};
+use nexus_service_api::{Context, KeyService};
 
 use crate::app::offered;
 use crate::operations::TABLE;
@@ -78,19 +79,5 @@ impl Call {
             "only file operations are available here; run a node to use the other \
              operations",
         )
-    }
-}
-
-/// Returns a `Session` on `zone` for the principal of `context`.
-pub(crate) fn session(zone: &Zone, context: Context) -> Session {
-    let who = &context.principal;
-    // The command of a workflow's `run` step uses a key delegated to the agent `workflow`. Its
-    // principal id is `workflow~` followed by the key's id.
-    let is_command = who.kind == PrincipalKind::Agent && who.id.starts_with("workflow~");
-    let files = zone.session(context);
-    if is_command {
-        files.distrusting_links()
-    } else {
-        files
     }
 }

@@ -23,6 +23,7 @@ mod backups;
 mod changes;
 mod content;
 mod erase;
+mod federation;
 mod feed;
 mod files;
 mod history;
@@ -46,6 +47,7 @@ mod workspaces;
 mod zones;
 
 use changes::write_options;
+pub(crate) use keys::to_new_key;
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     let mut table = Table::default();
@@ -72,6 +74,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
+    federation::serve(&mut table);
     backups::serve(&mut table);
     knowledge::serve(&mut table);
     sandboxes::serve(&mut table);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use nexus_api::Refusal;
 use nexus_dispatch::{Dispatcher, Namespace, ZoneClient};
+use nexus_federation::session;
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_knowledge::Requester;
@@ -16,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::app::offered;
 use crate::audit::Reason;
 use crate::handles::{Handles, SWEEP_EVERY};
-use crate::local::{Local, session};
+use crate::local::Local;
 use crate::observability::ZoneGauges;
 use crate::sandboxes::ForWorkflows;
 use crate::{App, Gauges, Services, Zones};
@@ -65,7 +66,10 @@ impl ServedZone {
     /// Returns the dispatcher through which every protocol reaches this zone.
     #[must_use]
     pub fn dispatcher(&self) -> Arc<dyn Dispatcher> {
-        let local = Arc::new(Local::of_served(self.clone()));
+        let local: Arc<dyn Dispatcher> = match self.site() {
+            Ok(site) => Arc::new(site),
+            Err(_) => Arc::new(Local::of_served(self.clone())),
+        };
         match (&self.services.remote, &self.services.system_files) {
             (Some(remote), _) => remote.clone(),
             (None, Some(system)) => Arc::new(Namespace::new(local, system.clone())),
@@ -104,6 +108,12 @@ impl ServedZone {
             self.start_backups();
         }
         self.start_closing_idle_zones();
+        self.start_sweeping_handles(stopped);
+        tokio::spawn(self.clone().reconcile_mounts());
+    }
+
+    /// Starts closing the handles whose lease has expired, until `stopped` is cancelled.
+    pub fn start_sweeping_handles(&self, stopped: CancellationToken) {
         tokio::spawn(self.clone().sweep_handles(stopped));
     }
 

@@ -10,9 +10,7 @@ use async_trait::async_trait;
 use nexus_api::{CreateZone, DestroyZone, RestoreReport, UpdateZone, ZoneInfo};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::{
-    Context, CreatedKey, NewKey, Principal, PrincipalKind, RETRY_AFTER_MS, Rate, Rights,
-};
+use nexus_service_api::{Context, CreatedKey, NewKey, PrincipalKind, RETRY_AFTER_MS, Rate, Rights};
 use nexus_services::rates::Rates;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
@@ -27,17 +25,8 @@ use crate::{App, ServedZone, Services};
 mod open_zone;
 mod restoring;
 
+pub use nexus_federation::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator};
 pub use open_zone::OpenZone;
-
-/// The suffix added to the id of a root administrator who acts in another zone. No key of that zone
-/// can have such an id.
-pub const ROOT_ADMINISTRATOR_SUFFIX: &str = "@root";
-
-/// Returns whether the caller is an administrator of the root zone who is acting in another zone.
-#[must_use]
-pub fn is_root_administrator(who: &Principal) -> bool {
-    who.id.ends_with(ROOT_ADMINISTRATOR_SUFFIX)
-}
 
 /// Provides the stores of zones. The host must close the zones that are still open when serving
 /// ends.

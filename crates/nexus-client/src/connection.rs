@@ -1,16 +1,19 @@
 //! The `Client` type, its connection options, and the headers that it adds to every call.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_api::Fence;
+use hyper_util::rt::TokioIo;
+use nexus_api::{Fence, VIA_HEADER};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_proto::v1::archive_client::ArchiveClient;
 use nexus_proto::v1::files_client::FilesClient;
 use nexus_proto::v1::inodes_client::InodesClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::io::DuplexStream;
 use tokio::time::Instant;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -27,6 +30,7 @@ use crate::trust::Trust;
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The header that selects the zone of a call.
 const ZONE: &str = "x-nexus-zone-id";
+const AUTHORIZATION: &str = "authorization";
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The HTTP/2 flow-control window of one response, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -182,6 +186,56 @@ impl Client {
         self.clone().with_header(ZONE, zone)
     }
 
+    /// Returns a client on the same connection whose calls go to the directory that is mounted on
+    /// the inode `point`. Its paths are relative to that directory, and its inode numbers and
+    /// revisions are those of the mounted zone.
+    #[must_use]
+    pub fn through_mount(&self, point: u64) -> Self {
+        let mut headers = self.credentials.headers.iter();
+        let before = headers.find(|(name, _)| *name == VIA_HEADER);
+        let via = match before.and_then(|(_, via)| via.to_str().ok()) {
+            Some(before) => format!("{before},{point}"),
+            None => point.to_string(),
+        };
+        self.clone().set_header(VIA_HEADER, Some(&via))
+    }
+
+    /// Returns a client on the same connection that authenticates with another key.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if the key is not valid in a header.
+    #[doc(hidden)]
+    pub fn with_key(&self, key: &str) -> Result<Self> {
+        let value = format!("Bearer {key}").parse::<MetadataValue<Ascii>>();
+        let mut value = value.map_err(|_| not_ascii(AUTHORIZATION))?;
+        value.set_sensitive(true);
+        let mut client = self.clone();
+        let headers = &mut client.credentials.headers;
+        headers.retain(|(name, _)| *name != AUTHORIZATION);
+        headers.push((AUTHORIZATION, value));
+        Ok(client)
+    }
+
+    /// Creates a client for a server in this process. `connect` returns a new connection to it.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if an option is not valid in a header.
+    #[doc(hidden)]
+    pub fn in_process(
+        options: &Options,
+        connect: impl Fn() -> DuplexStream + Send + Sync + 'static,
+    ) -> Result<Self> {
+        let connect = move |_| std::future::ready(Ok::<_, Infallible>(TokioIo::new(connect())));
+        let endpoint = endpoint("http://localhost")?;
+        Ok(Self {
+            channel: endpoint.connect_with_connector_lazy(tower::service_fn(connect)),
+            credentials: Credentials::new(options)?,
+            calls: Arc::new(RetryState::new(false)?),
+        })
+    }
+
     /// Adds a header to every call. A node uses this when it forwards a request.
     ///
     /// # Errors
@@ -265,7 +319,7 @@ impl Credentials {
             .as_ref()
             .map(|key| format!("Bearer {}", key.trim()));
         let named = [
-            ("authorization", &bearer),
+            (AUTHORIZATION, &bearer),
             ("x-nexus-session", &options.session),
             ("x-request-id", &options.request_id),
             ("x-agent-id", &options.agent),
@@ -275,7 +329,7 @@ impl Credentials {
         for (name, value) in named {
             let Some(value) = value else { continue };
             let mut parsed: MetadataValue<Ascii> = value.parse().map_err(|_| not_ascii(name))?;
-            parsed.set_sensitive(name == "authorization");
+            parsed.set_sensitive(name == AUTHORIZATION);
             credentials.headers.push((name, parsed));
         }
         credentials.add_fences(&options.fences);

@@ -40,6 +40,7 @@ mod compare;
 mod connection;
 mod dialing;
 mod error;
+mod federation;
 mod feed;
 mod history;
 mod import;
@@ -59,6 +60,7 @@ mod workspaces;
 
 pub use archive::ExportOptions;
 pub use connection::{Client, Options};
+pub use federation::Federation;
 pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,
     KeyPresence, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Written,

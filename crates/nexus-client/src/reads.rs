@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{self, BoxStream, TryStreamExt};
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use nexus_api::page::Page;
 use nexus_api::{
     At, DirEntry, Duplicates, FindDuplicates, GetMetadata, GetRevision, GetTags, ListDirectory,
@@ -18,7 +18,7 @@ use crate::call::received;
 use crate::connection::Client;
 use crate::error::{from_status, malformed_response};
 use crate::options::{ListOptions, ReadOptions};
-use crate::paging::{all_pages, page_size};
+use crate::paging::page_size;
 
 /// The maximum number of bytes that [`Client::read`] holds in memory.
 const READ_BYTES_MAX: u64 = 64 << 20;
@@ -86,13 +86,35 @@ impl Client {
 
     /// Streams every entry of a directory or subtree, fetching pages as they are consumed. Set
     /// `options.at` to a revision to get a consistent view across pages.
+    ///
+    /// If mounted zones did not answer, the stream ends with an `Unavailable` error that names them,
+    /// after all other entries.
     #[must_use]
     pub fn list_all(
         &self,
         path: &str,
         options: ListOptions,
     ) -> BoxStream<'static, Result<DirEntry>> {
-        all_pages!(self, list_request(path, options), entries)
+        let first = (self.clone(), Some(list_request(path, options)), Vec::new());
+        let pages = stream::try_unfold(first, |(client, request, mut missing)| async move {
+            let Some(mut request) = request else {
+                return match missing.is_empty() {
+                    true => Ok(None),
+                    false => Err(Error::unavailable(
+                        "the listing is incomplete, because mounted zones did not answer; see \
+                         `nexus zones mounts`",
+                    )
+                    .with("unreachable", missing.join(", "))),
+                };
+            };
+            let page = client.call(request.clone()).await?;
+            missing.extend(page.unreachable);
+            request.cursor = page.next;
+            let next = request.cursor.is_some().then_some(request);
+            let entries = stream::iter(page.entries.into_iter().map(Ok));
+            Ok(Some((entries, (client, next, missing))))
+        });
+        pages.try_flatten().boxed()
     }
 
     /// Opens a file, or a range or a version of it.

@@ -49,6 +49,21 @@ pub struct Caller {
     /// The idempotency key of the request. It applies only to operations that are declared with
     /// `retry_with_key`.
     pub idempotency: Option<Idempotency>,
+    /// The inode numbers of the mount points that the request is to pass through, outermost first.
+    /// Its paths are relative to the last mounted directory.
+    pub via: Vec<u64>,
+}
+
+impl Caller {
+    /// Creates the sender of a request that has no idempotency key and names no mount.
+    #[must_use]
+    pub const fn new(context: Context) -> Self {
+        Self {
+            context,
+            idempotency: None,
+            via: Vec::new(),
+        }
+    }
 }
 
 /// An idempotency key, which ensures that a change is applied once however often it is sent.

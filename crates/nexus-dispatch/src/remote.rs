@@ -54,6 +54,9 @@ impl Remote {
                 client = client.with_header(header, value)?;
             }
         }
+        for point in &caller.via {
+            client = client.through_mount(*point);
+        }
         if let Some(deadline) = context.deadline {
             client = client.ending_in(Duration::from_nanos(deadline.0.abs_diff(now.0)));
         }

@@ -28,6 +28,7 @@ impl<O: Operation<Answer: Wire> + Wire> Request for O {
 }
 
 /// Wraps a streamed operation as a request whose response is the stream.
+#[derive(Clone)]
 pub struct Items<O>(pub O);
 
 impl<O: Streamed> Operation for Items<O> {
@@ -115,7 +116,20 @@ impl AnyRequest {
         downcast(self.body)
     }
 
-    pub(crate) fn path_within(&self, directory: &str) -> Option<&str> {
+    /// Returns the request if it is an `O`.
+    #[must_use]
+    pub fn get<O: Operation>(&self) -> Option<&O> {
+        (&*self.body as &dyn Any).downcast_ref()
+    }
+
+    /// Returns the request for modification if it is an `O`.
+    pub fn get_mut<O: Operation>(&mut self) -> Option<&mut O> {
+        (&mut *self.body as &mut dyn Any).downcast_mut()
+    }
+
+    /// Returns the first of the request's routing paths that is at or below `directory`.
+    #[must_use]
+    pub fn path_within(&self, directory: &str) -> Option<&str> {
         self.body.path_within(directory)
     }
 
@@ -132,6 +146,16 @@ impl AnyRequest {
 }
 
 impl AnyAnswer {
+    /// Erases the type of a response.
+    pub fn new<A: Send + 'static>(answer: A) -> Self {
+        Self(Box::new(answer))
+    }
+
+    /// Returns the response for modification if it is an `A`.
+    pub fn get_mut<A: 'static>(&mut self) -> Option<&mut A> {
+        self.0.downcast_mut()
+    }
+
     /// Erases the type of a future response.
     #[must_use]
     pub fn of<A: Send + 'static>(answer: BoxFuture<'static, Result<A>>) -> Answering<'static> {

@@ -1,12 +1,18 @@
 //! Internal operations that protocols need in addition to those of `nexus-api`. They have no REST
 //! route or gRPC method of their own.
 
+use futures::future::BoxFuture;
+use nexus_api::{Changed, Remove, StatPath, ask};
+use nexus_client::Client;
+use nexus_kernel::{Error, Result};
+
 mod archives;
 mod content;
 mod feed;
 mod inodes;
 mod knowledge;
 mod lookups;
+mod peers;
 mod public;
 mod relations;
 mod sandboxes;
@@ -48,8 +54,11 @@ use requests;
 
 requests! {
     CheckAdministrator => (): "check_administrator", Read [Zone];
-    RemoveDirectory => nexus_api::Changed: "rmdir", Change [Path(path), retry_with_key];
     ChangeKey => nexus_api::Key: "change_key", Admin [Zone];
+}
+
+requests! { forwarded:
+    RemoveDirectory => Changed: "rmdir", Change [Path(path), retry_with_key];
 }
 
 /// Fails with `PermissionDenied` unless the caller administers the zone.
@@ -59,9 +68,29 @@ pub struct CheckAdministrator;
 pub struct ChangeKey(pub String, pub nexus_service_api::KeyUpdate);
 
 /// Like [`nexus_api::Remove`], but fails with `WrongType` unless the path is a directory.
+#[derive(Clone)]
 pub struct RemoveDirectory {
     /// The path of the directory.
     pub path: String,
     /// Also remove everything in it.
     pub recursive: bool,
+}
+
+impl crate::Request for RemoveDirectory {
+    /// gRPC has no such method, so the type is checked in a call of its own.
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Changed>> {
+        let Self { path, recursive } = self;
+        Box::pin(async move {
+            let stat = ask!(StatPath {
+                path: path.clone(),
+                no_follow: true
+            });
+            if !client.call(stat).await?.is_dir() {
+                return Err(Error::wrong_type("this is a file, not a directory")
+                    .with("expected", "directory")
+                    .with("path", path));
+            }
+            client.call(ask!(Remove { path, recursive })).await
+        })
+    }
 }

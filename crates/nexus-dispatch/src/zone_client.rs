@@ -23,11 +23,7 @@ impl ZoneClient {
     /// Creates a client that sends requests to `dispatcher` as the caller in `context`.
     #[must_use]
     pub fn new(dispatcher: Arc<dyn Dispatcher>, context: Context) -> Self {
-        let idempotency = None;
-        let caller = Caller {
-            context,
-            idempotency,
-        };
+        let caller = Caller::new(context);
         Self { dispatcher, caller }
     }
 
@@ -35,6 +31,13 @@ impl ZoneClient {
     #[must_use]
     pub fn with_idempotency(mut self, idempotency: Option<Idempotency>) -> Self {
         self.caller.idempotency = idempotency;
+        self
+    }
+
+    /// Sends all requests into the mount that these mount points lead to; see [`Caller::via`].
+    #[must_use]
+    pub fn via(mut self, via: Vec<u64>) -> Self {
+        self.caller.via = via;
         self
     }
 

@@ -82,6 +82,7 @@ mod log;
 mod maintenance;
 mod manifests;
 mod meta;
+mod mount_points;
 mod override_access;
 mod parts;
 mod path_locks;
@@ -99,6 +100,7 @@ mod session;
 mod settings;
 mod shared;
 mod snapshots;
+mod split;
 mod undo;
 mod uploads;
 mod wire;
@@ -154,7 +156,9 @@ pub use log::{
     record_in_parts,
 };
 pub use maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
+pub use mount_points::MountPoint;
 pub use nexus_tree::intercept::{Intent, Interceptor};
+pub use nexus_tree::mounts::MountPoints;
 pub use nexus_tree::quota::Meter;
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
@@ -178,6 +182,7 @@ pub use snapshots::{
     Expiry, NewSnapshot, SNAPSHOT_DESCRIPTION_BYTES_MAX, SNAPSHOT_TAG_BYTES_MAX, SNAPSHOT_TAGS_MAX,
     SNAPSHOTS_LIMIT_MAX, Snapshot, SnapshotPage, SnapshotQuery, SnapshotUpdate,
 };
+pub use split::{PausedSplit, Split};
 pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 pub use tree::Stores;
 pub use types::{

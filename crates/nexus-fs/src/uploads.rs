@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt, stream};
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, stream};
 use nexus_api::time::nanos;
 use nexus_kernel::{ByteStream, Durability, Error, Op, Result, Timestamp};
 use nexus_macros::compile_once;
@@ -91,6 +92,17 @@ impl Session {
         size: u64,
         about: String,
     ) -> Result<Upload> {
+        self.check_write(path::normalize(path)?, options).await?;
+        self.begin_relayed_upload(size, about).await
+    }
+
+    /// Begins an upload that is only collected here, and is then [relayed](Upload::relay) to
+    /// another zone. The caller must check that the file may be written there.
+    ///
+    /// # Errors
+    ///
+    /// `LimitExceeded` as for [`begin_upload`](Self::begin_upload).
+    pub async fn begin_relayed_upload(&self, size: u64, about: String) -> Result<Upload> {
         if size > CONTENT_BYTES_MAX {
             return Err(
                 Error::limit("a file cannot be larger than 64 GiB; split it").with("size", size),
@@ -101,7 +113,6 @@ impl Session {
                 "the metadata of an upload cannot be larger than 16 KiB; shorten it",
             ));
         }
-        self.check_write(path::normalize(path)?, options).await?;
         if let Some(meter) = &self.zone.meter {
             meter.check_size(size)?;
         }
@@ -258,7 +269,7 @@ impl Upload {
         path: String,
         options: WriteOptions,
     ) -> Result<(Self, Option<Changed>)> {
-        self.spawn_add(body, path, options, OnFailure::Keep).await
+        self.add_to_file(body, path, options, false).await
     }
 
     /// Like [`add`](Self::add), but keeps nothing of `body` unless it ends without an error. Use it
@@ -273,43 +284,73 @@ impl Upload {
         path: String,
         options: WriteOptions,
     ) -> Result<(Self, Option<Changed>)> {
-        self.spawn_add(body, path, options, OnFailure::Discard)
-            .await
+        self.add_to_file(body, path, options, true).await
     }
 
-    async fn spawn_add(
-        mut self,
+    /// Like [`add`](Self::add) or, if `atomic` is set, [`add_atomically`](Self::add_atomically). When
+    /// the last byte arrives, `write` receives the whole content.
+    ///
+    /// # Errors
+    ///
+    /// As [`add`](Self::add), and the errors of `write`.
+    pub fn relay<T: Send + 'static>(
+        self,
+        body: ByteStream,
+        atomic: bool,
+        write: impl FnOnce(ByteStream) -> BoxFuture<'static, Result<T>> + Send + 'static,
+    ) -> BoxFuture<'static, Result<(Self, Option<T>)>> {
+        let on_failure = if atomic {
+            OnFailure::Discard
+        } else {
+            OnFailure::Keep
+        };
+        let mut upload = self;
+        let adding = tokio::spawn(async move {
+            let Some(content) = upload.take_in(body, on_failure).await? else {
+                return Ok((upload, None));
+            };
+            let written = write(content).await?;
+            upload.note_written().await;
+            Ok((upload, Some(written)))
+        });
+        Box::pin(async move {
+            adding.await.map_err(|why| {
+                Error::unavailable(
+                    "the upload was interrupted; query its offset and resume from there",
+                )
+                .because(why)
+                .outcome_unknown()
+            })?
+        })
+    }
+
+    async fn add_to_file(
+        self,
         body: ByteStream,
         path: String,
         options: WriteOptions,
-        on_failure: OnFailure,
+        atomic: bool,
     ) -> Result<(Self, Option<Changed>)> {
-        let adding = tokio::spawn(async move {
-            let changed = self.take_in(body, &path, options, on_failure).await?;
-            Ok((self, changed))
-        });
-        adding.await.map_err(|why| {
-            Error::unavailable("the upload was interrupted; query its offset and resume from there")
-                .because(why)
-                .outcome_unknown()
-        })?
+        let files = self.session.clone();
+        if !self.kept.written {
+            files.check_write(path::normalize(&path)?, &options).await?;
+        }
+        let write =
+            |content| async move { files.write_stream(&path, content, options).await }.boxed();
+        self.relay(body, atomic, write).await
     }
 
+    /// Stores `body`, and returns the whole content if it is now complete.
     async fn take_in(
         &mut self,
         mut body: ByteStream,
-        path: &str,
-        options: WriteOptions,
         on_failure: OnFailure,
-    ) -> Result<Option<Changed>> {
+    ) -> Result<Option<ByteStream>> {
         if self.kept.written {
             return Err(Error::invalid(
                 "this upload is already complete; start a new one",
             ));
         }
-        self.session
-            .check_write(path::normalize(path)?, &options)
-            .await?;
         let mut part = self.unfinished_part().await?;
         let before = self.kept.received;
         let ended = self.gather(&mut body, &mut part, on_failure).await?;
@@ -318,7 +359,9 @@ impl Upload {
             return ended.map(|()| None);
         }
         if self.part_start() + part.len() as u64 == self.kept.size {
-            return self.write(part.freeze(), path, options).await.map(Some);
+            let stored = self.parts().read(self.part_start());
+            let end = stream::once(async move { Ok(part.freeze()) });
+            return Ok(Some(Box::pin(stored.chain(end))));
         }
         self.store(part.freeze()).await?;
         if self.kept.received > before {
@@ -395,11 +438,7 @@ impl Upload {
         Ok(())
     }
 
-    async fn write(&mut self, end: Bytes, path: &str, options: WriteOptions) -> Result<Changed> {
-        let stored = self.parts().read(self.part_start());
-        let content = stored.chain(stream::once(async move { Ok(end) }));
-        let written = self.session.write_stream(path, Box::pin(content), options);
-        let changed = written.await?;
+    async fn note_written(&mut self) {
         self.kept.received = self.kept.size;
         self.kept.written = true;
         let noted = async {
@@ -412,7 +451,6 @@ impl Upload {
                 "failed to clean up a completed upload; its parts stay until it expires"
             );
         }
-        Ok(changed)
     }
 
     fn parts(&self) -> Parts {

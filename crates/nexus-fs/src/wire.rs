@@ -79,6 +79,7 @@ conversions! {
     effect: UndoEffect => api::UndoEffect { kind: effect.kind.into(), ..effect.{path, from} }
     report: UndoReport => api::UndoReport {
         effects: each(report.effects),
+        mounts: Vec::new(),
         ..report.{revisions, operations, conflicts, merged, kept}
     }
     snapshot: Snapshot => api::Snapshot {

@@ -45,7 +45,12 @@ pub(crate) struct Invalidator {
     told: AtomicU64,
     /// The number of queued messages.
     queued: AtomicUsize,
+    /// `None` if the kernel uses the zone's own inode numbers.
+    renumber: Option<Renumber>,
 }
+
+/// Returns the kernel's number for an inode of a mounted zone, if the kernel may know the inode.
+pub(crate) type Renumber = Box<dyn Fn(Ino) -> Option<Ino> + Send + Sync>;
 
 /// Data that the kernel may have cached and that is now out of date. The variants are in the order
 /// in which they are invalidated.
@@ -78,7 +83,7 @@ impl Coherence {
         after: Revision,
     ) -> Self {
         news.mark_notified(after);
-        // A mount is started only once, so the cell is empty.
+        // The cell is full if a mounted zone is entered again, and then has the same notifier.
         let _ = news.notifier.set(notifier);
         let (sender, receiver) = mpsc::channel(QUEUED_MAX);
         // A notification can block on a directory that a request has locked, so it must not run on
@@ -103,6 +108,9 @@ async fn watch(
     mut after: Revision,
 ) {
     while let Err(error) = follow(&*volume, &news, &told, &mut after).await {
+        if error.fact("mount_ended").is_some() {
+            return;
+        }
         tracing::error!(
             ?error,
             "cannot follow the zone's changes; changes made elsewhere are not visible until a \
@@ -153,6 +161,19 @@ async fn follow(
 }
 
 impl Invalidator {
+    pub(crate) fn renumbering(renumber: Renumber) -> Self {
+        Self {
+            renumber: Some(renumber),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the revision up to which the kernel has been notified, if notifying has begun.
+    pub(crate) fn notified_until(&self) -> Option<Revision> {
+        let told = Revision(self.told.load(Ordering::Acquire));
+        self.notifier.get().map(|_| told)
+    }
+
     fn is_notified(&self, revision: Revision) -> bool {
         revision.0 <= self.told.load(Ordering::Acquire)
     }
@@ -226,12 +247,23 @@ impl Invalidator {
         let Some(notifier) = self.notifier.get() else {
             return;
         };
+        let (Stale::PendingLookups(ino)
+        | Stale::Name(ino, _)
+        | Stale::Attributes(ino)
+        | Stale::Content(ino)) = stale;
+        let ino = match &self.renumber {
+            None => *ino,
+            Some(renumber) => match renumber(Ino(ino.0)) {
+                Some(ino) => INodeNo(ino.0),
+                None => return,
+            },
+        };
         let told = match stale {
-            Stale::PendingLookups(parent) => notifier.inval_entry(*parent, OsStr::new(ANY_NAME)),
-            Stale::Name(parent, name) => notifier.inval_entry(*parent, OsStr::new(name)),
+            Stale::PendingLookups(_) => notifier.inval_entry(ino, OsStr::new(ANY_NAME)),
+            Stale::Name(_, name) => notifier.inval_entry(ino, OsStr::new(name)),
             // A negative offset keeps the cached content.
-            Stale::Attributes(ino) => notifier.inval_inode(*ino, -1, 0),
-            Stale::Content(ino) => notifier.inval_inode(*ino, 0, 0),
+            Stale::Attributes(_) => notifier.inval_inode(ino, -1, 0),
+            Stale::Content(_) => notifier.inval_inode(ino, 0, 0),
         };
         if let Err(error) = told {
             // The zone has most likely been unmounted.

@@ -18,9 +18,11 @@ pub(crate) fn errno(error: &Error) -> Errno {
         Kind::WrongType => Errno::ENOTDIR,
         Kind::NotEmpty => Errno::ENOTEMPTY,
         Kind::InvalidArgument => Errno::EINVAL,
+        Kind::PermissionDenied if has("read_only") => Errno::EROFS,
         Kind::Unauthenticated | Kind::PermissionDenied => Errno::EACCES,
         Kind::Conflict if has("locked") => Errno::EAGAIN,
         Kind::Conflict if has("deadlock") => Errno::EDEADLK,
+        Kind::Conflict if has("busy") => Errno::EBUSY,
         Kind::Conflict => Errno::ESTALE,
         Kind::LimitExceeded if has("loop") => Errno::ELOOP,
         Kind::LimitExceeded if has("locks_max") => Errno::ENOLCK,
@@ -37,7 +39,7 @@ pub(crate) fn errno(error: &Error) -> Errno {
         Kind::LimitExceeded => Errno::ENOSPC,
         Kind::Unsupported if has("read_only") => Errno::EROFS,
         // On `EXDEV`, tools such as `mv` copy the file and remove the original.
-        Kind::Unsupported if has("store") => Errno::EXDEV,
+        Kind::Unsupported if has("store") || has("zone_mount") => Errno::EXDEV,
         Kind::Unsupported => Errno::EOPNOTSUPP,
         Kind::Unavailable | Kind::Corrupt => Errno::EIO,
     }

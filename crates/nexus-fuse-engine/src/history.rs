@@ -24,7 +24,7 @@ use numbers::{Node, VirtualDir};
 pub(crate) use states::States;
 pub(crate) use system::System;
 
-mod numbers;
+pub(crate) mod numbers;
 mod states;
 mod system;
 
@@ -125,6 +125,7 @@ impl WithPast {
             changed: time,
             target: None,
             external: false,
+            mount: false,
         }
     }
 

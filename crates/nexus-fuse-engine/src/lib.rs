@@ -22,6 +22,7 @@
 //! | `locks`, `mappings` | `flock` and `fcntl` locks shared by all mounts of a zone |
 //! | `stale_retry` | files that are replaced while a program is opening them |
 //! | `history` | the unlisted directories `.nexus/at` and `/__sys__` |
+//! | `zones` | the zones that are mounted inside the zone |
 //! | `callers` | identifying the calling program |
 //! | `coherence` | invalidating the kernel's caches after changes made elsewhere |
 //! | `errno` | mapping errors to error numbers |
@@ -50,8 +51,9 @@ mod request_poller;
 mod stale_retry;
 mod volume;
 mod xattrs;
+mod zones;
 
 pub use mount::Mount;
 pub use nexus_types::PastContent;
 pub use options::{Locks, Options};
-pub use volume::{Caller, Name, PastState, PastVolume, Volume, VolumeFile};
+pub use volume::{Caller, MountedVolume, Name, PastState, PastVolume, Volume, VolumeFile};

@@ -23,6 +23,7 @@ use crate::history::{States, System, WithPast};
 use crate::mounted::Core;
 use crate::options::Options;
 use crate::volume::Volume;
+use crate::zones::WithZones;
 
 const DEVICE: &str = "/dev/fuse";
 const READ_AHEAD_KIB: &str = "1024";
@@ -79,12 +80,14 @@ impl Mount {
         let runtime = Handle::current();
         let begin = volume.revision().await?;
         let states = Arc::new(States::new(volume.now()));
-        let volume = if volume.is_past() {
+        let zones = WithZones::new(volume);
+        let mount_points = zones.table();
+        let volume: Arc<dyn Volume> = if zones.is_past() {
             options.read_only = true;
-            volume
+            Arc::new(zones)
         } else {
             Arc::new(WithPast {
-                present: volume,
+                present: Arc::new(zones),
                 states: Arc::clone(&states),
                 system: system.map(|files| Arc::new(System::new(files))),
             })
@@ -111,6 +114,7 @@ impl Mount {
         let at = directory.clone();
         let (kernel, connection) = blocking(move || attach(filesystem, &at, &config)).await?;
         tracing::info!(directory = %directory.display(), "mounted");
+        mount_points.notify_through(kernel.notifier());
         let (volume, news) = (Arc::clone(&core.volume), Arc::clone(&core.news));
         let coherence = Coherence::start(volume, news, kernel.notifier(), begin);
         Ok(Self {

@@ -134,6 +134,22 @@ pub trait Volume: Send + Sync + 'static {
     ) -> BoxStream<'static, Result<Record>> {
         stream::empty().boxed()
     }
+
+    /// Opens the zone that is mounted on `point`, a directory with the attribute
+    /// [`mount`](Stat::mount).
+    async fn enter(&self, _point: Ino) -> Result<MountedVolume> {
+        Err(Error::unsupported(
+            "this volume cannot enter a mounted zone; mount the present state through a node",
+        ))
+    }
+}
+
+/// A zone that is mounted in another. It has its own inode numbers and revisions.
+pub struct MountedVolume {
+    /// The mounted zone.
+    pub volume: Arc<dyn Volume>,
+    /// The inode of the mounted directory in that zone.
+    pub top: Ino,
 }
 
 /// Returns the error for an attempt to change a past state.

@@ -8,7 +8,8 @@
 mod local;
 mod local_past;
 
-pub use local::LocalVolume;
+pub use local::{EnterZone, LocalVolume};
 pub use nexus_fuse_engine::{
-    Caller, Locks, Mount, Name, Options, PastContent, PastState, PastVolume, Volume, VolumeFile,
+    Caller, Locks, Mount, MountedVolume, Name, Options, PastContent, PastState, PastVolume, Volume,
+    VolumeFile,
 };

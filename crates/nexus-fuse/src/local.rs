@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use nexus_fs::{
     At, DirEntry, FeedQuery, FileLock, Handle, Ino, KeyPresence, Locker, LogQuery, NewInode,
     OpenMode, Record, Replace, Session, SetAttributes, Stat, Version,
 };
-use nexus_fuse_engine::{Caller, Name, PastVolume, Volume, VolumeFile};
-use nexus_kernel::{Durability, Result, Revision, Timestamp};
+use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
+use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
 
 use crate::local_past::LocalPast;
 
@@ -24,7 +25,11 @@ pub struct LocalVolume {
     session: Session,
     /// Holds the locks of the programs that use the mount.
     locker: Arc<Locker>,
+    enter: Option<EnterZone>,
 }
+
+/// Opens the zone that is mounted on an inode.
+pub type EnterZone = Arc<dyn Fn(Ino) -> BoxFuture<'static, Result<MountedVolume>> + Send + Sync>;
 
 impl LocalVolume {
     /// Creates a volume for the zone as `session` sees it. A mount recognises its own changes by
@@ -33,7 +38,21 @@ impl LocalVolume {
     #[must_use]
     pub fn new(session: Session) -> Self {
         let locker = Arc::new(session.locker());
-        Self { session, locker }
+        Self {
+            session,
+            locker,
+            enter: None,
+        }
+    }
+
+    /// Lets programs enter the zones that are mounted in this one. Without it, looking inside a
+    /// mount point fails with `EOPNOTSUPP`.
+    #[must_use]
+    pub fn entering_with(self, enter: EnterZone) -> Self {
+        Self {
+            enter: Some(enter),
+            ..self
+        }
     }
 }
 
@@ -44,7 +63,15 @@ impl Volume for LocalVolume {
         Arc::new(Self {
             session: self.session.acting_for(session, program),
             locker: Arc::clone(&self.locker),
+            enter: self.enter.clone(),
         })
+    }
+
+    async fn enter(&self, point: Ino) -> Result<MountedVolume> {
+        let enter = self.enter.as_ref().ok_or_else(|| {
+            Error::unsupported("this volume cannot enter a mounted zone; mount it through a node")
+        })?;
+        enter(point).await
     }
 
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {

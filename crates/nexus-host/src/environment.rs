@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_fs::ZoneConfig;
-use nexus_server::{Services, SystemFiles};
+use nexus_server::{NewRouter, Services, SystemFiles};
 use nexus_service_api::{Entropy, IdentityProvider, Rate};
 use nexus_services::vault::MasterKeys;
 
@@ -46,6 +46,8 @@ pub struct Environment {
     pub services: Services,
     /// The files under `/__sys__` in the root zone.
     pub system_files: Arc<SystemFiles>,
+    /// Creates the routing table of a composed root.
+    pub new_router: NewRouter,
     /// The node's backup settings.
     pub backups: BackupSettings,
     /// How long a shared zone may be unused before it is closed.

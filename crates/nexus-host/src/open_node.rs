@@ -63,6 +63,11 @@ impl OpenNode {
         Arc::clone(&self.others.environment.system_files)
     }
 
+    /// Returns whether other zones are mounted in the root zone.
+    pub fn has_mounts(&self) -> bool {
+        self.root.federation.has_mounts()
+    }
+
     /// Returns the API keys of the root zone.
     pub fn keys(&self) -> &Keys {
         &self.root.keys

@@ -9,7 +9,7 @@ use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_knowledge::Knowledge;
 use nexus_platform::managed::Monitor;
-use nexus_server::{App, Jobs, Limits, Services};
+use nexus_server::{App, Federation, Jobs, Limits, Services};
 use nexus_services::audit::Audit;
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::{KeyParts, Keys, People};
@@ -34,6 +34,7 @@ pub(crate) struct OpenZone {
     people: People,
     jobs: Option<Arc<Jobs>>,
     knowledge: Option<Arc<Knowledge>>,
+    pub federation: Arc<Federation>,
     shares: Arc<Shares>,
     vault: Arc<Vault>,
     pub keys: Keys,
@@ -92,13 +93,11 @@ impl OpenZone {
             zone.serve_external(Arc::new(attached_stores)).await?;
         }
         let keys = Keys::open(parts.clone()).await?.limited_by(rates);
-        let clock = Arc::clone(&parts.clock);
-        let shares = authorizer.open(
-            &*parts.settings,
-            zone.places(),
-            Arc::new(keys.clone()),
-            clock,
-        );
+        let (clock, all_keys) = (Arc::clone(&parts.clock), Arc::new(keys.clone()));
+        let shares = authorizer.open(&*parts.settings, zone.places(), all_keys.clone(), clock);
+        let (shares, new_router) = (shares.await?, environment.new_router);
+        let federation =
+            Federation::open(zone.clone(), &parts, shares.clone(), all_keys, new_router);
         let storage = &environment.storage;
         let folder = storage.folder_of(listed).filter(|_| is_writable);
         let store = folder
@@ -110,7 +109,8 @@ impl OpenZone {
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
-            shares: shares.await?,
+            federation: Arc::new(federation.await?),
+            shares,
             vault,
             keys,
             parts,
@@ -157,6 +157,7 @@ impl OpenZone {
         services.automation.clone_from(&self.automation);
         services.knowledge.clone_from(&self.knowledge);
         services.shares = Some(Arc::clone(&self.shares));
+        services.federation = Some(Arc::clone(&self.federation));
         services.vault = Some(Arc::clone(&self.vault));
         services.audit = self
             .folder
@@ -213,6 +214,7 @@ impl OpenZone {
         let closed = self.zone.close().await;
         drop((
             self.people,
+            self.federation,
             self.shares,
             self.vault,
             self.keys,

@@ -198,6 +198,12 @@ async fn keep_revocations(
         Err(error) => return Err(error),
     };
     let zone = open_bare(restored, name).await?;
-    let revoked = in_force.revoke_others(&zone.settings(), clock.now()).await;
+    let revoked = async {
+        in_force
+            .revoke_others(&zone.settings(), clock.now())
+            .await?;
+        nexus_server::keep_revocations(&*replaced.settings(), &*zone.settings()).await
+    };
+    let revoked = revoked.await;
     zone.close().await.and(revoked)
 }

@@ -229,19 +229,28 @@ pub(crate) async fn list(call: &Call, request: List) -> Outcome {
         false => entries.map(|entry| json!(entry.path)).collect(),
     };
     let complete = page.next.is_none() && request.limit.is_none();
-    Reply::of(&json!({
+    let mut reply = json!({
         "total_count": complete.then_some(files.len()),
         "files": files,
         "has_more": page.next.is_some(),
         "next_cursor": page.next,
-    }))
+    });
+    if !page.unreachable.is_empty() {
+        reply["unreachable"] = json!(page.unreachable);
+    }
+    Reply::of(&reply)
 }
 
 /// Returns one page if the request has a limit, and otherwise all entries. A missing directory is
 /// listed as empty.
 async fn listed(call: &Call, first: ListDirectory) -> Result<EntryPage> {
-    let whole = |entries| EntryPage {
-        entries,
+    // An item is an entry, or the path of a mounted zone that did not answer.
+    let whole = |items: Vec<Result<DirEntry, String>>| EntryPage {
+        unreachable: items
+            .iter()
+            .filter_map(|it| it.as_ref().err().cloned())
+            .collect(),
+        entries: items.into_iter().flatten().collect(),
         next: None,
     };
     let page = match first.limit {
@@ -255,7 +264,13 @@ async fn listed(call: &Call, first: ListDirectory) -> Result<EntryPage> {
                 (next.limit, next.cursor) = (Some(ListOptions::LIMIT_MAX), cursor.or(next.cursor));
                 next
             };
-            let entries = call.all_pages(request, |page| (page.entries, page.next));
+            let entries = call.all_pages(request, |page| {
+                let missing = page.unreachable.into_iter().map(Err);
+                (
+                    page.entries.into_iter().map(Ok).chain(missing).collect(),
+                    page.next,
+                )
+            });
             entries.await.map(whole)
         }
     };

@@ -145,6 +145,11 @@ impl Error {
         &self.0.context
     }
 
+    /// Returns the context values with their names, so that a layer can rewrite the paths in them.
+    pub fn context_mut(&mut self) -> impl Iterator<Item = (&'static str, &mut String)> {
+        self.0.context.iter_mut().map(|(name, text)| (*name, text))
+    }
+
     /// Returns the first context value with this name.
     #[must_use]
     pub fn fact(&self, name: &str) -> Option<&str> {

@@ -6,10 +6,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore, NoCacheStore};
+use nexus_driver_memory::{
+    MemoryCacheStore, MemoryMetastore, MemoryObjectStore, MemoryRouter, NoCacheStore,
+};
 use nexus_fs::Stores;
 use nexus_host::{OpenStores, Opener, SharedZones};
-use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use nexus_kernel::{Error, Metastore, ObjectStore, Result, VfsRouter};
 use nexus_platform::catalog::{Catalog, StoreRole, Support};
 use nexus_platform::data_folder::DataFolder;
 use nexus_platform::guards;
@@ -454,4 +456,9 @@ pub(crate) async fn bare_bucket(
         ("gs", _) => Ok(Some(Arc::new(gcs::open(uri, writable).await?))),
         _ => Ok(None),
     }
+}
+
+/// Creates the routing table for one composed root.
+pub(crate) fn new_router() -> Arc<dyn VfsRouter> {
+    Arc::new(MemoryRouter::new())
 }

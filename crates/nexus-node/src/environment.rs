@@ -32,6 +32,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
         provider: provider.transpose()?,
         rate: config.rate,
         private_directories: config.private_directories,
+        new_router: drivers::new_router,
         knowledge: (config.search.memory_bytes > 0).then_some(knowledge),
         indexes_at_start: config.search.at_start,
         automation,

@@ -11,6 +11,7 @@ use nexus_macros::compile_once;
 use nexus_platform::data_folder::{DataFolder, check_kind, restoring};
 use nexus_platform::logging::SpanLayer;
 use nexus_platform::process::host_name;
+use nexus_server::{App, Services};
 use nexus_service_api::{
     Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights, SystemEntropy,
 };
@@ -105,8 +106,12 @@ impl Node {
     /// Returns the same errors as [`start`](Self::start), and `InvalidArgument` if the directory
     /// cannot be used as a mount point.
     pub async fn mount(config: &Config, mount: &MountConfig) -> Result<MountedZone> {
-        let zones = open(config, database::take(config).await?).await?;
-        let mount = mount_root(&zones, config, mount).await?;
+        let mut zones = open(config, database::take(config).await?).await?;
+        let served = match zones.has_mounts() {
+            true => Some(zones.start_services().await?),
+            false => None,
+        };
+        let mount = mount_root(&zones, config, mount, served).await?;
         Ok(MountedZone { mount, zones })
     }
 
@@ -346,11 +351,12 @@ async fn start_on(config: Config, database: Option<Database>) -> Result<RunningN
         let tls = tls::open(&config, data)?;
         node.fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
         let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
+        let (app, mut services) = zones.start_services().await?;
+        let served = Some((app.clone(), services.clone()));
         let mount = match &config.mount {
-            Some(mount) => Some(mount_root(&zones, &config, mount).await?),
+            Some(mount) => Some(mount_root(&zones, &config, mount, served).await?),
             None => None,
         };
-        let (app, mut services) = zones.start_services().await?;
         (services.tls, services.sandboxes) = (tls, sandboxes);
         node.admin_key = zones.keys().bootstrap().await?;
         let stopping = node.stop.clone().cancelled_owned();
@@ -376,7 +382,12 @@ async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
 
 /// Mounts the root zone with full permissions, because a user who can do this can already read the
 /// data folder.
-async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> Result<Mount> {
+async fn mount_root(
+    zones: &OpenNode,
+    config: &Config,
+    mount: &MountConfig,
+    served: Option<(App, Services)>,
+) -> Result<Mount> {
     let run = format!("mount:{}", mount.directory.display());
     let context = Context {
         on_behalf_of: mount.on_behalf_of.clone(),
@@ -385,7 +396,15 @@ async fn mount_root(zones: &OpenNode, config: &Config, mount: &MountConfig) -> R
         ..Context::system()
     };
     let data = drivers::needs_data_folder(config).then_some(config.data.as_path());
-    frontends::mount(zones, context, mount, config.mount_shares_locks, data).await
+    frontends::mount(
+        zones,
+        context,
+        mount,
+        config.mount_shares_locks,
+        data,
+        served,
+    )
+    .await
 }
 
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr)> {

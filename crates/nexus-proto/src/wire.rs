@@ -12,6 +12,7 @@ mod backups;
 mod changes;
 mod contexts;
 mod credentials;
+mod federation;
 mod files;
 mod history;
 mod hooks;
@@ -359,6 +360,9 @@ lists! {
     Job = ListJobsResponse { jobs };
     Group = ListGroupsResponse { groups };
     ZoneInfo = ListZonesResponse { zones };
+    ZoneMount = ListMountsResponse { mounts };
+    ZoneShare = ListZoneSharesResponse { shares };
+    Peer = ListPeersResponse { peers };
     BackupInfo = ListBackupsResponse { backups };
     RestoreReport = CheckBackupResponse { zones };
     User = ListUsersResponse { users };

@@ -147,6 +147,13 @@ impl Files {
         Rights::new(&self.engine, &self.index, who, now)
     }
 
+    /// Returns the rights that were granted directly to a group whose members are known elsewhere.
+    /// Returns `None` if no relationship names the group.
+    #[must_use]
+    pub fn rights_of_group(&self, group: &str, now: Timestamp) -> Option<Rights<'_>> {
+        Rights::of_group(&self.engine, &self.index, group, now)
+    }
+
     /// Returns the grants and denials that apply to the last file of a chain, and the stop that
     /// ends inheritance, nearest first.
     #[must_use]

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, LogQuery, Opened};
-use nexus_fuse_engine::{Caller, Name, PastVolume, Volume, VolumeFile};
+use nexus_client::{Client, Inodes, LogQuery, Opened, PrincipalKind};
+use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_service_api::Clock;
 use nexus_types::{
@@ -84,13 +84,34 @@ impl RemoteVolume {
             client: client.clone(),
             clock: options.clock,
             request_id: options.request_id,
-            actor: format!("{}:{}", who.kind.as_str(), who.id),
+            actor: match who.kind {
+                // The node itself is an ordinary user in the zones that it has mounted.
+                PrincipalKind::System => format!("user:{}", who.id),
+                kind => format!("{}:{}", kind.as_str(), who.id),
+            },
         });
         Ok(Self {
             client,
             inodes,
             shared,
         })
+    }
+
+    /// Opens the zone that is mounted on the inode `point` of the client's zone.
+    ///
+    /// # Errors
+    ///
+    /// Returns `PermissionDenied` if the caller may not enter, and `Unavailable` if the zone does
+    /// not answer.
+    pub async fn start_mounted(
+        client: &Client,
+        options: Options,
+        point: Ino,
+    ) -> Result<MountedVolume> {
+        let client = client.through_mount(point.0);
+        let top = Ino(client.stat("/", latest()).await?.ino);
+        let volume = Arc::new(Self::start(client, options).await?);
+        Ok(MountedVolume { volume, top })
     }
 
     /// Makes an idempotent call, with retries.
@@ -471,6 +492,16 @@ impl Volume for RemoteVolume {
         self.shared.open.count_write();
         self.shared.dir_cache.forget();
         feed::changes_until(self.client.clone(), after, until)
+    }
+
+    async fn enter(&self, point: Ino) -> Result<MountedVolume> {
+        let options = Options {
+            patience: self.shared.patience,
+            durability: self.shared.durability,
+            clock: Arc::clone(&self.shared.clock),
+            request_id: self.shared.request_id.clone(),
+        };
+        Self::start_mounted(&self.shared.client, options, point).await
     }
 }
 

@@ -11,8 +11,10 @@ use axum::response::Response;
 use http::HeaderMap;
 use http::request::Parts;
 use http_body_util::Limited;
-use nexus_api::{AgentState, CALL_HEADER, ROOT_ZONE};
-use nexus_app::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator, zone_of_key};
+use nexus_api::{AgentState, CALL_HEADER, MOUNT_DEPTH_MAX, ROOT_ZONE, VIA_HEADER};
+use nexus_app::{
+    GUEST_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential, is_root_administrator, zone_of_key,
+};
 use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{
@@ -23,7 +25,7 @@ use percent_encoding::percent_decode;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::observe::RequestId;
 use crate::protocol::Protocol;
-use crate::shared::Shared;
+use crate::shared::{Shared, Via};
 use crate::{audit, tickets};
 
 /// The maximum length of a session name or a request id, in bytes.
@@ -56,20 +58,66 @@ pub(crate) async fn require_key(
     } else {
         context(&shared, &parts).await
     };
-    match context.and_then(|context| Ok((context, named_change(&shared, &parts)?))) {
-        Ok((context, idempotency)) => {
-            if let Some(idempotency) = idempotency {
-                parts.extensions.insert(idempotency);
-            }
-            parts.extensions.insert(context);
-            next.run(Request::from_parts(parts, body)).await
-        }
+    match context.and_then(|context| attach(&shared, &mut parts, context)) {
+        Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => Protocol::of(parts.uri.path()).refuse(error),
     }
 }
 
+/// Adds the caller's context, and what the headers say about the request, to its extensions.
+pub(crate) fn attach(shared: &Shared, parts: &mut Parts, context: Context) -> Result<()> {
+    if let Some(idempotency) = named_change(shared, parts)? {
+        parts.extensions.insert(idempotency);
+    }
+    if let Some(via) = via(parts)? {
+        parts.extensions.insert(via);
+    }
+    parts.extensions.insert(context);
+    Ok(())
+}
+
+/// Parses the mount points through which a gRPC call asks to be sent.
+fn via(parts: &Parts) -> Result<Option<Via>> {
+    let Some(value) = parts.headers.get(VIA_HEADER) else {
+        return Ok(None);
+    };
+    let points = value.to_str().unwrap_or_default().split(',');
+    let points: Option<Vec<u64>> = points.map(|point| point.trim().parse().ok()).collect();
+    let is_grpc = Protocol::of(parts.uri.path()) == Protocol::Grpc;
+    match points.filter(|points| is_grpc && points.len() <= MOUNT_DEPTH_MAX) {
+        Some(points) => Ok(Some(Via(points))),
+        None => Err(Error::invalid(
+            "this header applies only to gRPC, and lists at most 40 inode numbers of mount points",
+        )
+        .with("header", VIA_HEADER)),
+    }
+}
+
+/// Returns the context of a guest from another cluster, which states who is acting.
+async fn peer_context(shared: &Shared, parts: &Parts, credential: &str) -> Result<Context> {
+    if Protocol::of(parts.uri.path()) != Protocol::Grpc {
+        return Err(Error::unauthenticated(
+            "this is the credential of a share, which only a peer's node can use; use an API key",
+        ));
+    }
+    let guest = parts
+        .headers
+        .get(GUEST_HEADER)
+        .and_then(|value| value.to_str().ok());
+    let site = shared.site()?;
+    let context = site
+        .authenticate_peer(credential, guest.unwrap_or_default())
+        .await?;
+    audit::note_caller(&context.principal);
+    apply_rate_limit(&parts.headers, || shared.admit()).await?;
+    with_headers(shared, parts, context)
+}
+
 async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     let headers = &parts.headers;
+    if let Some(credential) = bearer(headers).filter(|secret| is_peer_credential(secret)) {
+        return Box::pin(peer_context(shared, parts, credential)).await;
+    }
     let principal = Arc::new(principal(shared, parts).await?);
     audit::note_caller(&principal);
     apply_rate_limit(headers, || shared.app.keys.admit(&principal)).await?;
@@ -85,12 +133,28 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     let on_behalf_of = on_behalf_of(&principal, delegator, headers)?;
     let mut context = Context::new(principal);
     context.on_behalf_of = on_behalf_of;
-    context.session = named(headers, "x-nexus-session")?.map(Arc::from);
-    context.program = named(headers, "x-nexus-program")?.or(agent).map(Arc::from);
+    context.program = agent.map(Arc::from);
+    with_headers(shared, parts, context)
+}
+
+/// Completes a context with the session, program, request id, fences and deadline of a request.
+pub(crate) fn with_headers(
+    shared: &Shared,
+    parts: &Parts,
+    mut context: Context,
+) -> Result<Context> {
+    let headers = &parts.headers;
+    context.session = named(headers, "x-nexus-session")?
+        .map(Arc::from)
+        .or(context.session);
+    context.program = named(headers, "x-nexus-program")?
+        .map(Arc::from)
+        .or(context.program);
     context.request_id = parts
         .extensions
         .get::<RequestId>()
-        .map(|id| Arc::clone(&id.0));
+        .map(|id| Arc::clone(&id.0))
+        .or(context.request_id);
     context.fences = fences(headers)?;
     context.deadline = deadline(headers, shared.app.clock.now())?;
     Ok(context)

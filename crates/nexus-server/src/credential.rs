@@ -19,6 +19,8 @@ pub(crate) const CALLBACK: &str = "/auth/callback";
 pub(crate) const AUTHZEN_CONFIGURATION: &str = "/.well-known/authzen-configuration";
 pub(crate) const LINKS: &str = "/links/";
 const TRIGGERS: &str = "/triggers/";
+/// The calls of other clusters, whose messages contain their credentials.
+const ZONE_API: &str = "/nexus.v1.ZoneApiService/";
 
 pub(crate) const SESSION: &str = "nexus_session";
 /// The cookie that holds the state of a sign-in while the browser is at the identity provider.
@@ -37,6 +39,7 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
     ];
     open.contains(&path)
         || path.strip_prefix("/nexus.v1.") == Some(SignIn::ROW.method)
+        || path.starts_with(ZONE_API)
         || path.starts_with(LINKS)
         || path.starts_with(TRIGGERS)
 }

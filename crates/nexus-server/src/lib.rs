@@ -21,6 +21,7 @@ mod front;
 mod grpc;
 mod handshake_timeout;
 mod health;
+mod in_process;
 mod mcp;
 mod metrics;
 mod observe;
@@ -43,10 +44,13 @@ use nexus_app::audit;
 use nexus_service_api::wrong_json;
 
 pub use following::Reader;
+pub use in_process::InProcess;
 pub use nexus_app::{
     App, Backups, ConsistencyCheck, Gauges, Jobs, Limits, Runner, Sample, SampleValue, Sandboxes,
     ServedZones, Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
 };
+#[doc(hidden)]
+pub use nexus_app::{Federation, NewRouter, keep_revocations};
 pub use relay::{Relay, relay};
 pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};

@@ -12,6 +12,10 @@ use tokio::sync::Semaphore;
 
 use crate::metrics::Metrics;
 
+/// The mount points through which a request is to be sent, as a request extension.
+#[derive(Clone)]
+pub(crate) struct Via(pub(crate) Vec<u64>);
+
 /// A zone, together with the server state that all zones share.
 #[derive(Clone)]
 pub(crate) struct Shared(Arc<Inner>);
@@ -67,7 +71,14 @@ impl Shared {
         if let (Some(name), Some(body)) = (&mut idempotency, body) {
             name.request.extend(blake3::hash(body).as_bytes());
         }
-        Ok(self.client(context).with_idempotency(idempotency))
+        let via = request.get::<Via>().map(|via| via.0.clone());
+        if via.is_some() && self.services.federation.is_none() && self.services.remote.is_none() {
+            return Err(Error::unsupported(
+                "this server has no mounts; omit the header x-nexus-via",
+            ));
+        }
+        let client = self.client(context).via(via.unwrap_or_default());
+        Ok(client.with_idempotency(idempotency))
     }
 }
 

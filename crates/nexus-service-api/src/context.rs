@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_kernel::{Error, Result, Timestamp};
 
-use crate::Fence;
+use crate::{Fence, Guest};
 
 pub use nexus_api::{PrincipalKind, Rights};
 
@@ -95,24 +95,31 @@ pub struct Principal {
 /// A shared flag that marks a principal's credential as no longer valid, because it was revoked or
 /// was changed so that the principal is out of date. Clones share the flag.
 #[derive(Clone, Debug, Default)]
-pub struct Revocation(Arc<AtomicBool>);
+pub struct Revocation {
+    is_revoked: Arc<AtomicBool>,
+    /// The terms of a guest's visit, which end with the mount. They are kept here because
+    /// [`Principal`] is a released struct, and cannot gain a field.
+    guest: Option<Arc<Guest>>,
+}
 
 impl Revocation {
     /// Invalidates the credential permanently.
     pub fn revoke(&self) {
-        self.0.store(true, Ordering::Release);
+        self.is_revoked.store(true, Ordering::Release);
     }
 
     /// Returns whether the credential has been invalidated.
     #[must_use]
     pub fn is_revoked(&self) -> bool {
-        self.0.load(Ordering::Acquire)
+        let guest = self.guest.as_ref();
+        self.is_revoked.load(Ordering::Acquire)
+            || guest.is_some_and(|guest| guest.mount.is_revoked() || guest.key.is_revoked())
     }
 }
 
 impl PartialEq for Revocation {
     fn eq(&self, other: &Self) -> bool {
-        self.is_revoked() == other.is_revoked()
+        self.is_revoked() == other.is_revoked() && self.guest == other.guest
     }
 }
 
@@ -132,6 +139,23 @@ impl Principal {
             expires: None,
             revocation: Revocation::default(),
         }
+    }
+
+    /// Returns the same principal as a guest, whose credential lasts as long as both the mount and
+    /// the key in `guest`.
+    #[must_use]
+    pub fn visiting(self, guest: Guest) -> Self {
+        let revocation = Revocation {
+            is_revoked: Arc::default(),
+            guest: Some(Arc::new(guest)),
+        };
+        Self { revocation, ..self }
+    }
+
+    /// Returns the terms of the visit, if the principal came from another zone through a mount.
+    #[must_use]
+    pub fn guest(&self) -> Option<&Guest> {
+        self.revocation.guest.as_deref()
     }
 
     /// Returns the paths to which the principal is confined. There are none if it can access the
@@ -156,6 +180,9 @@ impl Principal {
     pub fn check_in_force(&self, now: impl FnOnce() -> Timestamp) -> Result<()> {
         let expired = || self.expires.is_some_and(|end| end <= now());
         if self.revocation.is_revoked() || expired() {
+            if self.guest().is_some_and(|guest| guest.mount.is_revoked()) {
+                return Err(crate::guest::mount_ended());
+            }
             return Err(Error::unauthenticated(
                 "the key was revoked, changed or has expired; ask an administrator for a new one",
             ));

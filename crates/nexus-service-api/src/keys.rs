@@ -148,7 +148,7 @@ pub trait KeyService: Send + Sync + 'static {
 }
 
 /// The chain of delegations through which an agent received its rights.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delegation {
     /// The principal that originally holds the rights.
     pub from: Principal,

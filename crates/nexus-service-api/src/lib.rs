@@ -3,6 +3,7 @@
 //!
 //! * [`Context`] and [`Principal`] identify the caller, based only on its credential.
 //!   [`parse_actor`] parses a principal's name. A [`Fence`] makes a change conditional on a lease.
+//! * [`Guest`] describes a caller that came from another zone through a mount.
 //! * [`Authorizer`] makes every access control decision.
 //! * [`Places`] maps between paths and inodes, for services that track files by inode.
 //! * [`Settings`] stores small values in a zone.
@@ -24,6 +25,7 @@ mod context;
 pub mod entities;
 mod env;
 mod fence;
+pub mod guest;
 #[doc(hidden)]
 pub mod helpers;
 mod keys;
@@ -43,6 +45,7 @@ pub use authorizer::{Action, Authorizer, HIDDEN, Target};
 pub use context::{Context, Principal, PrincipalKind, Revocation, Rights};
 pub use env::{Clock, Entropy, SystemClock, SystemEntropy};
 pub use fence::{FENCES_MAX, Fence};
+pub use guest::Guest;
 pub use keys::{
     CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
 };

@@ -116,7 +116,7 @@ impl<T: Registered> Register<T> {
     }
 
     /// Stores or removes the records that `make` returns, in one commit.
-    pub(crate) async fn change_all(
+    pub async fn change_all(
         &self,
         who: &Context,
         make: impl FnOnce() -> Result<Vec<(String, Option<Arc<T>>)>>,

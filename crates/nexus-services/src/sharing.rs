@@ -13,6 +13,7 @@ mod entities;
 mod files;
 mod grant_ancestors;
 mod groups;
+mod guests;
 mod hard_links;
 mod names;
 mod namespaces;
@@ -22,10 +23,13 @@ mod relation_store;
 mod relations;
 mod run_forks;
 mod shares;
+mod splitting;
 mod table;
 
 pub use authorizer::SharingAuthorizer;
+pub use guests::OPERATORS;
 #[doc(inline)]
 pub use nexus_service_api::entities::{Entity, Namespace, Relationship};
 pub use shares::Shares;
+pub use splitting::SplitRoles;
 pub use table::TABLE;

@@ -9,7 +9,7 @@ use nexus_api::path::shown;
 use nexus_api::{CreateZone, DestroyZone, Quota, ROOT_ZONE, UpdateZone};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, Service, Setting};
+use nexus_service_api::{Context, PrincipalKind, Service, Setting};
 use serde::{Deserialize, Serialize};
 
 use crate::authorizer::administer;
@@ -89,6 +89,17 @@ impl ZoneList {
         })
     }
 
+    /// Fails unless the caller may create and destroy zones, which an agent never may.
+    pub async fn permit_life_cycle(&self, who: &Context) -> Result<()> {
+        self.permit(who).await?;
+        if who.principal.kind == PrincipalKind::Agent {
+            return Err(Error::denied(
+                "an agent cannot create or destroy zones; ask an administrator",
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns all entries, including zones that are waiting to be erased.
     #[must_use]
     pub fn all(&self) -> Vec<Arc<ListedZone>> {
@@ -134,7 +145,7 @@ impl ZoneList {
         bucket: Option<String>,
         unfinished: bool,
     ) -> Result<Arc<ListedZone>> {
-        self.permit(who).await?;
+        self.permit_life_cycle(who).await?;
         let name = &ask.name;
         check_name(name)?;
         let zone = ListedZone {
@@ -181,7 +192,7 @@ impl ZoneList {
 
     /// Marks a zone as destroyed. This may be repeated.
     pub async fn destroy(&self, who: &Context, ask: &DestroyZone) -> Result<Arc<ListedZone>> {
-        self.permit(who).await?;
+        self.permit_life_cycle(who).await?;
         check_name(&ask.name)?;
         let marked = self.zones.put(who, &ask.name, || {
             let zone = Arc::unwrap_or_clone(self.zones.find(&ask.name)?);

@@ -105,6 +105,14 @@ impl Caller {
             }
             return Err(hide_denial(refused, &link.on));
         }
+        if let Some(link) = place.links.iter().find(|link| link.leaves_root)
+            && self.context.principal.guest().is_some()
+        {
+            return Err(Error::not_found(
+                "the symbolic link leads out of the mounted zone; use the path of its target",
+            )
+            .with("path", &link.path));
+        }
         if self.distrusts_links && !place.links.is_empty() {
             Box::pin(self.check_links(place)).await?;
         }

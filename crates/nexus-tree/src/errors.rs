@@ -29,6 +29,16 @@ pub fn exists(path: &str) -> Error {
     Error::already_exists("a file or directory with this name already exists").with("path", path)
 }
 
+/// Returns the error for an operation that cannot continue past the mount point `point`.
+pub fn in_mounted_zone(path: &str, point: &str) -> Error {
+    Error::unsupported(
+        "the path is in a mounted zone, which this operation does not reach; run it in that \
+         zone, whose name `nexus zones mounts` shows",
+    )
+    .with("path", path)
+    .with(nexus_api::ZONE_MOUNT, point)
+}
+
 pub fn gone(ino: u64) -> Error {
     Error::not_found("the inode does not exist any more").with("ino", ino)
 }

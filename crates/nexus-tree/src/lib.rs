@@ -30,6 +30,7 @@ pub mod keys;
 pub mod log;
 pub mod metadata;
 pub mod moments;
+pub mod mounts;
 mod observer;
 pub mod path;
 pub mod pins;

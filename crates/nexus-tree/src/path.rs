@@ -107,5 +107,15 @@ pub fn follow(dir: &str, target: &str, rest: &str) -> Result<String> {
     normalize(&path).map(str::to_owned)
 }
 
+/// Returns whether a relative link in `dir` climbs above the root, where [`follow`] stops it.
+pub fn leaves_root(dir: &str, target: &str) -> bool {
+    let step = |depth: usize, name| match name {
+        "." => Some(depth),
+        ".." => depth.checked_sub(1),
+        _ => Some(depth + 1),
+    };
+    !target.starts_with('/') && names(target).try_fold(names(dir).count(), step).is_none()
+}
+
 #[cfg(test)]
 mod tests;

@@ -14,7 +14,7 @@ use crate::types::{FileKind, Ino, Stat};
 /// An inode.
 #[derive(Clone, PartialEq, Message)]
 pub struct InodeRecord {
-    /// 0 file, 1 directory, 2 symbolic link.
+    /// 0 file, 1 directory, 2 symbolic link, 3 [mount point](MOUNT).
     #[prost(uint32, tag = "1")]
     pub kind: u32,
     #[prost(uint64, tag = "2")]
@@ -286,6 +286,17 @@ pub mod place {
     pub const EXTERNAL: u32 = 3;
 }
 
+/// The kind of a mount point (`DT_MOUNT`). It behaves as a directory that is always empty, and
+/// paths below it continue in another zone.
+pub const MOUNT: u32 = 3;
+
+impl DentryRecord {
+    /// Returns whether the entry is a directory or a mount point.
+    pub fn is_dir(&self) -> bool {
+        matches!(kind_of(self.kind), Ok(FileKind::Directory))
+    }
+}
+
 pub const fn kind_code(kind: FileKind) -> u32 {
     match kind {
         FileKind::File => 0,
@@ -297,7 +308,7 @@ pub const fn kind_code(kind: FileKind) -> u32 {
 pub fn kind_of(code: u32) -> Result<FileKind> {
     match code {
         0 => Ok(FileKind::File),
-        1 => Ok(FileKind::Directory),
+        1 | MOUNT => Ok(FileKind::Directory),
         2 => Ok(FileKind::Symlink),
         _ => Err(unreadable("file kind").with("code", code)),
     }
@@ -427,6 +438,7 @@ impl InodeRecord {
             changed: Timestamp(self.changed),
             target,
             external: self.place == place::EXTERNAL,
+            mount: self.kind == MOUNT,
             ..self.{size, version, mode, uid, gid, links}
         }))
     }

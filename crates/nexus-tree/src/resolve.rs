@@ -7,9 +7,10 @@ use nexus_kernel::{Error, Result};
 use smallvec::SmallVec;
 
 use crate::cache::CachedDentry;
+use crate::errors::in_mounted_zone;
 pub use crate::errors::{blocked, not_found};
 use crate::path;
-use crate::records::{DentryRecord, kind_code, kind_of, unreadable};
+use crate::records::{DentryRecord, MOUNT, kind_code, kind_of, unreadable};
 use crate::types::{FileKind, Ino};
 use crate::view::View;
 
@@ -107,6 +108,8 @@ pub struct Link {
     pub chain: Chain,
     /// The full path that was being resolved when the link was found.
     pub on: String,
+    /// Whether the link's target has more `..` components than the link has ancestors.
+    pub leaves_root: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -119,6 +122,8 @@ pub enum End {
     Blocked,
     /// The links form a loop, or there are too many of them.
     Circle,
+    /// An intermediate component is a mount point, which is the last inode of the chain.
+    Mount,
 }
 
 impl ResolvedPath<'_> {
@@ -127,7 +132,7 @@ impl ResolvedPath<'_> {
         match self.end {
             End::Found(dentry) => Ok(dentry),
             End::Missing(_) => Err(not_found(&self.path)),
-            End::Blocked | End::Circle => Err(self.obstacle()),
+            End::Blocked | End::Circle | End::Mount => Err(self.obstacle()),
         }
     }
 
@@ -135,8 +140,16 @@ impl ResolvedPath<'_> {
     pub fn obstacle(&self) -> Error {
         match self.end {
             End::Circle => circle(&self.path),
+            End::Mount => in_mounted_zone(&self.path, self.resolved_part()),
             _ => blocked(&self.path),
         }
+    }
+
+    /// Returns the path of the last inode of the chain.
+    pub fn resolved_part(&self) -> &str {
+        let mut slashes = self.path.match_indices('/').map(|(at, _)| at);
+        let end = slashes.nth(self.chain.len() - 1);
+        &self.path[..end.map_or(self.path.len(), |end| end.max(1))]
     }
 
     pub fn kind(&self) -> Option<FileKind> {
@@ -180,12 +193,13 @@ pub async fn resolve<'p>(
             }
             WalkResult::Gone(missing) => End::Missing(missing),
             WalkResult::Follow(..) if links.len() == LINKS_MAX => End::Circle,
-            WalkResult::Follow(link, target) => {
+            WalkResult::Follow(link, target, leaves_root) => {
                 let on = std::mem::replace(&mut path, Cow::Owned(target)).into_owned();
                 links.push(Link {
                     path: link,
                     chain,
                     on,
+                    leaves_root,
                 });
                 continue;
             }
@@ -204,8 +218,8 @@ enum WalkResult {
     End(End),
     /// A link was removed after its name was read. The value is the number of missing components.
     Gone(usize),
-    /// The link's path, and the path to resolve next.
-    Follow(String, String),
+    /// The link's path, the path to resolve next, and [`Link::leaves_root`].
+    Follow(String, String, bool),
 }
 
 async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, WalkResult)> {
@@ -214,6 +228,9 @@ async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, Wa
     let mut rest = path;
     chain.push(here.ino);
     while let Some((before, name, after)) = next_name(path, rest) {
+        if here.kind == MOUNT {
+            return Ok((chain, WalkResult::End(End::Mount)));
+        }
         if kind_of(here.kind)? != FileKind::Directory {
             return Ok((chain, WalkResult::End(End::Blocked)));
         }
@@ -227,7 +244,8 @@ async fn walk(names: &impl Names, path: &str, follow: bool) -> Result<(Chain, Wa
             };
             chain.push(dentry.ino);
             let link = path[..path.len() - after.len()].to_owned();
-            let result = WalkResult::Follow(link, path::follow(before, &target, after)?);
+            let next = path::follow(before, &target, after)?;
+            let result = WalkResult::Follow(link, next, path::leaves_root(before, &target));
             return Ok((chain, result));
         }
         chain.push(dentry.ino);

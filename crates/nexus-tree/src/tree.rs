@@ -23,6 +23,7 @@ use crate::inos::InoAllocator;
 use crate::intercept::Interceptor;
 use crate::keys;
 use crate::moments::Moments;
+use crate::mounts::MountPoints;
 use crate::quota::Meter;
 use crate::records::{self, InodeRecord};
 use crate::types::{FileKind, Ino};
@@ -64,6 +65,7 @@ pub struct Tree {
     /// The revision of [`keys::TOPOLOGY`].
     pub topology: AtomicU64,
     pub moments: Moments,
+    pub mounts: MountPoints,
     /// The oldest readable revision.
     pub floor: Floor,
     /// Signals that a tree was detached and needs to be purged.
@@ -92,7 +94,9 @@ const FORMAT_VERSION: u32 = 1;
 /// - Older versions would take the first row of a multi-row log record for the whole record.
 /// - Format 4 lacks files whose content exists only in an attached store.
 /// - Format 5 lacks service rows, so its readers would find no API keys.
-const FORMAT_VERSION_NEWEST: u32 = 6;
+const FORMAT_VERSION_EXTENDED: u32 = 6;
+/// The storage format of a zone that has had a mount point, whose kind older versions cannot read.
+const FORMAT_VERSION_NEWEST: u32 = 7;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -142,6 +146,7 @@ impl Tree {
             parts: quick_cache::sync::Cache::new(PARTS_KEPT),
             run_forks: AtomicBool::new(false),
             topology: AtomicU64::new(topology),
+            mounts: MountPoints::default(),
             floor,
             detached: Notify::new(),
             counters: Counters::default(),
@@ -257,14 +262,22 @@ impl FormatRecord {
     }
 }
 
-/// Returns the operation that upgrades a zone to the newest format. Forks, multi-row log records,
-/// files in attached stores and service rows all require it.
+/// Returns the operation that upgrades a zone to the format that forks, multi-row log records,
+/// files in attached stores and service rows require.
 pub fn newest_format(hash: HashAlgorithm) -> Op {
-    let format = FormatRecord {
-        version: FORMAT_VERSION_NEWEST,
-        hash: hash_code(hash),
-    };
-    Op::Put(Bytes::from_static(keys::FORMAT), records::encode(&format))
+    at_least_format(FORMAT_VERSION_EXTENDED, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that mount points require.
+pub fn format_with_mounts(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_NEWEST, hash)
+}
+
+/// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.
+fn at_least_format(version: u32, hash: HashAlgorithm) -> Op {
+    let hash = hash_code(hash);
+    let format = FormatRecord { version, hash };
+    Op::Max(Bytes::from_static(keys::FORMAT), records::encode(&format))
 }
 
 const fn hash_code(hash: HashAlgorithm) -> u32 {

@@ -40,6 +40,7 @@ mod forked;
 mod intercepted;
 mod lineage;
 mod log_record;
+mod mounts;
 mod preload;
 mod replacing;
 
@@ -172,6 +173,7 @@ pub struct Tx<'a> {
     /// The name of the overall operation, and the revisions that it refers to.
     operation: Option<(&'static str, Vec<u64>)>,
     partly: bool,
+    ignores_pause: bool,
     /// Whether a content stays in an attached store.
     has_external: bool,
     /// The error message for a transaction that exceeds the size of one commit.
@@ -227,6 +229,7 @@ impl<'a> Tx<'a> {
             makes_room: false,
             operation: None,
             partly: false,
+            ignores_pause: false,
             has_external: false,
             too_large: "the change is too large for one atomic commit; split it into smaller changes",
         }

@@ -13,7 +13,7 @@ conversions! {
         etag: stat.etag.map(|etag| etag.to_string()),
         ..stat.{
             kind, size, version, revision, mode, uid, gid, owner, links, created, modified, changed,
-            accessed, target, external,
+            accessed, target, external, mount,
         }
     }
     changed: Changed => api::Changed {
@@ -27,6 +27,7 @@ conversions! {
     }
     page: ListPage => api::EntryPage {
         entries: page.entries.into_iter().map(Into::into).collect(),
+        unreachable: Vec::new(),
         ..page.{next}
     }
     version: Version => api::Version {
@@ -77,7 +78,7 @@ impl TryFrom<api::Stat> for Stat {
             etag: stat.etag.as_deref().map(etag).transpose()?,
             ..stat.{
                 kind, size, version, revision, mode, uid, gid, owner, links, created, modified,
-                changed, accessed, target, external,
+                changed, accessed, target, external, mount,
             }
         }))
     }

@@ -125,6 +125,8 @@ pub struct Stat {
     /// Whether the content exists only in an attached store. If so, the etag is not a hash of the
     /// content.
     pub external: bool,
+    /// Whether this directory is a mount point, which leads into another zone.
+    pub mount: bool,
 }
 
 impl Stat {

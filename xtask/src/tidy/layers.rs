@@ -14,6 +14,7 @@ const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
 const APP: &str = "nexus-app";
 const DISPATCH: &str = "nexus-dispatch";
+const FEDERATION: &str = "nexus-federation";
 const TYPES: &str = "nexus-types";
 const FUSE_ENGINE: &str = "nexus-fuse-engine";
 const FS: &str = "nexus-fs";
@@ -46,6 +47,17 @@ const BELOW_DISPATCH: &[&str] = &[
     SERVICE_API,
     ARCHIVE,
     TYPES,
+    "nexus-proto",
+    "nexus-client",
+];
+const BELOW_FEDERATION: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    TYPES,
+    FS,
+    SERVICES,
+    DISPATCH,
     "nexus-proto",
     "nexus-client",
 ];
@@ -94,6 +106,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-fuse" => &[KERNEL, SERVICE_API, FS, FUSE_ENGINE],
         "nexus-mcp" => &[KERNEL, API, SERVICE_API, TYPES, FS, DISPATCH, APP],
         DISPATCH => BELOW_DISPATCH,
+        FEDERATION => BELOW_FEDERATION,
         "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         APP => &[
             KERNEL,
@@ -104,6 +117,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             KNOWLEDGE,
             SERVICES,
             DISPATCH,
+            FEDERATION,
             "nexus-automation",
             "nexus-proto",
         ],

@@ -85,7 +85,7 @@ fn delegations(table: &mut Table) {
     });
 }
 
-pub(super) fn to_new_key(created: CreatedKey) -> NewKey {
+pub(crate) fn to_new_key(created: CreatedKey) -> NewKey {
     NewKey {
         key: created.info,
         secret: created.secret,

@@ -1,7 +1,6 @@
 //! Handlers for the operations on resumable uploads.
 
 use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload, Upload};
-use nexus_kernel::Error;
 
 use super::{Table, write_options};
 
@@ -14,11 +13,7 @@ pub(super) fn serve(table: &mut Table) {
     table.handle(|call, GetUpload(id)| async move { Ok(state(&call.files.upload(id).await?)) });
     table.handle(|call, request: ContinueUpload| async move {
         let upload = call.files.upload(request.id).await?;
-        if request.offset != upload.received() {
-            let message = "the offset does not match the number of bytes received; send a HEAD \
-                 request to get the current offset";
-            return Err(Error::conflict(message).with("upload_offset", upload.received()));
-        }
+        request.check_offset(upload.received())?;
         let options = write_options(request.options)?;
         let (upload, written) = match request.atomic {
             true => {

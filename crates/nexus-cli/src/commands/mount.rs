@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use nexus_api::{MountZone, ask};
 use nexus_client::{Client, Error, Kind, Result};
 use nexus_dispatch::{Remote, ZoneClient};
 use nexus_fuse_engine::{Locks, Options, Volume};
@@ -56,6 +57,10 @@ Examples:
 pub struct Mount {
     /// The mount point, which must be an empty folder
     directory: PathBuf,
+    /// PEER:/DIRECTORY or ZONE:/DIRECTORY. With it, DIRECTORY is a path in the zone, and the command
+    /// is the same as `nexus zones mount SOURCE DIRECTORY`
+    #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout"])]
+    source: Option<String>,
     /// The zone to mount [default: the key's zone]; an administrator of the root zone can name any
     /// zone
     #[arg(long, value_name = "ZONE")]
@@ -116,6 +121,21 @@ impl LockScope {
 
 impl Mount {
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
+        if let Some(source) = self.source {
+            let (path, read_only) = (
+                self.directory.to_string_lossy().into_owned(),
+                self.read_only,
+            );
+            return super::zone::mount(
+                app,
+                ask!(MountZone {
+                    source,
+                    path,
+                    read_only
+                }),
+            )
+            .await;
+        }
         if self.daemon {
             return background::start(app, &self.directory).await;
         }

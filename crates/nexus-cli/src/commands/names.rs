@@ -2,6 +2,7 @@
 //! `chmod`.
 
 use clap::Args;
+use nexus_api::ZONE_MOUNT;
 use nexus_client::{
     At, Client, Kind, MkdirOptions, MoveOptions, RemoveOptions, Replace, Result, SetAttributes,
 };
@@ -12,6 +13,8 @@ use crate::modes::Mode;
 use crate::report::done;
 use crate::shared_args::{self, DurabilityArgument};
 
+mod between_zones;
+
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -19,7 +22,8 @@ Examples:
   nexus mv /a.txt /docs/           Move a file into a directory
   nexus mv /live /staged --exchange
 
-A directory of any size is moved in one commit.")]
+A directory of any size is moved in one commit. Between zones, everything is copied before the source
+is removed; if that is interrupted, run the same command again.")]
 pub struct Mv {
     /// The file or directory to move
     from: RemotePath,
@@ -55,9 +59,18 @@ impl Mv {
             parents: self.parents,
             durability: self.durability.into(),
         };
-        let changed = client
-            .rename(self.from.as_str(), to.as_str(), options)
-            .await?;
+        let from = self.from.as_str();
+        let (to, changed) = match client.rename(from, to.as_str(), options).await {
+            Err(error) if error.fact(ZONE_MOUNT).is_some() && !self.exchange => {
+                // An interrupted move has already created the directory that it is moving to.
+                let named = remote(&self.to);
+                let resumes = between_zones::is_unfinished(&client, from, named.as_str()).await?;
+                let to = if resumes { named } else { to };
+                let moved = between_zones::move_path(&client, from, to.as_str(), options).await?;
+                (to, moved)
+            }
+            renamed => (to, renamed?),
+        };
         done(app, to.as_str(), &changed)
     }
 }

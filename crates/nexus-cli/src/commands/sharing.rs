@@ -226,7 +226,7 @@ impl Group {
     }
 }
 
-fn role(text: &str) -> Result<Role, &'static str> {
+pub(super) fn role(text: &str) -> Result<Role, &'static str> {
     match text.to_lowercase().as_str() {
         "viewer" | "view" | "reader" | "read" => Ok(Role::Viewer),
         "editor" | "edit" | "writer" | "write" => Ok(Role::Editor),

@@ -204,6 +204,22 @@ fn text(report: &UndoReport, dry_run: bool, style: Style) -> String {
         effects.map(|effect| effect_line(effect, merged.contains(&effect.path[..]), style));
     let mut lines: Vec<String> = effects.collect();
     lines.extend(conflict_lines(report, style));
+    let changed = report
+        .mounts
+        .iter()
+        .filter_map(|it| Some((it, it.revisions.last()?)));
+    let in_mounts: Vec<String> = changed
+        .map(|(mount, revision)| {
+            let path = crate::format::shell_word(&mount.path);
+            format!(
+                "revision {revision} of {path}; `nexus undo {revision} --path {path}` reverts it"
+            )
+        })
+        .collect();
+    if report.revisions.is_empty() && !in_mounts.is_empty() {
+        return [lines, in_mounts].concat().join("\n");
+    }
+    lines.extend(in_mounts);
     lines.push(match report.revisions.last() {
         Some(revision) => format!("revision {revision}; `nexus undo {revision}` reverts it"),
         None if dry_run => "nothing was changed; this is what would happen".to_owned(),

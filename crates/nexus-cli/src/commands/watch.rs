@@ -20,6 +20,7 @@ use crate::{json, points};
 
 mod batch;
 mod exec;
+mod mounts;
 mod resuming;
 
 use exec::{Exec, Source};
@@ -44,6 +45,7 @@ Examples:
   nexus watch /docs --after r42              Print the changes in /docs, starting after r42
   nexus watch '/inbox/*' --kind file_write --wait --timeout 5m && process-inbox
   nexus --json watch --cursor indexer | while read -r event; do ...; done
+  nexus watch /company --mounts              Follow every zone that is mounted in /company
   nexus watch /site --exec 'make -C work/site'
   nexus watch '/logs/*.csv' --exec 'for path; do ./load \"work$path\"; done'")]
 pub struct Watch {
@@ -69,6 +71,13 @@ pub struct Watch {
     /// Report changes only once they are durable; --cursor implies this
     #[arg(long)]
     durable: bool,
+    /// Also follow the zones that are mounted below the one directory given. With --json, each event
+    /// has a `cursor` to pass to --resume
+    #[arg(long, conflicts_with_all = ["kind", "actor", "session", "after", "cursor", "durable", "exec"])]
+    mounts: bool,
+    /// With --mounts, continue after the event that had this cursor
+    #[arg(long, value_name = "CURSOR", requires = "mounts")]
+    resume: Option<String>,
     /// Exit after the first commit
     #[arg(long, conflicts_with = "exit_after")]
     wait: bool,
@@ -87,6 +96,9 @@ impl Watch {
         let client = app.client().await?;
         let zone = client.whoami().await?.zone;
         let most = self.exit_after.or(self.wait.then_some(1));
+        if self.mounts {
+            return mounts::watch(app, &client, self, most).await;
+        }
         let mut records = resuming::watch(&client, self.query(&client).await?).await?;
         let until = self.timeout.map(|timeout| Instant::now() + timeout);
         for pattern in &self.patterns {

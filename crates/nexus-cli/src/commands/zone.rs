@@ -1,4 +1,5 @@
-//! `nexus zones`: manages the zones of a node, and exports, verifies and restores zone archives.
+//! `nexus zones`: manages, mounts and shares the zones of a node, and exports,
+//! verifies and restores zone archives.
 
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -14,11 +15,14 @@ use crate::io::{io_error, is_standard};
 mod checked;
 mod export;
 mod manage;
+mod mounts;
 mod part;
+mod peers;
 mod restore;
 
 use checked::Checked;
 use export::Export;
+pub(super) use mounts::mount;
 
 /// The size of the buffer for reading an archive.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -31,6 +35,10 @@ that is started on that folder has the same files and history, with the same rev
 Examples:
   nexus zones create acme --bytes 10GiB     Create a zone, and print its first admin key
   nexus ls /zone:acme/                      List it, as an administrator of the root zone
+  nexus zones create eng --at /company/eng  Create a zone, and mount it
+  nexus zones mount design:/public /company/design --read-only
+  nexus zones share /team/specs             Print an invitation for another cluster
+  nexus zones join INVITATION /partners/specs --peer bob
   nexus zones export zone.nxz               Export all files, history, metadata and the log
   nexus zones export zone.nxz --resume      Resume an interrupted export
   nexus zones export - | ssh backup 'cat > zone.nxz'
@@ -46,6 +54,10 @@ pub struct Zone {
 enum Action {
     #[command(flatten)]
     Manage(manage::Manage),
+    #[command(flatten)]
+    Mounts(mounts::Mounts),
+    #[command(flatten)]
+    Peers(peers::Peers),
     /// Export a whole zone to an archive file; the zone stays in use
     Export(Export),
     /// Check the integrity of a zone archive
@@ -58,6 +70,8 @@ impl Zone {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         match self.action {
             Action::Manage(manage) => manage.run(app).await,
+            Action::Mounts(mounts) => mounts.run(app).await,
+            Action::Peers(peers) => peers.run(app).await,
             Action::Export(export) => export.run(app).await,
             Action::Verify(verify) => verify.run(app).await,
             Action::Restore(restore) => restore.run(app).await,

@@ -11,6 +11,7 @@ use super::requests;
 use crate::Request;
 
 /// Opens a file, or a range or a version of it.
+#[derive(Clone)]
 pub struct OpenFile {
     /// The path of the file.
     pub path: String,
@@ -19,6 +20,7 @@ pub struct OpenFile {
 }
 
 /// Reads a file, or a range or a version of it, into memory.
+#[derive(Clone)]
 pub struct ReadFile(pub OpenFile);
 
 /// Creates a file or replaces its content.

@@ -1,13 +1,22 @@
 //! Internal read-only requests about globs, file versions and snapshots.
 
-use nexus_api::{At, LineageEntry, Snapshot, Version};
+use futures::future::BoxFuture;
+use nexus_api::{
+    At, LineageDirection, LineageEntry, ListVersions, Snapshot, TraceLineage, Version, ask,
+};
+use nexus_client::Client;
+use nexus_kernel::Result;
 
 use super::requests;
+use crate::Request;
 
 requests! {
     FindMissingGlobBase => Option<String>: "find_missing_glob_base", Read [Below(path) at(at), replica];
-    ListVersionSources => Vec<(Version, Option<LineageEntry>)>: "version_sources", Read [Path(path), replica];
     GetNumberedSnapshot => Snapshot: "get_numbered_snapshot", Read [Path(path)];
+}
+
+requests! { forwarded:
+    ListVersionSources => Vec<(Version, Option<LineageEntry>)>: "version_sources", Read [Path(path), replica];
 }
 
 /// Returns the directory that every match of a glob would be in, if that directory does not exist.
@@ -21,6 +30,7 @@ pub struct FindMissingGlobBase {
 }
 
 /// Lists versions of a file, newest first, each with its first recorded source.
+#[derive(Clone)]
 pub struct ListVersionSources {
     /// The path of the file.
     pub path: String,
@@ -28,6 +38,36 @@ pub struct ListVersionSources {
     pub limit: usize,
     /// Only list versions with a lower number.
     pub before: Option<u64>,
+}
+
+impl Request for ListVersionSources {
+    /// gRPC has no such method, so the sources are taken from the file's lineage.
+    fn send(self, client: Client) -> BoxFuture<'static, Result<Self::Answer>> {
+        let Self {
+            path,
+            limit,
+            before,
+        } = self;
+        let sources = ask!(TraceLineage {
+            path: path.clone(),
+            direction: Some(LineageDirection::Ancestors.as_str().to_owned()),
+            depth: Some(1),
+        });
+        let versions = ask!(ListVersions {
+            path,
+            limit: Some(limit),
+            before
+        });
+        Box::pin(async move {
+            let versions = client.call(versions).await?;
+            let sources = client.call(sources).await?.entries;
+            let paired = versions.into_iter().map(|version| {
+                let source = sources.iter().find(|it| it.revision == version.revision);
+                (version, source.cloned())
+            });
+            Ok(paired.collect())
+        })
+    }
 }
 
 /// Finds a snapshot by its number.

@@ -1,7 +1,7 @@
 //! Requests for resumable uploads.
 
 use nexus_api::{Changed, WriteOptions};
-use nexus_kernel::{ByteStream, Timestamp};
+use nexus_kernel::{ByteStream, Error, Result, Timestamp};
 
 use super::requests;
 
@@ -56,6 +56,22 @@ pub struct ContinueUpload {
     pub path: String,
     /// How the file is written.
     pub options: WriteOptions,
+}
+
+impl ContinueUpload {
+    /// Checks that the request continues where the upload has stopped.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict`, with the fact `upload_offset`.
+    pub fn check_offset(&self, received: u64) -> Result<()> {
+        if self.offset == received {
+            return Ok(());
+        }
+        let message = "the offset does not match the number of bytes received; send a HEAD \
+             request to get the current offset";
+        Err(Error::conflict(message).with("upload_offset", received))
+    }
 }
 
 /// Removes an upload by its id. If the file was already written, it is not affected.

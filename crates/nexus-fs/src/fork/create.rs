@@ -94,8 +94,9 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     if source.kind() != Some(FileKind::Directory) {
         return Err(not_a_directory(&source.path));
     }
+    tx.check_holds_no_mount(&source).await?;
     let Slot { parent, name } = match target.end {
-        End::Blocked | End::Circle => return Err(target.obstacle()),
+        End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
         End::Found(_) => return Err(exists(&target.path)),
         End::Missing(_) => tx.slot(&target, options.parents).await?,
     };

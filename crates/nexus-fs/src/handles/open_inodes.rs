@@ -43,6 +43,12 @@ impl OpenInodes {
         self.inodes.lock().open.contains_key(&ino)
     }
 
+    /// Returns whether an inode is open for writing, or has writes that are not flushed yet.
+    pub(crate) fn is_being_written(&self, ino: u64) -> bool {
+        let file = self.get(ino);
+        file.is_some_and(|file| file.writers() > 0 || file.memory() > 0)
+    }
+
     /// Marks an inode as being removed. Returns `None` if the inode is open.
     pub(crate) fn begin_removal(self: &Arc<Self>, ino: u64) -> Option<Removal> {
         let mut inodes = self.inodes.lock();

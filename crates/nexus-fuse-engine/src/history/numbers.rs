@@ -18,7 +18,7 @@ const INO_MAX: u64 = (1 << INO_BITS) - 1;
 /// below it.
 const FIRST_SYSTEM: u64 = 3;
 /// The largest state number.
-pub(super) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
+pub(crate) const STATE_MAX: u32 = (1 << (63 - INO_BITS)) - 1;
 
 /// The meaning of an inode number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,12 +69,12 @@ impl VirtualDir {
 }
 
 /// Returns the high bits of an inode number, which identify its part.
-pub(super) fn part_of(ino: Ino) -> u32 {
+pub(crate) fn part_of(ino: Ino) -> u32 {
     u32::try_from(ino.0 >> INO_BITS).expect("the high 24 bits fit in a u32")
 }
 
 /// Combines a part with the low bits of `ino` to give the inode's number within its state.
-pub(super) fn in_part(part: u32, ino: Ino) -> Ino {
+pub(crate) fn in_part(part: u32, ino: Ino) -> Ino {
     Ino((u64::from(part) << INO_BITS) | (ino.0 & INO_MAX))
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
+use nexus_server::{App, Services};
 use nexus_service_api::Context;
 
 use crate::config::MountConfig;
@@ -18,6 +19,7 @@ pub(crate) async fn mount(
     config: &MountConfig,
     _: bool,
     _: Option<&Path>,
+    _: Option<(App, Services)>,
 ) -> Result<Mount> {
     Err(
         Error::unsupported("this build has no FUSE support; rebuild it with --features door-fuse")

@@ -13,10 +13,10 @@ messages! {
     Stat = Stat {
         ino, kind, size, etag, version, revision, mode, uid, gid, owner, links,
         created = created_ns, modified = modified_ns, changed = changed_ns,
-        accessed = accessed_ns, target, external,
+        accessed = accessed_ns, target, external, mount,
     }
     DirEntry = DirEntry { path, ino, kind, stat, }
-    EntryPage = EntryPage { entries, next, }
+    EntryPage = EntryPage { entries, next, unreachable, }
     Usage = UsageResponse { files, directories, symlinks, bytes, inodes, versions, }
     Duplicates = DuplicateSet { etag, size, paths, }
     GrepMatch = GrepMatch {

@@ -19,7 +19,8 @@ messages! {
     UndoMerged = UndoMerged { path, odds, }
     UndoEffect = UndoEffect { path, kind, from, }
     UndoConflict = UndoConflict { path, revision, actor, can_force, collected, }
-    UndoReport = UndoResponse { revisions, operations, effects, conflicts, merged, kept, }
+    MountUndo = MountUndo { path, revisions, operations, }
+    UndoReport = UndoResponse { revisions, operations, effects, conflicts, merged, kept, mounts, }
 }
 
 requests! {

@@ -8,7 +8,7 @@ messages! {
 }
 
 requests! {
-    CreateZone = CreateZoneRequest { name, description, quota, }
+    CreateZone = CreateZoneRequest { name, description, quota, at, }
     ListZones = ListZonesRequest { }
     DescribeZone = DescribeZoneRequest { name, }
     UpdateZone = UpdateZoneRequest { name, description, quota, }

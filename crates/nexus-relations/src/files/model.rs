@@ -86,6 +86,7 @@ impl Object {
 pub(super) struct Model {
     pub(super) user: KindId,
     pub(super) agent: KindId,
+    pub(super) group: KindId,
     pub(super) file: KindId,
     pub(super) member: RuleId,
     pub(super) owner: RuleId,
@@ -103,6 +104,7 @@ impl Model {
         Self {
             user: kind("user"),
             agent: kind("agent"),
+            group: kind("group"),
             file: kind(FILE),
             member: rule("group", "member"),
             owner: rule(FILE, "owner"),

@@ -28,6 +28,8 @@ pub struct Rights<'a> {
     everyone: ObjectId,
     groups: &'a [Membership],
     marks: Marks,
+    /// Whether `principal` is a group, so that these are the rights that its members have.
+    is_group: bool,
     now: Timestamp,
 }
 
@@ -53,8 +55,45 @@ impl<'a> Rights<'a> {
             everyone,
             groups,
             marks,
+            is_group: false,
             now,
         }
+    }
+
+    /// Returns the rights that every member of a group has, or `None` if no relationship names the
+    /// group. They do not include grants to everyone, or to other groups that contain this one.
+    pub(super) fn of_group(
+        engine: &'a Engine,
+        index: &'a Index,
+        group: &str,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let principal = engine.store().find(index.model.group, group)?;
+        Some(Self {
+            engine,
+            index,
+            principal,
+            everyone: ObjectId::UNKNOWN,
+            groups: &[],
+            marks: Marks::default().with(principal),
+            is_group: true,
+            now,
+        })
+    }
+
+    /// Returns the same rights without the grants to everyone.
+    #[must_use]
+    pub fn without_everyone(self) -> Self {
+        Self {
+            everyone: ObjectId::UNKNOWN,
+            ..self
+        }
+    }
+
+    /// Returns the ids of the groups that the principal is in, directly or through other groups.
+    pub fn groups(&self) -> impl Iterator<Item = String> {
+        let groups = self.groups.iter().filter(|way| self.now <= way.last);
+        groups.map(|way| self.engine.object(way.group).id)
     }
 
     /// Returns the principal's access to the last file of a chain.
@@ -86,7 +125,8 @@ impl<'a> Rights<'a> {
 
     /// Returns the principal's access, or `None` if the principal is denied, which no grant further
     /// down can override.
-    fn unless_denied(&self, chain: &[u64], from_above: Access) -> Option<Access> {
+    #[must_use]
+    pub fn unless_denied(&self, chain: &[u64], from_above: Access) -> Option<Access> {
         let (store, model) = (self.engine.store(), &self.index.model);
         let (mut access, mut inherits, mut is_denied) = (Access::None, true, false);
         for shared in self.index.upwards(chain) {
@@ -224,6 +264,7 @@ impl<'a> Rights<'a> {
             .filter(|edges| edges.len() <= look_ups)
         {
             let names_them = |edge: &&Edge| match edge.holders {
+                _ if self.is_group => edge.subject == self.principal,
                 Holders::ITSELF => edge.subject == self.principal || edge.subject == self.everyone,
                 _ => self
                     .membership(edge.subject)
@@ -256,7 +297,7 @@ impl<'a> Rights<'a> {
     }
 
     fn holders(&self, subject: ObjectId) -> Holders {
-        if subject == self.principal || subject == self.everyone {
+        if !self.is_group && (subject == self.principal || subject == self.everyone) {
             Holders::ITSELF
         } else {
             Holders::of(self.index.model.member)

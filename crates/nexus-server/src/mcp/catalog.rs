@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use nexus_api::ListWorkflowTools;
+use nexus_api::{ListMounts, ListWorkflowTools, Operation, Row};
 use nexus_app::encoded::schemas::schema_of_request;
 use nexus_app::encoded::{Served, catalog};
 use nexus_kernel::{Error, Result};
@@ -16,11 +16,16 @@ use serde_json::{Map, Value};
 use crate::shared::Shared;
 use crate::{audit, protocol};
 
-/// The operations that have a single response in JSON.
+/// The operations that have a single response in JSON. Those that manage mounts and peers are left
+/// out, because a model may be using the key of a person who is allowed to run them.
 pub(crate) struct Catalog(pub(crate) Shared);
 
 fn served() -> impl Iterator<Item = &'static Served> {
-    catalog().iter().filter(|served| served.json.is_some())
+    let is_for_people =
+        |row: &Row| row.group == ListMounts::ROW.group && row.name != ListMounts::ROW.name;
+    catalog()
+        .iter()
+        .filter(move |served| served.json.is_some() && !is_for_people(&served.row))
 }
 
 static OFFERED: LazyLock<Vec<Offered>> = LazyLock::new(|| {

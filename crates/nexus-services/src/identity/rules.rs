@@ -121,6 +121,13 @@ pub(super) fn check_bearer(id: &str, zone: &str) -> Result<()> {
 }
 
 pub(super) fn check_id(id: &str) -> Result<()> {
+    if nexus_service_api::guest::split(id).is_some() {
+        return Err(Error::invalid(
+            "an id of the form @ZONE/NAME is reserved for guests from other zones; choose \
+             another name",
+        )
+        .with("id", shown(id)));
+    }
     let odd = |c: char| c.is_control() || c.is_whitespace();
     if !id.is_empty() && id.len() <= TEXT_BYTES_MAX && !id.contains(odd) {
         return Ok(());

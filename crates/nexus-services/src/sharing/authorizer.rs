@@ -31,6 +31,7 @@ use crate::authorizer::KeyAuthorizer;
 ///   file.
 /// * A [run fork](nexus_api::run_forks) is hidden from everyone but its creator, who has the same
 ///   roles in it as on the original files.
+/// * A [guest](nexus_service_api::Guest) has only the roles that were granted to it.
 ///
 /// Open the zone with this authorizer first, then call [`open`](Self::open) on that zone. Before
 /// then, and after the [`Shares`] are dropped, it allows only administrators.
@@ -101,8 +102,9 @@ impl SharingAuthorizer {
             return Ok(None);
         }
         let shares = self.shares()?;
-        let has_any =
-            !shares.relation_store.index()?.engine().is_empty() || shares.places.has_run_forks();
+        let has_any = !shares.relation_store.index()?.engine().is_empty()
+            || shares.places.has_run_forks()
+            || who.principal.guest().is_some();
         Ok(has_any.then_some(shares))
     }
 
@@ -123,6 +125,9 @@ impl Authorizer for SharingAuthorizer {
             return self.by_key.judge(who, action, target.path);
         }
         let shares = self.shares()?;
+        if let Some(guest) = who.principal.guest() {
+            Box::pin(shares.check_entry(who, guest, action, target)).await?;
+        }
         shares.check_system_skills(action, target.path)?;
         let fork = shares.in_run_fork(who, target.inodes).await?;
         let target = InRunFork::target(fork.as_ref(), target);

@@ -8,10 +8,10 @@ use nexus_macros::compile_once;
 use nexus_relations::{
     Access, Change, Decision, EVERYONE, Filter, Object, Obstacle, Paging, Principal, Subject, Tuple,
 };
-use nexus_service_api::{Action, Context, Place, PrincipalKind, Rights};
+use nexus_service_api::{Action, Context, Place, PrincipalKind, Rights, guest};
 
 use super::effective_access::UNRESTRICTED;
-use super::names::{MEMBER, shown, subject};
+use super::names::{MEMBER, escaped, shown, subject, unescaped};
 use super::shares::Shares;
 
 pub(super) const STOP: &str = "stop";
@@ -141,6 +141,9 @@ impl Shares {
         }
         let asked = asked?.object;
         let mut verdict = match fork {
+            None if guest::split(&asked.id).is_some() => {
+                self.verdict_on_guest(who, &place, &asked, ask.role)?
+            }
             None => self.verdict(&place, &asked, ask.role)?,
             Some((fork, maker, inodes)) => {
                 let original = Place { inodes, ..place };
@@ -206,6 +209,45 @@ impl Shares {
         })
     }
 
+    /// Explains a guest's access. Its groups at home are known only while it makes the request.
+    fn verdict_on_guest(
+        &self,
+        who: &Context,
+        place: &Place,
+        asked: &Object,
+        role: Role,
+    ) -> Result<Verdict> {
+        let (wanted, id) = (access_of(role)?, unescaped(&asked.id));
+        let is_caller = who.principal.id == id;
+        let groups = match (who.principal.guest(), guest::split(&id)) {
+            (Some(guest), _) if is_caller => guest.groups.clone(),
+            (_, Some((home, _))) => vec![guest::qualify(home, guest::EVERYONE)],
+            (_, None) => Vec::new(),
+        };
+        let (index, now) = (self.relation_store.index()?, self.clock.now());
+        let own = index.rights(Principal::parse(&asked.to_string())?, now);
+        let groups = groups
+            .iter()
+            .filter_map(|group| index.rights_of_group(&escaped(group), now));
+        let (mut proofs, mut denials) = (Vec::new(), Vec::new());
+        for rights in groups.chain([own.without_everyone()]) {
+            let found = rights.explain(&place.inodes, wanted);
+            proofs.extend(found.proof.iter().map(|tuple| sentence(place, tuple)));
+            if rights.unless_denied(&place.inodes, Access::None).is_none() {
+                denials.push("they, or one of their groups, are denied here".to_owned());
+            }
+        }
+        let allowed = denials.is_empty() && !proofs.is_empty();
+        let mut reasons = if denials.is_empty() { proofs } else { denials };
+        if reasons.is_empty() {
+            reasons.push("a guest has only the roles that were granted to it".to_owned());
+        }
+        if !is_caller {
+            reasons.push("the roles of their groups at home were not checked".to_owned());
+        }
+        Ok(Verdict { allowed, reasons })
+    }
+
     /// Resolves a path, and checks that the caller may change who has access to it.
     pub(crate) async fn owned(&self, who: &Context, path: &str) -> Result<Place> {
         let place = self.places.find(who, Action::Write, path).await?;
@@ -227,10 +269,11 @@ impl Shares {
 
     /// Returns whether `actor` owns a file by having created it. Where nothing is restricted, users
     /// own what they create. In another user's restricted directory they do not, or an editor could
-    /// take over part of it. Agents own only what they are given.
+    /// take over part of it. Agents, and guests from other clusters, own only what they are given.
     fn owns_as_creator(&self, place: &Place, actor: &str) -> Result<bool> {
         let is_person = actor.starts_with(PrincipalKind::User.as_str());
         Ok(is_person
+            && !actor.contains(&format!("@{}", guest::PEER))
             && !self.is_common(&place.path)
             && self.maker_of(place) == actor
             && !self.is_restricted(place)?)

@@ -76,7 +76,10 @@ impl Shares {
                     && self.run_forks_on(&way).await?.is_none()
                 {
                     way.pop();
-                    ancestors.extend(way);
+                    // What is above the mounted directory stays hidden from a guest.
+                    let mounted = who.principal.guest().map(|guest| guest.directory);
+                    let is_above = |inode: &u64| mounted.is_some_and(|top| top != *inode);
+                    ancestors.extend(way.into_iter().skip_while(is_above));
                 }
             }
         }
@@ -95,7 +98,10 @@ impl Shares {
         // Read the stamp first, so that a change during the walk invalidates the cached result.
         let revision = self.relation_store.index()?.engine().revision();
         let stamp = self.places.moves().map(|moves| (revision, moves));
-        let caller = who.principal.actor();
+        let mut caller = who.principal.actor();
+        for group in who.principal.guest().iter().flat_map(|guest| &guest.groups) {
+            caller.extend([" ", group]);
+        }
         if let Some(below) = stamp.and_then(|stamp| self.ancestors.recall(stamp, &caller)) {
             return Ok(below);
         }

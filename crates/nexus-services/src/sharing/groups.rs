@@ -6,7 +6,7 @@ use nexus_api::{ChangeGroup, Group};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_relations::{Change, Filter, Paging, Tuple};
-use nexus_service_api::Context;
+use nexus_service_api::{Context, guest};
 
 use super::names::{GROUP, MEMBER, shown, subject, unescaped};
 use super::shares::Shares;
@@ -27,6 +27,11 @@ impl Shares {
             .strip_prefix("group:")
             .unwrap_or(&ask.name)
             .to_owned();
+        if guest::split(&name).is_some() {
+            return Err(Error::invalid(
+                "this is the name of a group of another zone; change its members there",
+            ));
+        }
         let (group, known) = (subject(GROUP, &name).object, self.known().await?);
         let members = || {
             Ok::<_, Error>(
@@ -53,7 +58,15 @@ impl Shares {
             changes.push(Change::Delete(tuple));
         }
         for joining in &ask.add {
-            changes.push(Change::Write(membership(joining)?));
+            let tuple = membership(joining)?;
+            let member = &tuple.subject.object;
+            if member.kind == GROUP && guest::split(&member.id).is_some() {
+                return Err(Error::unsupported(
+                    "a group of another zone cannot be a member of a group; share with it directly",
+                )
+                .with("name", joining.escape_debug()));
+            }
+            changes.push(Change::Write(tuple));
         }
         lock.change(changes).await?;
         Ok(Group {

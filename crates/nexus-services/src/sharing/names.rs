@@ -5,9 +5,10 @@ use std::borrow::Cow;
 
 use nexus_kernel::{Error, Result};
 use nexus_relations::{EVERYONE, Filter, Object, Paging, Subject};
-use nexus_service_api::{KeyInfo, KeyService, PrincipalKind};
+use nexus_service_api::{KeyInfo, KeyService, PrincipalKind, guest};
 
 use super::relation_store::RelationStore;
+use crate::register::check_label;
 
 pub(super) const GROUP: &str = "group";
 pub(super) const MEMBER: &str = "member";
@@ -54,6 +55,20 @@ pub(super) fn shown(object: &Object) -> String {
     }
 }
 
+/// Parses the name of a guest. `@HOME` stands for everyone from there, and `@HOME/ID` for a user
+/// unless a kind is given.
+fn guest_subject(name: &str) -> Option<Subject> {
+    let typed = name
+        .split_once(':')
+        .filter(|(kind, _)| KINDS.contains(kind));
+    let (kind, id) = typed.map_or((None, name), |(kind, id)| (Some(kind), id));
+    let (home, id) = guest::split(id).or_else(|| Some((id.strip_prefix('@')?, guest::EVERYONE)))?;
+    check_label("zone", home.strip_prefix(guest::PEER).unwrap_or(home)).ok()?;
+    let is_group = [guest::EVERYONE, guest::ADMINS].contains(&id.rsplit('/').next()?);
+    let kind = kind.unwrap_or(if is_group { GROUP } else { "user" });
+    (!id.is_empty()).then(|| subject(kind, &guest::qualify(home, id)))
+}
+
 /// Resolves names to the users, agents and groups that exist in the zone.
 pub(super) struct SubjectResolver<'a> {
     pub keys: Vec<KeyInfo>,
@@ -73,7 +88,8 @@ impl SubjectResolver<'_> {
     }
 
     /// Resolves a name to an existing user, agent or group. Unknown names are rejected, so that a
-    /// typo cannot grant access to a subject that later takes that name.
+    /// typo cannot grant access to a subject that later takes that name. Guests are the exception,
+    /// because only their home zone knows them.
     pub(super) fn one(&self, name: &str) -> Result<Subject> {
         let meant = match name
             .split_once(':')
@@ -93,6 +109,7 @@ impl SubjectResolver<'_> {
             (Some(_), false) => {
                 Error::invalid("the name is ambiguous; prefix it with user:, agent: or group:")
             }
+            (None, _) if let Some(guest) = guest_subject(name) => return Ok(guest),
             (None, _) => Error::not_found(
                 "no user, agent or group has this name; check the name, or create an \
                  account or a key for it first",

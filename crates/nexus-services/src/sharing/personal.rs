@@ -192,7 +192,7 @@ impl Shares {
         action: Action,
         target: Target<'_>,
     ) -> Result<bool> {
-        if self.personal.is_none() {
+        if self.personal.is_none() || who.principal.guest().is_some() {
             return Ok(false);
         }
         if matches!(action, Action::Create | Action::Write)
@@ -228,7 +228,8 @@ impl Shares {
     ) -> Result<bool> {
         let is_listed = action == Action::Stat && is_top_parent(target.path);
         let around = Directory::around(target.path);
-        if self.personal.is_none() || !is_listed && around.is_none() {
+        let is_exempt = self.personal.is_none() || who.principal.guest().is_some();
+        if is_exempt || !is_listed && around.is_none() {
             return Ok(false);
         }
         let Some(user) = self.user_of(&self.holder(who)) else {

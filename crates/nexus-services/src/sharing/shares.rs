@@ -60,14 +60,15 @@ impl Shares {
     }
 
     /// Like `with_access`, but returns `None` in a zone without relationships, where keys alone
-    /// decide.
+    /// decide for everybody but guests.
     pub(super) fn with_access_if_any<T>(
         &self,
         who: &Context,
         ask: impl FnOnce(&EffectiveAccess<'_>) -> T,
     ) -> Result<Option<T>> {
         let index = self.relation_store.index()?;
-        Ok((!index.engine().is_empty()).then(|| ask(&self.effective_access_in(&index, who))))
+        let applies = !index.engine().is_empty() || who.principal.guest().is_some();
+        Ok(applies.then(|| ask(&self.effective_access_in(&index, who))))
     }
 
     fn effective_access_in<'a>(&self, index: &'a Files, who: &Context) -> EffectiveAccess<'a> {

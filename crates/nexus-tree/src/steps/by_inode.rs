@@ -18,11 +18,11 @@ use super::remove::remove_place;
 use super::rename::rename_place;
 use super::write::create;
 use crate::content::Stored;
-use crate::errors::is_a_directory;
+use crate::errors::{in_mounted_zone, is_a_directory};
 use crate::log::ChangeKind;
 use crate::path;
 use crate::places::gone;
-use crate::records::{DentryRecord, kind_of};
+use crate::records::{DentryRecord, MOUNT, kind_of};
 use crate::resolve::InodeTarget;
 use crate::resolve::{End, Names, ResolvedPath, blocked};
 use crate::tx::Tx;
@@ -131,7 +131,20 @@ async fn remove(tx: &mut Tx<'_>, at: &Child, directory: bool) -> Result<()> {
         tx.permit(Action::Delete, &place).await?;
         return Err(is_a_directory(&place.path));
     }
+    check_not_mounted(tx, &place).await?;
     remove_place(tx, &place, &RemoveOptions::default(), directory).await
+}
+
+/// Refuses to remove a mount point, as Linux does, so that `rm -r` on a mount does not unmount it.
+async fn check_not_mounted(tx: &Tx<'_>, place: &ResolvedPath<'_>) -> Result<()> {
+    if !matches!(place.end, End::Found(dentry) if tx.tree().mounts.contains(dentry.ino)) {
+        return Ok(());
+    }
+    tx.permit(Action::Delete, place).await?;
+    Err(
+        Error::conflict("the directory is a mount point; use `nexus zones unmount`")
+            .with("busy", true),
+    )
 }
 
 async fn rename(tx: &mut Tx<'_>, from: &Child, to: &Child, replace: Replace) -> Result<u64> {
@@ -171,6 +184,9 @@ async fn child<'c>(tx: &mut Tx<'_>, at: &'c Child) -> Result<ResolvedPath<'c>> {
     }
     let path = path::join(&directory, &at.name);
     path::normalize(&path).map_err(|error| asked.without_path(&error))?;
+    if kind == MOUNT {
+        return Err(asked.without_path(&in_mounted_zone(&path, "")));
+    }
     let found = Names::dentry(tx, at.parent, &at.name).await?;
     let end = match found {
         Some((dentry, _)) => {

@@ -36,6 +36,7 @@ pub(super) async fn copy(
         .await?;
     let dentry = source.found()?;
     tx.permit_below(Action::Read, &source).await?;
+    tx.check_holds_no_mount(&source).await?;
     if options.replace == Replace::Exchange {
         return Err(Error::invalid(
             "the exchange option applies only to a rename, not to a copy",
@@ -49,7 +50,7 @@ pub(super) async fn copy(
     }
     tx.warn_of_copy(&source, &target).await;
     let slot = match target.end {
-        End::Blocked | End::Circle => return Err(target.obstacle()),
+        End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
         End::Found(_) if options.replace == Replace::Refuse || directory => {
             return Err(exists(&target.path));
         }

@@ -26,7 +26,7 @@ pub(super) async fn mkdir(tx: &mut Tx<'_>, path: &str, options: &MkdirOptions) -
             tx.inode(dentry.ino).await?;
             Ok(dentry.ino)
         }
-        End::Blocked | End::Circle => {
+        End::Blocked | End::Circle | End::Mount => {
             tx.permit(Action::Create, &place).await?;
             Err(place.obstacle())
         }

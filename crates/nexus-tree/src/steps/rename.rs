@@ -54,7 +54,7 @@ pub(super) async fn rename_place(
     let taken = match target.end {
         End::Found(_) => Some(named(target)?),
         End::Missing(_) => None,
-        End::Blocked | End::Circle => return Err(target.obstacle()),
+        End::Blocked | End::Circle | End::Mount => return Err(target.obstacle()),
     };
     check_not_within(&moved, target)?;
     tx.warn_of_new_name(source, target).await;

@@ -27,7 +27,7 @@ pub(super) async fn write(
     }
     let place = tx.resolve(path, true).await?;
     let (ino, parent) = match place.end {
-        End::Blocked | End::Circle => {
+        End::Blocked | End::Circle | End::Mount => {
             tx.permit(Action::Create, &place).await?;
             return Err(place.obstacle());
         }

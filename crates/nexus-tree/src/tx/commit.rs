@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use futures::future::BoxFuture;
 use nexus_kernel::{Commit, Durability, Error, Outcome, Result, Revision, Txn};
 use tokio::runtime::Handle;
+use tokio::sync::OwnedRwLockReadGuard;
 
 use super::{Slot, Tx};
 use crate::cache::{Changing, MetaCache};
@@ -31,6 +32,9 @@ impl Tx<'_> {
         if !self.unconditional {
             self.check_conditions().await?;
         }
+        let mounts = &self.tree().mounts;
+        let unmounts = !mounts.is_empty() && Box::pin(self.check_unmounts()).await?;
+        let may_pause = !self.ignores_pause && !self.changes.is_empty();
         let interceptor = self.caller.interceptor(false);
         let intents = match interceptor {
             Some(interceptor) => Box::pin(self.intercept(&**interceptor, durability)).await?,
@@ -56,9 +60,11 @@ impl Tx<'_> {
         let debug = tracing::enabled!(tracing::Level::DEBUG);
         let guards = if debug { txn.guards.clone() } else { vec![] };
         let view = self.view;
-        let (answer, effect) = InFlightCommit::new(&tree, txn, self.into_effect(room))
-            .answer()
-            .await;
+        let mut effect = self.into_effect(room, unmounts);
+        if may_pause {
+            effect.admitted = Some(mounts.admit_commit().await);
+        }
+        let (answer, effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
         match answer? {
             Commit::Applied(revision) => {
                 if let Some(held) = held {
@@ -147,8 +153,10 @@ impl Tx<'_> {
             || parents.any(|(before, now)| before != now)
     }
 
-    fn into_effect(self, room: Option<Reservation>) -> CommitEffects {
+    fn into_effect(self, room: Option<Reservation>, unmounts: bool) -> CommitEffects {
         CommitEffects {
+            unmounts,
+            admitted: None,
             moves: self.moves(),
             room,
             inodes: self.inodes,
@@ -225,6 +233,9 @@ struct CommitEffects {
     moves: bool,
     moves_directory: bool,
     detaches: bool,
+    unmounts: bool,
+    /// Makes a pause of commits wait for this one.
+    admitted: Option<OwnedRwLockReadGuard<()>>,
     room: Option<Reservation>,
     /// Protects content from the collector until the outcome is known.
     pinned: Vec<Arc<Pinned>>,
@@ -277,6 +288,10 @@ impl CommitEffects {
         if self.detaches {
             tree.detached.notify_one();
         }
+        if self.unmounts {
+            tree.mounts.note_removal();
+        }
+        self.admitted = None;
     }
 
     fn applied(&self, tree: &Arc<Tree>, revision: Revision) {

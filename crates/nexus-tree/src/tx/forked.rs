@@ -10,8 +10,7 @@ use super::{Slot, Tx};
 use crate::cache::CachedDentry;
 use crate::forks::{WHITEOUT, is_forked, part_of};
 use crate::keys;
-use crate::records::{self, DentryRecord, InodeRecord, kind_code};
-use crate::types::FileKind;
+use crate::records::{self, DentryRecord, InodeRecord};
 
 #[derive(Default)]
 pub(super) struct Forked {
@@ -104,7 +103,7 @@ impl Tx<'_> {
         if part_of(parent) == part_of(ino) || !is_forked(ino) {
             return Ok(());
         }
-        if dentry.kind != kind_code(FileKind::Directory) {
+        if !dentry.is_dir() {
             self.outlives_fork(ino).await?;
         }
         let Some(part) = self.tree().part(part_of(ino)).await? else {
@@ -187,7 +186,7 @@ impl Tx<'_> {
             }
             // A concurrent fork must not miss any name that crosses between parts.
             if let Some(dentry) = now {
-                let is_dir = dentry.kind == kind_code(FileKind::Directory);
+                let is_dir = dentry.is_dir();
                 self.moves_directory |= is_dir;
                 files_come |= !is_dir;
             }

@@ -16,6 +16,7 @@ fn entry(path: &str, kind: FileKind) -> DirEntry {
 fn link(path: &str, target: &str) -> DirEntry {
     let stat = Stat {
         external: false,
+        mount: false,
         ino: 7,
         kind: FileKind::Symlink,
         size: target.len() as u64,

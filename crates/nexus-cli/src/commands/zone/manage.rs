@@ -9,12 +9,19 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::keys::show_secret;
 use crate::format;
+use crate::location::RemotePath;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Manage {
     /// Create a zone, and print the key of its first administrator
     #[command(alias = "add")]
-    Create(Settings),
+    Create {
+        #[command(flatten)]
+        new: Settings,
+        /// Also mount the zone at this path, which must not exist yet
+        #[arg(long, value_name = "PATH")]
+        at: Option<RemotePath>,
+    },
     /// List all zones except the root zone
     #[command(alias = "ls")]
     List,
@@ -70,8 +77,9 @@ impl Manage {
     pub(super) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let zones = match self {
-            Self::Create(new) => {
+            Self::Create { new, at } => {
                 let asked = ask!(CreateZone {
+                    at: at.map(|at| at.to_string()),
                     quota: new.quota(),
                     name: new.name,
                     description: new.description

@@ -49,6 +49,7 @@ fn stat(kind: FileKind) -> Stat {
         accessed: Timestamp(0),
         target: None,
         external: false,
+        mount: false,
     }
 }
 

@@ -140,7 +140,7 @@ impl Planner<'_, '_> {
         let free = match place.end {
             End::Missing(_) => true,
             End::Found(_) => self.plan.freed.contains(&target),
-            End::Blocked | End::Circle => false,
+            End::Blocked | End::Circle | End::Mount => false,
         };
         if !free || !place.links.is_empty() || self.plan.taken.contains(&target) {
             // Another entry now occupies the path.

@@ -1,0 +1,214 @@
+//! Moves a file or tree from one zone to another: copies everything, makes the copies durable, and
+//! only then removes the files that still equal their copies.
+
+use futures::{StreamExt, TryStreamExt, stream};
+use nexus_client::{
+    At, Changed, Client, Durability, Error, FileKind, ListOptions, MkdirOptions, MoveOptions,
+    Precondition, ReadOptions, RemoveOptions, Replace, Result, SetAttributes, Stat, WriteOptions,
+};
+
+use crate::location::{below, if_found, join};
+
+/// The metadata key that marks a directory as the destination of an unfinished move. Its value is
+/// the source's path.
+const MARK: &str = "nexus-moving-from";
+/// The number of files that are copied or removed at a time.
+const AT_ONCE: usize = 8;
+const RELAXED: Durability = Durability::Relaxed;
+
+/// One entry to move.
+struct Moved {
+    from: String,
+    to: String,
+    stat: Stat,
+}
+
+/// Returns whether `to` is the destination of an interrupted move of `from`.
+pub(super) async fn is_unfinished(client: &Client, from: &str, to: &str) -> Result<bool> {
+    let metadata = if_found(client.metadata(to, At::latest()).await)?.unwrap_or_default();
+    Ok(metadata
+        .iter()
+        .any(|(key, value)| key == MARK && value == from))
+}
+
+pub(super) async fn move_path(
+    client: &Client,
+    from: &str,
+    to: &str,
+    options: MoveOptions,
+) -> Result<Changed> {
+    let stat = client.lstat(from, At::latest()).await?;
+    let top = Moved {
+        from: from.to_owned(),
+        to: to.to_owned(),
+        stat,
+    };
+    if !top.stat.is_dir() {
+        copy_file(client, &top, options).await?;
+        client.sync().await?;
+        return remove(client, &top, options.durability).await;
+    }
+    let entries = list(client, &top).await?;
+    begin(client, &top, options).await?;
+    let again = |error: Error| error.with("to resume", "run the same command again");
+    move_entries(client, &top, &entries).await.map_err(again)?;
+    let unmark = vec![MARK.to_owned()];
+    client
+        .set_metadata(to, Vec::new(), unmark, options.durability)
+        .await
+}
+
+/// Lists everything below a directory, each directory before its entries.
+async fn list(client: &Client, top: &Moved) -> Result<Vec<Moved>> {
+    let has_mount = |path: &str| {
+        Error::unsupported(
+            "a mount point cannot move to another zone; unmount it, and mount it there",
+        )
+        .with("path", path)
+    };
+    if top.stat.mount {
+        return Err(has_mount(&top.from));
+    }
+    let options = ListOptions {
+        recursive: true,
+        details: true,
+        ..ListOptions::default()
+    };
+    let (mut listed, mut all) = (client.list_all(&top.from, options), Vec::new());
+    while let Some(entry) = listed.try_next().await? {
+        let stat = entry.stat.filter(|stat| !stat.mount);
+        all.push(Moved {
+            stat: stat.ok_or_else(|| has_mount(&entry.path))?,
+            to: join(&top.to, below(&entry.path, &top.from)?),
+            from: entry.path,
+        });
+    }
+    Ok(all)
+}
+
+/// Creates and marks the destination directory, unless an earlier run did.
+async fn begin(client: &Client, top: &Moved, options: MoveOptions) -> Result<()> {
+    if is_unfinished(client, &top.from, &top.to).await? {
+        return Ok(());
+    }
+    let new = MkdirOptions {
+        parents: options.parents,
+        durability: RELAXED,
+        ..MkdirOptions::default()
+    };
+    client.mkdir(&top.to, new).await?;
+    let mark = vec![(MARK.to_owned(), top.from.clone().into())];
+    client
+        .set_metadata(&top.to, mark, Vec::new(), Durability::Sync)
+        .await
+        .map(drop)
+}
+
+async fn move_entries(client: &Client, top: &Moved, entries: &[Moved]) -> Result<()> {
+    let (directories, files): (Vec<&Moved>, Vec<&Moved>) =
+        entries.iter().partition(|it| it.stat.is_dir());
+    let new = MkdirOptions {
+        exist_ok: true,
+        durability: RELAXED,
+        ..MkdirOptions::default()
+    };
+    for directory in &directories {
+        client.mkdir(&directory.to, new).await?;
+    }
+    let copies = stream::iter(&files).map(Ok);
+    copies
+        .try_for_each_concurrent(AT_ONCE, |file| copy_unless_copied(client, file))
+        .await?;
+    let directories: Vec<&Moved> = directories.into_iter().rev().chain([top]).collect();
+    for directory in &directories {
+        copy_attributes(client, directory).await?;
+    }
+    client.sync().await?;
+    let removals = stream::iter(&files).map(|file| remove(client, file, RELAXED));
+    removals
+        .buffer_unordered(AT_ONCE)
+        .try_for_each(|_| async { Ok(()) })
+        .await?;
+    // A directory that got a new entry meanwhile is not empty, so it stays.
+    for directory in directories {
+        remove(client, directory, RELAXED).await?;
+    }
+    client.sync().await.map(drop)
+}
+
+async fn copy_unless_copied(client: &Client, file: &Moved) -> Result<()> {
+    let content = |stat: &Stat| (stat.kind, stat.etag.clone(), stat.target.clone());
+    match if_found(client.lstat(&file.to, At::latest()).await)? {
+        None => {
+            let options = MoveOptions {
+                replace: Replace::Refuse,
+                ..MoveOptions::default()
+            };
+            copy_file(client, file, options).await
+        }
+        Some(copy) if content(&copy) == content(&file.stat) => copy_attributes(client, file).await,
+        Some(_) => Err(Error::conflict(
+            "a file or its copy changed since the move began; remove the one that you do not want",
+        )
+        .with("from", &file.from)
+        .with("to", &file.to)),
+    }
+}
+
+async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Result<()> {
+    if let Some(target) = &file.stat.target {
+        return client.symlink(target, &file.to, RELAXED).await.map(drop);
+    }
+    let content = client.open(&file.from, ReadOptions::default()).await?;
+    let options = WriteOptions {
+        precondition: match options.replace {
+            Replace::Refuse => Precondition::Absent,
+            _ => Precondition::None,
+        },
+        parents: options.parents,
+        mode: Some(file.stat.mode),
+        durability: RELAXED,
+        ..WriteOptions::default()
+    };
+    client.write_stream(&file.to, content.body, options).await?;
+    copy_attributes(client, file).await
+}
+
+async fn copy_attributes(client: &Client, entry: &Moved) -> Result<()> {
+    if entry.stat.kind == FileKind::Symlink {
+        return Ok(());
+    }
+    let metadata = client.metadata(&entry.from, At::latest()).await?;
+    if !metadata.is_empty() {
+        client
+            .set_metadata(&entry.to, metadata, Vec::new(), RELAXED)
+            .await?;
+    }
+    let tags = client.tags(&entry.from, At::latest()).await?;
+    if !tags.is_empty() {
+        client
+            .set_tags(&entry.to, tags, Vec::new(), RELAXED)
+            .await?;
+    }
+    let set = SetAttributes {
+        mode: Some(entry.stat.mode),
+        modified: Some(entry.stat.modified),
+        durability: RELAXED,
+        ..SetAttributes::default()
+    };
+    client.set_attributes(&entry.to, set).await.map(drop)
+}
+
+/// Removes a source, unless its content changed after it was listed.
+async fn remove(client: &Client, entry: &Moved, durability: Durability) -> Result<Changed> {
+    let options = RemoveOptions {
+        recursive: false,
+        if_match: entry
+            .stat
+            .etag
+            .clone()
+            .filter(|_| entry.stat.kind == FileKind::File),
+        durability,
+    };
+    client.remove(&entry.from, options).await
+}

@@ -1,0 +1,115 @@
+//! [`Federation`]: the client methods that mount zones, and share directories between clusters.
+
+use nexus_api::{
+    Invitation, JoinZone, ListMounts, MountZone, ShareZone, UnmountZone, UnshareZone, ZoneMount,
+    ZoneShare, ask,
+};
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+
+use crate::connection::Client;
+
+/// The calls that build one tree out of several zones. [`Client::federation`] returns it.
+///
+/// ```no_run
+/// # async fn example(bob: nexus_client::Client, alice: nexus_client::Client) -> nexus_client::Result<()> {
+/// use nexus_api::{Role, ShareZone, ask};
+///
+/// let share = ask!(ShareZone {
+///     path: "/team/specs".to_owned(),
+///     role: Role::Editor,
+///     url: Some("https://bob.example:2026".to_owned()),
+/// });
+/// let invited = bob.federation().share(share).await?;
+/// alice.federation().join(&invited.invitation, "/partners/specs", "bob").await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Copy, Debug)]
+pub struct Federation<'a>(&'a Client);
+
+impl Client {
+    /// Returns the calls for mounts and peers. The less common ones are sent with
+    /// [`call`](Self::call).
+    #[must_use]
+    pub const fn federation(&self) -> Federation<'_> {
+        Federation(self)
+    }
+}
+
+#[compile_once]
+impl Federation<'_> {
+    /// Shares a directory with another cluster, and returns a one-time invitation.
+    ///
+    /// # Errors
+    ///
+    /// Returns `PermissionDenied` unless the caller is an operator who owns the directory, and
+    /// `InvalidArgument` if the node has no URL that another cluster can use safely.
+    pub async fn share(&self, share: ShareZone) -> Result<Invitation> {
+        self.0.call(share).await
+    }
+
+    /// Accepts an invitation and mounts its directory at `path`. `peer` is the name that the other
+    /// cluster gets here.
+    ///
+    /// # Errors
+    ///
+    /// Returns `PermissionDenied` if the invitation was used, has expired or is for another
+    /// cluster, `AlreadyExists` if the path is taken, and `Unavailable` if the peer does not answer.
+    pub async fn join(&self, invitation: &str, path: &str, peer: &str) -> Result<ZoneMount> {
+        let (invitation, path, peer) = (invitation.to_owned(), path.to_owned(), peer.to_owned());
+        self.0
+            .call(ask!(JoinZone {
+                invitation,
+                path,
+                peer
+            }))
+            .await
+    }
+
+    /// Ends one share, given by its id, or all shares of a directory with peers.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` if there is no such share.
+    pub async fn unshare(&self, share: &str) -> Result<Vec<ZoneShare>> {
+        let share = share.to_owned();
+        self.0.call(ask!(UnshareZone { share })).await
+    }
+
+    /// Mounts `ZONE:/directory` or `PEER:/directory` at `path`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `AlreadyExists` if the path is taken, and `InvalidArgument` for a cycle of mounts.
+    pub async fn mount(&self, source: &str, path: &str, read_only: bool) -> Result<ZoneMount> {
+        let (source, path) = (source.to_owned(), path.to_owned());
+        self.0
+            .call(ask!(MountZone {
+                source,
+                path,
+                read_only
+            }))
+            .await
+    }
+
+    /// Removes a mount point. The mounted files are not affected.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if the path is not a mount point.
+    pub async fn unmount(&self, path: &str) -> Result<ZoneMount> {
+        let path = path.to_owned();
+        self.0.call(ask!(UnmountZone { path })).await
+    }
+
+    /// Lists the mounts that the caller can see, including those inside mounted zones.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unavailable` if the node cannot be reached. A mounted zone that does not answer is
+    /// listed with its problem.
+    pub async fn mounts(&self) -> Result<Vec<ZoneMount>> {
+        self.0.call(ListMounts::default()).await
+    }
+}

@@ -1,0 +1,28 @@
+//! The operations of the gRPC service `ZoneApiService`, which clusters call on each other. They are
+//! documented in `zone_api.proto`.
+
+use nexus_api::{Operation, Right, Row, Verb};
+use nexus_proto::v1::{
+    AttachShareRequest, AttachShareResponse, DescribePeerRequest, DescribePeerResponse,
+    ReleaseShareRequest, ReleaseShareResponse,
+};
+
+use super::Raw;
+
+macro_rules! methods {
+    ($($request:ident => $answer:ident: $method:literal, $right:ident;)*) => {$(
+        impl Operation for Raw<$request> {
+            type Answer = Raw<$answer>;
+            const ROW: Row = Row {
+                right: Right::$right,
+                ..Row::new($method, Verb::Post, "", $method, "internal")
+            };
+        }
+    )*};
+}
+
+methods! {
+    AttachShareRequest => AttachShareResponse: "ZoneApiService/Attach", Change;
+    ReleaseShareRequest => ReleaseShareResponse: "ZoneApiService/Release", Change;
+    DescribePeerRequest => DescribePeerResponse: "ZoneApiService/Describe", Read;
+}

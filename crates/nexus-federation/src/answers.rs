@@ -1,0 +1,217 @@
+//! Rewrites the paths and names in each type of response that comes back through a mount.
+
+use std::sync::Arc;
+
+use futures::stream::{self, BoxStream, StreamExt};
+use nexus_api::*;
+use nexus_dispatch::requests::{Content, Feed, FileBytes, Raw};
+use nexus_kernel::Result;
+
+use crate::feeds;
+use crate::mapping::{Mapping, Side};
+
+/// A response, or a part of one, that contains paths or names.
+pub(crate) trait Outward {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()>;
+}
+
+/// A field that holds any number of texts.
+trait Texts {
+    fn texts(&mut self) -> &mut [String];
+}
+
+impl Texts for String {
+    fn texts(&mut self) -> &mut [String] {
+        std::slice::from_mut(self)
+    }
+}
+
+impl Texts for Option<String> {
+    fn texts(&mut self) -> &mut [String] {
+        self.as_mut_slice()
+    }
+}
+
+impl Texts for Vec<String> {
+    fn texts(&mut self) -> &mut [String] {
+        self
+    }
+}
+
+/// Implements [`Outward`] for structs. Each field is marked as holding a `path`, a `name`, a lock's
+/// `resource`, or another `part` of a response. A `private` field is cleared for peers.
+macro_rules! outward {
+    ($($type:ty { $($kind:ident $field:ident),* })*) => {$(
+        impl Outward for $type {
+            fn outward(&mut self, _mapping: &Arc<Mapping>) -> Result<()> {
+                $(outward!(@$kind _mapping self.$field);)*
+                Ok(())
+            }
+        }
+    )*};
+    (@path $mapping:ident $field:expr) => {
+        $field.texts().iter_mut().try_for_each(|path| $mapping.path(path))?
+    };
+    (@name $mapping:ident $field:expr) => {
+        $field.texts().iter_mut().for_each(|name| $mapping.name(name))
+    };
+    (@resource $mapping:ident $field:expr) => { $mapping.resource(&mut $field) };
+    (@part $mapping:ident $field:expr) => { $field.outward($mapping)? };
+    (@private $mapping:ident $field:expr) => {
+        if $mapping.is_for_peer() {
+            $field.clear();
+        }
+    };
+}
+
+outward! {
+    Stat { name owner }
+    DirEntry { path path, part stat }
+    EntryPage { part entries, path unreachable }
+    Usage {}
+    Duplicates { path paths }
+    GrepMatch { path path }
+    Metadata {}
+    Tags {}
+    Changed { part stat, private warnings }
+    MergedWrite { part changed }
+    BatchChanged { part changes }
+    Edited { part stat }
+    FileBytes { part stat }
+    Version { name author }
+    CurrentRevision {}
+    FileDiff { part old, part new }
+    TreeDiffPage { part changes }
+    TreeChange { path path, path old_path, part old, part new }
+    LineagePage { part file, part entries }
+    LineageFile { path path, path path_now }
+    LineageEntry { part source, part file, name actor }
+    UndoReport { part effects, part conflicts, part merged, path kept, part mounts }
+    UndoEffect { path path, path from }
+    UndoConflict { path path, name actor }
+    UndoMerged { path path }
+    MountUndo { path path }
+    EndedLease { name holder }
+    Lease { resource resource, path path, name holder, name on_behalf_of }
+    LockWaiter { name holder, name on_behalf_of }
+    LockState { resource resource, path path, part leases, part waiters }
+    LockPage { part locks }
+    Forced { part leases }
+    Sharing { path path, path restricted_at, part grants, part hard_links }
+    HardLinkAccess { path path, part grants }
+    Grant { path path, name subject }
+    Verdict {}
+    SearchAnswer { part hits }
+    Hit { path path, path copies }
+    SearchStatus { part unreadable }
+    Unreadable { path path }
+    FileText {}
+}
+
+/// Implements [`Outward`] for the two types of log record. A change from before the mounted
+/// directory was moved has a path outside it, and is left out.
+macro_rules! records {
+    ($($type:ty),*) => {$(
+        impl Outward for $type {
+            fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+                outward!(@name mapping self.actor);
+                outward!(@name mapping self.on_behalf_of);
+                for mut change in std::mem::take(&mut self.changes) {
+                    if let Some(old) = &mut change.old_path && !mapping.try_path(old)? {
+                        change.old_path = None;
+                    }
+                    if mapping.try_path(&mut change.path)? {
+                        change.lease.outward(mapping)?;
+                        self.changes.push(change);
+                    }
+                }
+                Ok(())
+            }
+        }
+    )*};
+}
+
+records!(Record, nexus_types::Record);
+
+impl Outward for LogPage {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        self.records.outward(mapping)?;
+        self.records.retain(|record| !record.changes.is_empty());
+        Ok(())
+    }
+}
+
+impl Outward for LineageSource {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        match self {
+            Self::File(file) => file.outward(mapping),
+            Self::External(_) => Ok(()),
+        }
+    }
+}
+
+impl Outward for ZoneMount {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        outward!(@private mapping self.source);
+        if let Side::MountPoint { ino: Some(ino), .. } = mapping.side {
+            self.via.insert(0, ino);
+        }
+        mapping.path(&mut self.path)
+    }
+}
+
+impl Outward for Content {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        let body = std::mem::replace(&mut self.body, Box::pin(stream::empty()));
+        let kept = Arc::clone(mapping);
+        self.body = Box::pin(body.map(move |piece| piece.map_err(|error| kept.error(error))));
+        self.stat.outward(mapping)
+    }
+}
+
+impl Outward for Box<dyn Feed> {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        let mapping = Arc::clone(mapping);
+        feeds::rewrite(self, move |record| record.outward(&mapping));
+        Ok(())
+    }
+}
+
+/// The messages of FUSE mounts hold inode numbers and single names, but no paths.
+impl<M> Outward for Raw<M> {
+    fn outward(&mut self, _: &Arc<Mapping>) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl<T: Outward + Send + 'static> Outward for BoxStream<'static, Result<T>> {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        let items = std::mem::replace(self, stream::pending().boxed());
+        let mapping = Arc::clone(mapping);
+        let rewrite = move |item: Result<T>| {
+            let mut item = item.map_err(|error| mapping.error(error))?;
+            item.outward(&mapping).map(|()| item)
+        };
+        *self = items.map(rewrite).boxed();
+        Ok(())
+    }
+}
+
+impl<T: Outward> Outward for Option<T> {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        self.as_mut().map_or(Ok(()), |part| part.outward(mapping))
+    }
+}
+
+impl<T: Outward> Outward for Vec<T> {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        self.iter_mut().try_for_each(|part| part.outward(mapping))
+    }
+}
+
+impl<T: Outward, U: Outward> Outward for (T, U) {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        self.0.outward(mapping)?;
+        self.1.outward(mapping)
+    }
+}

@@ -1,0 +1,49 @@
+//! One tree out of many zones. This crate is internal to Nexus.
+//!
+//! A zone stays what it is: one writer, one revision counter and one commit for each operation.
+//! This crate is a layer above the zones. A [`Site`] is the dispatcher of one zone. It serves a
+//! request in that zone, or sends it through a mount to another `Site`, on this node or on a peer.
+//!
+//! | modules | purpose |
+//! | --- | --- |
+//! | `records`, `state`, `site` | What a zone stores about its mounts, and its link to the node |
+//! | `serving`, `router` | The path of a request, and the operations that span several zones |
+//! | `space`, `zone_space`, `root_space` | Where the mounts of a tree are |
+//! | `rules`, `mapping`, `answers`, `names`, `globs`, `feeds` | What is rewritten at a mount |
+//! | `claim`, `entrance` | How a caller becomes a guest, and what a guest may ask |
+//! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
+//! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
+//! | `tree_watch` | The change feeds of several zones as one stream |
+#![deny(missing_docs)]
+
+mod answers;
+mod claim;
+mod entrance;
+mod feeds;
+mod globs;
+mod invitation;
+mod joining;
+mod mapping;
+mod mounting;
+mod names;
+mod peer;
+mod reconciling;
+mod records;
+mod root_space;
+mod router;
+mod rules;
+mod serving;
+mod sharing;
+mod site;
+mod space;
+mod splitting;
+mod state;
+mod trash;
+mod tree_watch;
+mod zone_space;
+
+pub use claim::GUEST_HEADER;
+pub use invitation::is_peer_credential;
+pub use site::{Node, ROOT_ADMINISTRATOR_SUFFIX, Site, is_root_administrator};
+pub use state::{Federation, NewRouter, keep_revocations, session};
+pub use tree_watch::watch_tree;

@@ -1,0 +1,211 @@
+//! Copies between zones, and symbolic links that are created through a mount.
+
+use nexus_api::path::{below, is_within, join, relative};
+use nexus_api::*;
+use nexus_dispatch::Caller;
+use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
+use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Context;
+
+use super::Router;
+use super::merging::unreachable;
+
+/// The maximum number of entries in a tree that one request copies between zones.
+const ENTRIES_MAX: usize = 100_000;
+
+#[compile_once]
+impl Router {
+    /// Zones share no contents, so a copy between them reads and writes each file.
+    pub(super) async fn copy(&self, caller: &Caller, copy: Copy) -> Result<Changed> {
+        let (who, now) = (&caller.context, At::latest());
+        let mut zones = Vec::new();
+        for path in [&copy.from, &copy.to] {
+            let located = self.space.locate(who, path, &now, true).await?;
+            zones.push(located.map(|(point, _)| point.mount.ino));
+        }
+        if zones[0] == zones[1] {
+            return self.in_one_zone(caller, copy).await;
+        }
+        if copy.replace == Replace::Exchange {
+            return Err(Error::invalid(
+                "the exchange option applies only to a rename, not to a copy",
+            ));
+        }
+        let source = self
+            .call(
+                who,
+                ask!(StatPath {
+                    path: copy.from.clone()
+                }),
+            )
+            .await?;
+        if source.is_dir() {
+            return self.copy_tree(who, &copy, source.mode).await;
+        }
+        let options = WriteOptions {
+            precondition: match copy.replace {
+                Replace::Refuse => Precondition::Absent,
+                _ => Precondition::None,
+            },
+            durability: copy.durability,
+            parents: copy.parents,
+            ..WriteOptions::default()
+        };
+        self.copy_file(caller, copy.from, copy.to, options).await
+    }
+
+    async fn copy_file(
+        &self,
+        caller: &Caller,
+        from: String,
+        path: String,
+        mut options: WriteOptions,
+    ) -> Result<Changed> {
+        let open = OpenFile {
+            path: from,
+            options: ReadOptions::default(),
+        };
+        let content = self.call(&caller.context, open).await?;
+        options.mode = Some(content.stat.mode);
+        let body = Body::Streamed(content.body);
+        self.in_one_zone(
+            caller,
+            WriteFile {
+                path,
+                body,
+                options,
+            },
+        )
+        .await
+    }
+
+    async fn copy_tree(&self, who: &Context, copy: &Copy, mode: u32) -> Result<Changed> {
+        if is_within(&copy.to, copy.from.trim_end_matches('/')) {
+            return Err(Error::invalid("a directory cannot be copied into itself")
+                .with("from", &copy.from)
+                .with("to", &copy.to));
+        }
+        let entries = self.whole_tree(who, &copy.from).await?;
+        let top = ask!(MakeDirectory {
+            path: copy.to.clone(),
+            mode: Some(mode),
+            ..copy.{parents, durability}
+        });
+        let mut changed = self.call(who, top).await?;
+        // A symbolic link in `from` is resolved in the paths of the listing.
+        let from = entries
+            .first()
+            .and_then(|first| first.path.rsplit_once('/'));
+        let from = from
+            .map(|(directory, _)| directory.to_owned())
+            .unwrap_or_default();
+        let last = entries.len();
+        for (number, entry) in (1..).zip(entries) {
+            let path = join(&copy.to, below(&entry.path, &from).unwrap_or(entry.name()));
+            // The last commit makes the earlier ones durable.
+            let durability = if number == last {
+                copy.durability
+            } else {
+                Durability::Relaxed
+            };
+            let copied = self.copy_entry(who, entry, path, durability).await;
+            let incomplete =
+                |error: Error| error.with("incomplete_copy", &copy.to).outcome_unknown();
+            changed.revision = copied.map_err(incomplete)?.revision;
+        }
+        Ok(changed)
+    }
+
+    /// Lists a tree before anything is copied, because another mount may lead from the copy back
+    /// into it.
+    async fn whole_tree(&self, who: &Context, path: &str) -> Result<Vec<DirEntry>> {
+        let (mut entries, mut cursor) = (Vec::new(), None);
+        loop {
+            let list = ask!(ListDirectory {
+                path: path.to_owned(),
+                recursive: true,
+                details: true,
+                cursor
+            });
+            let page = self.call(who, list).await?;
+            if !page.unreachable.is_empty() {
+                return Err(unreachable(
+                    &page.unreachable,
+                    &Error::unavailable("nothing was copied"),
+                ));
+            }
+            entries.extend(page.entries);
+            if entries.len() > ENTRIES_MAX {
+                return Err(Error::limit(
+                    "the tree is too large to copy between zones at once; copy it in parts",
+                )
+                .with("entries_max", ENTRIES_MAX));
+            }
+            cursor = page.next;
+            if cursor.is_none() {
+                return Ok(entries);
+            }
+        }
+    }
+
+    async fn copy_entry(
+        &self,
+        who: &Context,
+        entry: DirEntry,
+        path: String,
+        durability: Durability,
+    ) -> Result<Changed> {
+        let (mode, target) = entry.stat.map(|stat| (stat.mode, stat.target)).unzip();
+        match entry.kind {
+            FileKind::Directory => {
+                self.call(
+                    who,
+                    ask!(MakeDirectory {
+                        path,
+                        mode,
+                        durability
+                    }),
+                )
+                .await
+            }
+            FileKind::Symlink => {
+                let target = target.flatten().unwrap_or_default();
+                self.call(
+                    who,
+                    ask!(MakeSymlink {
+                        target,
+                        path,
+                        durability
+                    }),
+                )
+                .await
+            }
+            FileKind::File => {
+                let options = WriteOptions {
+                    precondition: Precondition::Absent,
+                    durability,
+                    ..WriteOptions::default()
+                };
+                self.copy_file(&Caller::new(who.clone()), entry.path, path, options)
+                    .await
+            }
+        }
+    }
+
+    /// A zone resolves an absolute link from its own root. A target inside the same mount is
+    /// therefore stored as a relative one, which means the same file in every tree.
+    pub(super) async fn symlink(&self, caller: &Caller, mut link: MakeSymlink) -> Result<Changed> {
+        let located = self
+            .space
+            .locate(&caller.context, &link.path, &At::latest(), false)
+            .await?;
+        if let Some((point, rest)) = located
+            && let Some(inside) = below(&link.target, &point.path)
+            && let Some((directory, _)) = rest.rsplit_once('/')
+        {
+            link.target = relative(directory, inside);
+        }
+        self.in_one_zone(caller, link).await
+    }
+}

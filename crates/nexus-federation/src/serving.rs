@@ -1,0 +1,52 @@
+//! The first decision about every request: which tree its caller sees.
+
+use std::sync::Arc;
+
+use nexus_api::TRASH_DIRECTORY;
+use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
+
+use crate::root_space::RootSpace;
+use crate::router::Router;
+use crate::site::Site;
+use crate::splitting::Narrowing;
+
+impl Dispatcher for Site {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        if let Some(guest) = caller.context.principal.guest() {
+            return Box::pin(self.serve_guest(caller, guest, request));
+        }
+        if let Some(table) = self.state.root_of(&caller.context) {
+            let router = Router::new(Arc::new(RootSpace::new(self.clone(), table)));
+            return Box::pin(async move { router.route(caller, request).await });
+        }
+        if request.path_within(TRASH_DIRECTORY).is_some() {
+            return Box::pin(self.serve_trash(caller, request));
+        }
+        self.serve_tree(caller, request)
+    }
+}
+
+impl Site {
+    /// Serves a request with the paths of this zone. A zone without mounts allocates nothing here.
+    pub(crate) fn serve_tree<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: AnyRequest,
+    ) -> Answering<'a> {
+        let narrowing = Narrowing::of(&request);
+        if !self.state.has_mounts() && caller.via.is_empty() && narrowing.is_none() {
+            return self.own.dispatch(caller, request);
+        }
+        Box::pin(async move {
+            let router = Router::new(Arc::new(self.clone()));
+            let answer = router.route(caller, request).await?;
+            if let Some(narrowing) = narrowing {
+                self.narrow_history(&caller.context, narrowing).await?;
+            }
+            if self.state.zone.mount_points().take_removal() {
+                self.release_removed_mounts().await;
+            }
+            Ok(answer)
+        })
+    }
+}

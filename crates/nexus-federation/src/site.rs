@@ -1,0 +1,130 @@
+//! [`Site`], a zone as one part of a tree of zones, and [`Node`], through which it finds the others.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_api::{NewKey, ROOT_ZONE};
+use nexus_dispatch::Dispatcher;
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, Principal, PrincipalKind};
+use tokio::sync::OwnedMutexGuard;
+
+use crate::state::Federation;
+
+/// The suffix added to the id of a root administrator who acts in another zone. No key of that zone
+/// can have such an id.
+pub const ROOT_ADMINISTRATOR_SUFFIX: &str = "@root";
+
+/// Returns whether the caller is an administrator of the root zone who is acting in another zone.
+#[must_use]
+pub fn is_root_administrator(who: &Principal) -> bool {
+    who.id.ends_with(ROOT_ADMINISTRATOR_SUFFIX) && who.guest().is_none()
+}
+
+/// The node that serves a zone. Its methods check no permissions.
+#[async_trait]
+pub trait Node: Send + Sync + 'static {
+    /// Opens a zone of this node. Returns `None` if there is no such zone.
+    async fn site(&self, name: &str) -> Result<Option<Site>>;
+
+    /// Returns the names of all zones but the root zone.
+    fn zone_names(&self) -> Vec<String>;
+
+    /// Creates a zone, and returns the key of its first administrator.
+    async fn create_zone(&self, name: &str) -> Result<NewKey>;
+
+    /// Raises the revision of a zone by at least a billion. The zone is reopened.
+    async fn skip_revisions(&self, name: &str) -> Result<()>;
+
+    /// Destroys a zone.
+    async fn destroy_zone(&self, name: &str) -> Result<()>;
+
+    /// Counts a request against the rate limit of the zone that this value was created for.
+    fn admit(&self) -> Result<()>;
+
+    /// Returns the node's public URL, if it is set.
+    fn public_url(&self) -> Option<String>;
+
+    /// Returns the fingerprint of the node's certificate, if it serves TLS.
+    fn fingerprint(&self) -> Option<String>;
+}
+
+/// The dispatcher of a zone that follows its mounts, and the operations that manage them.
+#[derive(Clone, nexus_macros::SendSync)]
+pub struct Site {
+    pub(crate) state: Arc<Federation>,
+    /// Serves requests in this zone alone.
+    pub(crate) own: Arc<dyn Dispatcher>,
+    pub(crate) node: Arc<dyn Node>,
+}
+
+#[compile_once]
+impl Site {
+    /// Combines a zone's state, its own dispatcher and its node.
+    #[must_use]
+    pub fn new(state: Arc<Federation>, own: Arc<dyn Dispatcher>, node: Arc<dyn Node>) -> Self {
+        Self { state, own, node }
+    }
+
+    pub(crate) async fn other(&self, name: &str) -> Result<Self> {
+        self.node.site(name).await?.ok_or_else(|| {
+            Error::not_found("there is no such zone; see `nexus zones list`")
+                .with("zone", nexus_api::path::shown(name))
+        })
+    }
+
+    /// Keeps mounts between this node's zones from being added until the guard is dropped.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if the node is stopping.
+    pub async fn lock_topology(&self) -> Result<OwnedMutexGuard<()>> {
+        let root = self.other(ROOT_ZONE).await?;
+        Ok(Arc::clone(&root.state.topology).lock_owned().await)
+    }
+
+    /// Checks that the caller administers this zone, and is not an agent.
+    pub(crate) async fn check_administrator(&self, who: &Context) -> Result<()> {
+        let is_admin = self.state.shares.administer(who).await.is_ok();
+        if is_admin && who.principal.kind != PrincipalKind::Agent {
+            return Ok(());
+        }
+        Err(Error::denied(
+            "only an administrator can mount, unmount and split zones, and agents never can; ask \
+             an administrator",
+        ))
+    }
+
+    /// Checks that the caller administers the root zone, and therefore every zone.
+    pub(crate) async fn check_root_administrator(&self, who: &Context) -> Result<()> {
+        self.check_administrator(who).await?;
+        if self.state.name == ROOT_ZONE || is_root_administrator(&who.principal) {
+            return Ok(());
+        }
+        Err(Error::denied(
+            "this concerns other zones too, so it requires an admin key of the root zone",
+        ))
+    }
+
+    /// Returns the context with which a root administrator acts in this zone.
+    pub(crate) fn as_root_administrator(&self, who: &Context) -> Context {
+        let mut principal = Principal::clone(&who.principal);
+        if principal.zone != ROOT_ZONE {
+            let end = principal
+                .id
+                .len()
+                .saturating_sub(ROOT_ADMINISTRATOR_SUFFIX.len());
+            principal.id.truncate(end);
+        }
+        if self.state.name != ROOT_ZONE {
+            principal.id += ROOT_ADMINISTRATOR_SUFFIX;
+        }
+        principal.zone.clone_from(&self.state.name);
+        Context {
+            principal: Arc::new(principal),
+            fences: Vec::new(),
+            ..who.clone()
+        }
+    }
+}

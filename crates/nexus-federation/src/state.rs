@@ -1,0 +1,307 @@
+//! [`Federation`]: the mounts, references and peers of one zone, kept in memory.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use nexus_fs::{Ino, Session, Zone};
+use nexus_kernel::{Error, Mount, Result, VfsRouter};
+use nexus_macros::compile_once;
+use nexus_service_api::{Clock, Context, Entropy, KeyService, PrincipalKind, Settings};
+use nexus_services::identity::KeyParts;
+use nexus_services::register::Register;
+use nexus_services::sharing::Shares;
+use parking_lot::{Mutex, RwLock};
+
+use crate::records::{
+    Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord,
+};
+
+/// Creates an empty routing table, for a composed root.
+pub type NewRouter = fn() -> Arc<dyn VfsRouter>;
+
+/// The state that one zone needs to take part in a tree of zones.
+#[derive(nexus_macros::SendSync)]
+pub struct Federation {
+    pub(crate) name: String,
+    pub(crate) zone: Zone,
+    pub(crate) shares: Arc<Shares>,
+    pub(crate) keys: Arc<dyn KeyService>,
+    pub(crate) clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
+    pub(crate) mounts: Register<MountRecord>,
+    pub(crate) references: Register<Reference>,
+    pub(crate) peers: Register<PeerRecord>,
+    pub(crate) peer_keys: Register<PeerKey>,
+    pub(crate) roots: Register<RootRecord>,
+    pub(crate) location: Register<Address>,
+    new_router: NewRouter,
+    /// The composed roots, by actor. The target of each entry is the name of its mount's row.
+    routers: RwLock<HashMap<String, Arc<dyn VfsRouter>>>,
+    /// The mounts that are being made, which the reconciler leaves alone.
+    in_progress: Mutex<HashSet<u64>>,
+    pub(crate) splits: AtomicUsize,
+    /// Whether the references have been checked since the zone was opened.
+    pub(crate) has_reconciled: AtomicBool,
+    /// In the root zone, held while a mount between zones is added or a zone is destroyed.
+    pub(crate) topology: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a peer's references or keys change.
+    pub(crate) sharing: tokio::sync::Mutex<()>,
+    /// Held while a peer or a composed root is added to or removed.
+    pub(crate) composing: tokio::sync::Mutex<()>,
+}
+
+/// Marks a mount as being made until it is dropped.
+pub(crate) struct InProgress<'a>(&'a Federation, u64);
+
+impl Drop for InProgress<'_> {
+    fn drop(&mut self) {
+        self.0.in_progress.lock().remove(&self.1);
+    }
+}
+
+#[compile_once]
+impl Federation {
+    /// Loads the state of a zone, and registers its mount points with it.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` for an unreadable row, and any error from the zone's storage.
+    pub async fn open(
+        zone: Zone,
+        parts: &KeyParts,
+        shares: Arc<Shares>,
+        keys: Arc<dyn KeyService>,
+        new_router: NewRouter,
+    ) -> Result<Self> {
+        let settings = &*parts.settings;
+        let state = Self {
+            name: parts.zone.clone(),
+            zone,
+            shares,
+            keys,
+            clock: Arc::clone(&parts.clock),
+            entropy: Arc::clone(&parts.entropy),
+            mounts: Register::open(settings).await?,
+            references: Register::open(settings).await?,
+            peers: Register::open(settings).await?,
+            peer_keys: Register::open(settings).await?,
+            roots: Register::open(settings).await?,
+            location: Register::open(settings).await?,
+            new_router,
+            routers: RwLock::default(),
+            in_progress: Mutex::default(),
+            splits: AtomicUsize::new(0),
+            has_reconciled: AtomicBool::new(false),
+            topology: Arc::default(),
+            sharing: tokio::sync::Mutex::default(),
+            composing: tokio::sync::Mutex::default(),
+        };
+        for mount in state.mounts.all().values() {
+            state.protect(mount);
+        }
+        state.route_roots()?;
+        Ok(state)
+    }
+
+    /// Returns whether the zone's tree has a mount.
+    #[must_use]
+    pub fn has_mounts(&self) -> bool {
+        !self.zone.mount_points().is_empty()
+    }
+
+    pub(crate) fn is_splitting(&self) -> bool {
+        self.splits.load(Ordering::Acquire) > 0
+    }
+
+    /// Returns the mount on an inode, unless it has ended.
+    pub(crate) fn mount(&self, ino: u64) -> Option<Arc<MountRecord>> {
+        let mount = self.mounts.get(&ino.to_string());
+        mount.filter(|mount| !mount.is_ended)
+    }
+
+    /// Returns the mount that holds a reference, even if it has ended.
+    pub(crate) fn mount_with(&self, reference: &str) -> Option<Arc<MountRecord>> {
+        let mounts = self.mounts.all();
+        mounts
+            .values()
+            .find(|mount| mount.reference == reference)
+            .cloned()
+    }
+
+    pub(crate) fn begin(&self, ino: u64) -> InProgress<'_> {
+        self.in_progress.lock().insert(ino);
+        InProgress(self, ino)
+    }
+
+    pub(crate) fn is_in_progress(&self, ino: u64) -> bool {
+        self.in_progress.lock().contains(&ino)
+    }
+
+    pub(crate) async fn add_mount(&self, who: &Context, mount: MountRecord) -> Result<()> {
+        let name = mount.ino.to_string();
+        let stored = self.mounts.put(who, &name, || Ok(mount)).await?;
+        self.protect(&stored);
+        Ok(())
+    }
+
+    /// Changes a mount's row if it still exists.
+    pub(crate) async fn change_mount(
+        &self,
+        who: &Context,
+        ino: u64,
+        change: impl FnOnce(&mut MountRecord) + Send,
+    ) -> Result<()> {
+        let name = ino.to_string();
+        let changed = || {
+            let mut mount = self.mounts.get(&name).map(Arc::unwrap_or_clone);
+            if let Some(mount) = &mut mount {
+                change(mount);
+            }
+            Ok(vec![(name.clone(), mount.map(Arc::new))])
+        };
+        let stored = self.mounts.change_all(who, changed).await;
+        if let Some(mount) = self.mounts.get(&name) {
+            self.protect(&mount);
+            if mount.root.is_some() {
+                self.route_roots()?;
+            }
+        }
+        stored
+    }
+
+    pub(crate) async fn remove_mount(&self, who: &Context, ino: u64) -> Result<()> {
+        self.zone.mount_points().remove(ino);
+        self.mounts.remove(who, &ino.to_string()).await
+    }
+
+    fn protect(&self, mount: &MountRecord) {
+        match mount.is_ended || mount.root.is_some() {
+            true => self.zone.mount_points().remove(mount.ino),
+            false => self.zone.mount_points().insert(mount.ino),
+        }
+    }
+
+    /// Builds the routing tables of all composed roots from the rows.
+    pub(crate) fn route_roots(&self) -> Result<()> {
+        let mut current = self.routers.write();
+        let actors = self.roots.all();
+        let routers = actors
+            .keys()
+            .map(|actor| (actor.clone(), (self.new_router)()));
+        let routers: HashMap<_, _> = routers.collect();
+        for (name, mount) in self.mounts.all().iter() {
+            let entry = mount.root.as_ref().filter(|_| !mount.is_ended);
+            if let Some((entry, router)) = entry.and_then(|it| Some((it, routers.get(&it.actor)?)))
+            {
+                router.add(Mount {
+                    point: entry.path.clone(),
+                    target: name.clone(),
+                    read_only: mount.read_only,
+                })?;
+            }
+        }
+        *current = routers;
+        Ok(())
+    }
+
+    /// Returns the composed root of a caller, or of the principal that delegated to it.
+    pub(crate) fn root_of(&self, who: &Context) -> Option<Arc<dyn VfsRouter>> {
+        let (routers, who) = (self.routers.read(), &*who.principal);
+        if routers.is_empty() || who.rights == nexus_api::Rights::Admin {
+            return None;
+        }
+        let delegation = self.keys.delegation(who);
+        let delegator = delegation.iter().map(|chain| chain.from.actor());
+        let agents = delegation.iter().flat_map(|chain| &chain.agents);
+        let mut actors = delegator
+            .chain(agents.map(|agent| format!("agent:{agent}")))
+            .chain([who.actor()]);
+        actors.find_map(|actor| routers.get(&actor).cloned())
+    }
+
+    /// Ends a reference. Its guests are refused at once, even if the row cannot be removed.
+    pub(crate) async fn remove_reference(&self, who: &Context, id: &str) -> Result<()> {
+        let Some(reference) = self.references.get(id) else {
+            return Ok(());
+        };
+        reference.revocation.revoke();
+        self.references.remove(who, id).await
+    }
+
+    /// Returns the current path of an inode, or `None` if it is not in the tree.
+    pub(crate) async fn path_of(&self, ino: u64) -> Result<Option<String>> {
+        if ino == Ino::ROOT.0 {
+            return Ok(Some("/".to_owned()));
+        }
+        Ok(self.zone.places().way_to(ino).await?.map(|(path, _)| path))
+    }
+
+    /// Returns the current path of a directory that is mounted elsewhere.
+    pub(crate) async fn mounted_directory(&self, ino: u64) -> Result<String> {
+        self.path_of(ino).await?.ok_or_else(|| {
+            Error::not_found(
+                "the mounted directory was removed in its own zone; restore it there, or unmount it",
+            )
+            .with("path", "/")
+        })
+    }
+
+    /// Returns 128 random bits in hexadecimal.
+    pub(crate) fn random(&self) -> String {
+        format!("{:032x}", self.entropy.id())
+    }
+
+    pub(crate) fn files(&self, who: &Context) -> Session {
+        session(&self.zone, who.clone())
+    }
+}
+
+/// Returns a `Session` on `zone` for the principal of `context`.
+#[must_use]
+pub fn session(zone: &Zone, context: Context) -> Session {
+    let who = &context.principal;
+    // The command of a workflow's `run` step uses a key delegated to the agent `workflow`. Its
+    // principal id is `workflow~` followed by the key's id, after `@HOME/` if it is a guest.
+    let is_command = who.kind == PrincipalKind::Agent
+        && who.id.split('/').any(|name| name.starts_with("workflow~"));
+    let files = zone.session(context);
+    if is_command {
+        files.distrusting_links()
+    } else {
+        files
+    }
+}
+
+/// Removes the references and peer keys of a restored zone that are no longer valid in the zone
+/// that it replaces, so that a restore does not revive a revoked share or a used invitation.
+///
+/// # Errors
+///
+/// Any error from the storage of either zone.
+#[compile_once]
+pub async fn keep_revocations(replaced: &dyn Settings, restored: &dyn Settings) -> Result<()> {
+    let system = Context::system();
+    let valid = Register::<Reference>::open(replaced).await?;
+    let references = Register::<Reference>::open(restored).await?;
+    for (id, reference) in references.all().iter() {
+        match valid.get(id) {
+            None => references.remove(&system, id).await?,
+            Some(now) if matches!(reference.kind, ReferenceKind::Invited(_)) => {
+                references
+                    .put(&system, id, || Ok(Arc::unwrap_or_clone(now)))
+                    .await?;
+            }
+            Some(_) => {}
+        }
+    }
+    let valid = Register::<PeerKey>::open(replaced).await?.all();
+    let keys = Register::<PeerKey>::open(restored).await?;
+    for name in keys.all().keys().filter(|name| !valid.contains_key(*name)) {
+        keys.remove(&system, name).await?;
+    }
+    for (name, key) in valid.iter() {
+        keys.put(&system, name, || Ok(PeerKey::clone(key))).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,280 @@
+//! Shows the zones that are mounted inside a zone as ordinary directories.
+//!
+//! Each mounted zone is a [`Volume`] of its own, which is opened when a program first looks inside
+//! its mount point. [`table`] gives its inodes numbers that no other zone uses. A mount point keeps
+//! its own inode and attributes, so it can be listed while its zone is unreachable.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::stream::BoxStream;
+use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_types::{
+    At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, Record, Replace, SetAttributes, Stat,
+    Version,
+};
+
+use crate::volume::{Caller, Name, Volume, VolumeFile};
+
+use file::MountedFile;
+use table::{Entered, Table};
+
+mod file;
+mod table;
+
+/// A volume extended with the zones that are mounted in it.
+pub(crate) struct WithZones {
+    home: Arc<dyn Volume>,
+    caller: Option<Caller>,
+    table: Arc<Table>,
+}
+
+/// An inode, with its number in its own zone.
+struct Located {
+    volume: Arc<dyn Volume>,
+    ino: Ino,
+    /// `None` in the outermost zone.
+    zone: Option<Arc<Entered>>,
+}
+
+impl Located {
+    /// Refuses to join two zones by a rename or a hard link. Programs get `EXDEV`.
+    fn check_same_zone(&self, other: &Self) -> Result<()> {
+        let [one, other] = [self, other].map(|it| it.zone.as_ref().map(|zone| zone.point()));
+        if one == other {
+            return Ok(());
+        }
+        Err(
+            Error::unsupported("the paths are in different zones; copy instead")
+                .with("zone_mount", true),
+        )
+    }
+}
+
+impl WithZones {
+    pub(crate) fn new(home: Arc<dyn Volume>) -> Self {
+        Self {
+            table: Table::new(Arc::clone(&home), At::Latest),
+            home,
+            caller: None,
+        }
+    }
+
+    pub(crate) fn table(&self) -> Arc<Table> {
+        Arc::clone(&self.table)
+    }
+
+    fn located(&self, zone: Option<Arc<Entered>>, ino: Ino) -> Located {
+        let volume = match (&zone, &self.caller) {
+            (None, _) => Arc::clone(&self.home),
+            (Some(zone), None) => Arc::clone(&zone.volume),
+            (Some(zone), Some(caller)) => zone.volume.acting_for(caller),
+        };
+        Located { volume, ino, zone }
+    }
+
+    async fn inode(&self, ino: Ino) -> Result<Located> {
+        let (zone, ino) = self.table.locate(ino).await?;
+        Ok(self.located(zone, ino))
+    }
+
+    /// Returns the directory that has the entries of `ino`. For a mount point, that is the mounted
+    /// directory.
+    async fn directory(&self, ino: Ino) -> Result<Located> {
+        match self.table.enter(ino).await? {
+            Some(zone) => {
+                let top = zone.top;
+                Ok(self.located(Some(zone), top))
+            }
+            None => self.inode(ino).await,
+        }
+    }
+
+    fn shown(&self, within: &Located, mut stat: Stat) -> Result<Stat> {
+        stat.ino = self.table.shown(within.zone.as_deref(), stat.ino)?;
+        Ok(stat)
+    }
+
+    /// Like [`shown`](Self::shown) for the inode that has `name`, and remembers a mount point.
+    fn found(&self, within: &Located, name: Name<'_>, stat: Stat) -> Result<Stat> {
+        let stat = self.shown(within, stat)?;
+        if stat.mount {
+            self.table.add_point(stat.ino, name);
+        }
+        Ok(stat)
+    }
+}
+
+#[async_trait]
+impl Volume for WithZones {
+    fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
+        Arc::new(Self {
+            home: self.home.acting_for(caller),
+            caller: Some(caller.clone()),
+            table: self.table(),
+        })
+    }
+
+    async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
+        let at = match at {
+            // Zones that are entered later must show the same moment.
+            At::Ago(ago) => {
+                let nanos = i64::try_from(ago.as_nanos()).unwrap_or(i64::MAX);
+                At::Time(self.now().plus_nanos(-nanos))
+            }
+            at => at,
+        };
+        Ok(Arc::new(Self {
+            home: self.home.as_of(at.clone()).await?,
+            caller: None,
+            table: Table::new(Arc::clone(&self.home), at),
+        }))
+    }
+
+    fn is_past(&self) -> bool {
+        self.home.is_past()
+    }
+
+    async fn revision(&self) -> Result<Revision> {
+        self.home.revision().await
+    }
+
+    fn now(&self) -> Timestamp {
+        self.home.now()
+    }
+
+    async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
+        let parent = self.directory(name.0).await?;
+        let stat = parent.volume.lookup((parent.ino, name.1)).await?;
+        self.found(&parent, name, stat)
+    }
+
+    async fn getattr(&self, ino: Ino) -> Result<Stat> {
+        let it = self.inode(ino).await?;
+        self.shown(&it, it.volume.getattr(it.ino).await?)
+    }
+
+    async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
+        let it = self.inode(ino).await?;
+        self.shown(&it, it.volume.setattr(it.ino, set).await?)
+    }
+
+    async fn make(&self, (parent, name): Name<'_>, new: NewInode) -> Result<Stat> {
+        let parent = self.directory(parent).await?;
+        self.shown(&parent, parent.volume.make((parent.ino, name), new).await?)
+    }
+
+    async fn unlink(&self, (parent, name): Name<'_>) -> Result<()> {
+        let parent = self.directory(parent).await?;
+        parent.volume.unlink((parent.ino, name)).await
+    }
+
+    async fn rmdir(&self, (parent, name): Name<'_>) -> Result<()> {
+        let parent = self.directory(parent).await?;
+        parent.volume.rmdir((parent.ino, name)).await
+    }
+
+    async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        let (source, target) = (self.directory(from.0).await?, self.directory(to.0).await?);
+        source.check_same_zone(&target)?;
+        let (from, to) = ((source.ino, from.1), (target.ino, to.1));
+        source.volume.rename(from, to, replace).await
+    }
+
+    async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
+        let (file, parent) = (self.inode(ino).await?, self.directory(parent).await?);
+        file.check_same_zone(&parent)?;
+        self.shown(&file, file.volume.link(file.ino, (parent.ino, name)).await?)
+    }
+
+    async fn readdir(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Result<Vec<DirEntry>> {
+        let it = self.directory(directory).await?;
+        let mut page = it.volume.readdir(it.ino, after, limit, details).await?;
+        for entry in &mut page {
+            entry.ino = self.table.shown(it.zone.as_deref(), entry.ino)?;
+            if let Some(stat) = entry.stat.take() {
+                entry.stat = Some(self.found(&it, (directory, entry.name()), stat)?);
+            }
+        }
+        Ok(page)
+    }
+
+    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
+        let it = self.inode(ino).await?;
+        let parent = it.volume.parent_of(it.ino).await?;
+        self.table.shown(it.zone.as_deref(), parent)
+    }
+
+    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
+        let it = self.inode(ino).await?;
+        it.volume.metadata_value(it.ino, key).await
+    }
+
+    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
+        let it = self.inode(ino).await?;
+        it.volume.metadata_keys(it.ino).await
+    }
+
+    async fn set_metadata_value(
+        &self,
+        ino: Ino,
+        key: &str,
+        value: Option<Bytes>,
+        must: KeyPresence,
+    ) -> Result<()> {
+        let it = self.inode(ino).await?;
+        it.volume.set_metadata_value(it.ino, key, value, must).await
+    }
+
+    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
+        let it = self.inode(ino).await?;
+        it.volume.versions(it.ino, limit).await
+    }
+
+    async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
+        let it = self.inode(ino).await?;
+        let file = it.volume.open(it.ino, mode, truncate).await?;
+        Ok(match it.zone {
+            None => file,
+            Some(zone) => Arc::new(MountedFile { file, ino, zone }),
+        })
+    }
+
+    async fn sync(&self) -> Result<()> {
+        let zones = self.table.entered();
+        let volumes = zones.iter().map(|zone| &zone.volume).chain([&self.home]);
+        let synced = join_all(volumes.map(|volume| volume.sync())).await;
+        // A zone that is no longer mounted has nothing left that this mount could store.
+        let has_ended = |error: &Error| error.fact("mount_ended").is_some();
+        let mut failed = synced.into_iter().filter_map(Result::err);
+        failed.find(|error| !has_ended(error)).map_or(Ok(()), Err)
+    }
+
+    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
+        self.home.changes(after)
+    }
+
+    fn is_own(&self, record: &Record) -> bool {
+        self.home.is_own(record)
+    }
+
+    fn shares_locks(&self) -> bool {
+        self.home.shares_locks()
+    }
+
+    fn changes_until(
+        &self,
+        after: Revision,
+        until: Revision,
+    ) -> BoxStream<'static, Result<Record>> {
+        self.home.changes_until(after, until)
+    }
+}

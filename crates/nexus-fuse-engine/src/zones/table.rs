@@ -1,0 +1,269 @@
+//! The mount points that the kernel knows, the zones that are open behind them, and the inode
+//! numbers of those zones.
+//!
+//! The high bits of an inode number are its *part*. A zone allocates parts upward from zero, for
+//! forks. This table allocates them downward from the largest, one for each part of each mounted
+//! zone, and keeps the low bits.
+
+use std::collections::HashMap;
+use std::ffi::OsStr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use fuser::{INodeNo, Notifier};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use nexus_kernel::{Error, Result, Revision};
+use nexus_types::{At, Ino};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Mutex as AsyncMutex, SetOnce};
+
+use crate::coherence::{Coherence, Invalidator};
+use crate::history::numbers::{STATE_MAX, in_part, part_of};
+use crate::volume::{MountedVolume, Name, Volume};
+
+/// The number of mounted zones above which the least recently used one is closed. Each open zone
+/// costs a thread and a change feed.
+const OPEN_ZONES_MAX: usize = 64;
+
+pub(crate) struct Table {
+    /// The present state of the outermost zone.
+    home: Arc<dyn Volume>,
+    /// The state that mounted zones are shown in.
+    at: At,
+    numbers: RwLock<Numbers>,
+    open: Mutex<HashMap<Ino, Arc<Entered>>>,
+    notifier: SetOnce<Notifier>,
+    uses: AtomicU64,
+    this: Weak<Self>,
+}
+
+#[derive(Default)]
+struct Numbers {
+    /// The mount points, by the kernel's number.
+    points: HashMap<Ino, Arc<Point>>,
+    /// The mount point and original part of each allocated part, from the largest downward.
+    parts: Vec<(Ino, u32)>,
+    allocated: HashMap<(Ino, u32), u32>,
+}
+
+struct Point {
+    ino: Ino,
+    name: Mutex<(Ino, String)>,
+    /// The mounted directory, once it has been entered.
+    top: OnceLock<Ino>,
+    news: Arc<Invalidator>,
+    /// Held while the zone is being opened.
+    opening: AsyncMutex<()>,
+}
+
+/// A mounted zone that is open.
+pub(super) struct Entered {
+    pub(super) volume: Arc<dyn Volume>,
+    pub(super) top: Ino,
+    /// The zone's present state, through which its own mount points are entered.
+    present: Arc<dyn Volume>,
+    point: Arc<Point>,
+    last_use: AtomicU64,
+    _coherence: Option<Coherence>,
+}
+
+impl Entered {
+    pub(super) fn point(&self) -> Ino {
+        self.point.ino
+    }
+
+    pub(super) async fn catch_up(&self, until: Revision) -> Result<()> {
+        self.point.news.catch_up(&*self.volume, until).await
+    }
+}
+
+impl Numbers {
+    fn origin(&self, ino: Ino) -> Option<(Ino, u32)> {
+        let index = STATE_MAX.checked_sub(part_of(ino))?;
+        self.parts.get(index as usize).copied()
+    }
+
+    fn known(&self, point: &Point, ino: Ino) -> Option<Ino> {
+        if point.top.get() == Some(&ino) {
+            return Some(point.ino);
+        }
+        let part = self.allocated.get(&(point.ino, part_of(ino)))?;
+        Some(in_part(*part, ino))
+    }
+}
+
+impl Table {
+    pub(super) fn new(home: Arc<dyn Volume>, at: At) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            home,
+            at,
+            numbers: RwLock::default(),
+            open: Mutex::default(),
+            notifier: SetOnce::new(),
+            uses: AtomicU64::new(0),
+            this: Weak::clone(this),
+        })
+    }
+
+    /// Sets the channel to the kernel, once the zone is mounted.
+    pub(crate) fn notify_through(&self, notifier: Notifier) {
+        // A mount is started only once, so the cell is empty.
+        let _ = self.notifier.set(notifier);
+    }
+
+    pub(super) fn entered(&self) -> Vec<Arc<Entered>> {
+        self.open.lock().values().cloned().collect()
+    }
+
+    pub(super) fn add_point(&self, ino: Ino, (parent, name): Name<'_>) {
+        let table = Weak::clone(&self.this);
+        let renumber = move |inner: Ino| {
+            let table = table.upgrade()?;
+            let numbers = table.numbers.read();
+            numbers.known(numbers.points.get(&ino)?, inner)
+        };
+        let mut numbers = self.numbers.write();
+        let point = numbers.points.entry(ino).or_insert_with(|| {
+            Arc::new(Point {
+                ino,
+                name: Mutex::new((parent, String::new())),
+                top: OnceLock::new(),
+                news: Arc::new(Invalidator::renumbering(Box::new(renumber))),
+                opening: AsyncMutex::default(),
+            })
+        });
+        *point.name.lock() = (parent, name.to_owned());
+    }
+
+    /// Returns the kernel's number for an inode of a mounted zone or of the outermost one.
+    pub(super) fn shown(&self, zone: Option<&Entered>, ino: Ino) -> Result<Ino> {
+        let used_up = || Error::limit("the mount has used up its inode numbers; mount it again");
+        let Some(zone) = zone else {
+            let is_taken = part_of(ino) != 0 && self.numbers.read().origin(ino).is_some();
+            return if is_taken { Err(used_up()) } else { Ok(ino) };
+        };
+        if let Some(known) = self.numbers.read().known(&zone.point, ino) {
+            return Ok(known);
+        }
+        let (mut numbers, key) = (self.numbers.write(), (zone.point(), part_of(ino)));
+        let next = u32::try_from(numbers.parts.len()).ok();
+        let next = next.filter(|count| *count < STATE_MAX / 2);
+        let next = STATE_MAX - next.ok_or_else(used_up)?;
+        let part = *numbers.allocated.entry(key).or_insert(next);
+        if part == next {
+            numbers.parts.push(key);
+        }
+        Ok(in_part(part, ino))
+    }
+
+    /// Returns the zone of an inode that the kernel knows, and the inode's number there.
+    pub(super) async fn locate(&self, ino: Ino) -> Result<(Option<Arc<Entered>>, Ino)> {
+        if part_of(ino) == 0 {
+            return Ok((None, ino));
+        }
+        let origin = self.numbers.read().origin(ino);
+        Ok(match origin {
+            Some((point, part)) => (self.enter(point).await?, in_part(part, ino)),
+            None => (None, ino),
+        })
+    }
+
+    /// Returns the zone that is mounted on `ino`, or `None` if `ino` is not a mount point.
+    pub(super) async fn enter(&self, ino: Ino) -> Result<Option<Arc<Entered>>> {
+        let Some(point) = self.numbers.read().points.get(&ino).cloned() else {
+            return Ok(None);
+        };
+        match self.already_open(ino) {
+            Some(zone) => Ok(Some(zone)),
+            None => self.open_zone(point).await.map(Some),
+        }
+    }
+
+    fn already_open(&self, point: Ino) -> Option<Arc<Entered>> {
+        let zone = self.open.lock().get(&point).cloned()?;
+        let now = self.uses.fetch_add(1, Ordering::Relaxed);
+        zone.last_use.store(now, Ordering::Relaxed);
+        Some(zone)
+    }
+
+    fn open_zone(&self, point: Arc<Point>) -> BoxFuture<'_, Result<Arc<Entered>>> {
+        async move {
+            let _opening = point.opening.lock().await;
+            if let Some(zone) = self.already_open(point.ino) {
+                return Ok(zone);
+            }
+            let (outer, ino) = self.locate(point.ino).await?;
+            let outer = outer.as_ref().map_or(&self.home, |outer| &outer.present);
+            let MountedVolume {
+                volume: present,
+                top,
+            } = outer.enter(ino).await?;
+            point.top.get_or_init(|| top);
+            let (volume, coherence) = self.state_of(&point, &present).await?;
+            let zone = Arc::new(Entered {
+                volume,
+                top,
+                present,
+                point: Arc::clone(&point),
+                last_use: AtomicU64::new(self.uses.load(Ordering::Relaxed)),
+                _coherence: coherence,
+            });
+            self.open.lock().insert(point.ino, Arc::clone(&zone));
+            self.close_one_if_full();
+            Ok(zone)
+        }
+        .boxed()
+    }
+
+    /// Returns the state of a mounted zone that is shown, and follows its changes if it can change.
+    async fn state_of(
+        &self,
+        point: &Point,
+        present: &Arc<dyn Volume>,
+    ) -> Result<(Arc<dyn Volume>, Option<Coherence>)> {
+        match &self.at {
+            At::Latest => {}
+            At::Time(_) => return Ok((present.as_of(self.at.clone()).await?, None)),
+            _ => {
+                return Err(Error::unsupported(
+                    "a revision or snapshot belongs to one zone; name a time to look into a \
+                     mounted zone",
+                ));
+            }
+        }
+        let after = match point.news.notified_until() {
+            Some(told) => told,
+            None => present.revision().await?,
+        };
+        let (news, notifier) = (Arc::clone(&point.news), self.notifier.wait().await.clone());
+        let coherence = Coherence::start(Arc::clone(present), news, notifier, after);
+        Ok((Arc::clone(present), Some(coherence)))
+    }
+
+    /// Closes the least recently used zone that has no open file or running request.
+    fn close_one_if_full(&self) {
+        let mut open = self.open.lock();
+        if open.len() <= OPEN_ZONES_MAX {
+            return;
+        }
+        let idle = open.values().filter(|zone| Arc::strong_count(zone) == 1);
+        let oldest = idle.min_by_key(|zone| zone.last_use.load(Ordering::Relaxed));
+        let oldest = oldest.map(|zone| zone.point());
+        let (Some(zone), notifier) = (oldest.and_then(|it| open.remove(&it)), self.notifier.get())
+        else {
+            return;
+        };
+        let notifier = notifier.cloned();
+        tokio::spawn(async move {
+            if let Err(error) = zone.volume.sync().await {
+                tracing::warn!(?error, "cannot make the changes in a mounted zone durable");
+            }
+            // Without its feed, the kernel must look up the zone's paths again, which reopens it.
+            let (parent, name) = zone.point.name.lock().clone();
+            tokio::task::spawn_blocking(move || {
+                notifier.map(|it| it.inval_entry(INodeNo(parent.0), OsStr::new(&name)))
+            });
+        });
+    }
+}

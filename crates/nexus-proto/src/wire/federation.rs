@@ -1,0 +1,33 @@
+//! Protobuf conversions for mounts and peers.
+
+use super::{messages, requests};
+
+messages! {
+    ZoneMount = ZoneMount { path, source, read_only, via, root_of, problem, }
+    ZoneSplit = SplitZoneResponse { mount, key, entries, warnings, }
+    Reconciled = ReconcileMountsResponse { removed, orphans, problems, }
+    TreeEvent = TreeEvent { mount, record, problem, cursor, }
+    ZoneShare = ZoneShare { id, path, holder, read_only, created_by, expires = expires_ns, }
+    Invitation = Invitation { invitation, url, share, }
+    Peer = Peer { name, url, fingerprint, known_as, offers, problem, }
+    ZoneLocation = ZoneLocation { url, fingerprint, }
+}
+
+requests! {
+    MountZone = MountZoneRequest { source, path, read_only, root_of, }
+    UnmountZone = UnmountZoneRequest { path, root_of, }
+    ListMounts = ListMountsRequest { path, }
+    ListRoots = ListRootsRequest { }
+    SplitZone = SplitZoneRequest { path, name, }
+    ReconcileMounts = ReconcileMountsRequest { }
+    WatchTree = WatchTreeRequest { path, cursor, }
+    ShareZone = ShareZoneRequest {
+        path, peer, role, everyone, read_only, expires = expires_ns, url, fingerprint,
+    }
+    ListZoneShares = ListZoneSharesRequest { }
+    UnshareZone = UnshareZoneRequest { share, peer, }
+    JoinZone = JoinZoneRequest { invitation, path, peer, known_as, read_only, }
+    ListPeers = ListPeersRequest { }
+    ForgetPeer = ForgetPeerRequest { peer, }
+    AnnounceMove = ZoneLocation { url, fingerprint, }
+}
