@@ -10,6 +10,7 @@ mod cluster;
 pub mod http;
 mod mounted;
 mod node;
+pub mod places;
 mod polling;
 mod process;
 mod random;

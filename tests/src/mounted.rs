@@ -7,6 +7,7 @@ use std::process::Command;
 use rustix::mount::{UnmountFlags, unmount};
 
 use crate::node::{Home, bare};
+use crate::places::{mount_empty_directory, node_of_rerun};
 use crate::process::{Process, WAIT_MAX};
 use crate::tools::{SYSTEM_PATH, binary};
 
@@ -15,15 +16,28 @@ use crate::tools::{SYSTEM_PATH, binary};
 /// is dropped.
 pub struct Mounted {
     process: Process,
+    mount_point: PathBuf,
     root: PathBuf,
 }
 
 impl Home {
-    /// Mounts the zone next to the data folder and waits until the mount is ready.
+    /// Mounts the zone next to the data folder and waits until the mount is ready. In a test that is
+    /// [run again](crate::places), the mount's root is a directory of another zone.
     #[track_caller]
     #[must_use]
     pub fn mount(&self) -> Mounted {
-        self.mount_with(&[])
+        if node_of_rerun().is_none() {
+            return self.mount_with(&[]);
+        }
+        let name = self.mounted_zone.get_or_init(|| {
+            let node = self.start();
+            let name = mount_empty_directory(&node.cli());
+            assert!(node.stop().success());
+            name
+        });
+        let mut mounted = self.mount_with(&[]);
+        mounted.root.push(name);
+        mounted
     }
 
     /// Mounts the zone with extra options for `nexus-node mount`.
@@ -78,6 +92,7 @@ impl Home {
         );
         Mounted {
             process,
+            mount_point: self.mount_point(),
             root: self.mount_point(),
         }
     }
@@ -125,7 +140,7 @@ impl Mounted {
     pub fn unmount(self) {
         // A lazy unmount completes when the last file is closed. A concurrent test that has just
         // forked may briefly hold this test's files open.
-        unmount(&self.root, UnmountFlags::DETACH).expect("the zone should be mounted");
+        unmount(&self.mount_point, UnmountFlags::DETACH).expect("the zone should be mounted");
         self.process.wait_for_success(WAIT_MAX);
     }
 }

@@ -18,6 +18,8 @@ use crate::tools::{SYSTEM_PATH, binary};
 pub struct Home {
     folder: TempDir,
     admin_key: OnceLock<String>,
+    /// The name of the mount point in which a test that is run again works.
+    pub(crate) mounted_zone: OnceLock<String>,
 }
 
 impl Home {
@@ -29,6 +31,7 @@ impl Home {
         Self {
             folder,
             admin_key: OnceLock::new(),
+            mounted_zone: OnceLock::new(),
         }
     }
 

@@ -14,6 +14,7 @@ mod edits;
 mod erase;
 mod every_protocol;
 mod faults;
+mod federation;
 mod feed;
 mod finding;
 mod generated;

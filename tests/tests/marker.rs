@@ -4,6 +4,7 @@
 //! copies, forks, indexes, runs commands or acts for a user. Eve, who has a read-write key but no
 //! role on those files, then calls every operation in
 //! [`marker/operations.txt`](marker/operations.txt). No response to her may contain the marker.
+//! The `guests` module repeats that for callers who come through a mount.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use scene::Scene;
 use table::{Kind, Row};
 
 mod caller;
+mod guests;
 mod inodes;
 mod scene;
 mod table;

@@ -15,3 +15,4 @@ mod together;
 mod trouble;
 mod work;
 mod workflow_links;
+mod zones;

@@ -7,6 +7,7 @@ use nexus_tests::{Home, Node, Random};
 use serde_json::{Value, json};
 
 use crate::every_protocol::{ALL, Ask, Door, Doors};
+use crate::federation::mount_both;
 
 /// The attributes of a file that the protocols must agree on.
 #[derive(Debug, PartialEq)]
@@ -85,24 +86,44 @@ async fn attributes(node: &Node<'_>, door: Door, path: &str) -> Attributes {
     }
 }
 
-/// What one door writes every door reads the same.
+/// Runs a test in a plain directory, below a mounted zone, and below a directory of a peer.
+fn in_three_places(test: impl Fn(&Node<'_>, &Doors, &str)) {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    let doors = Doors::new(&node, node.key());
+    test(&node, &doors, "");
+    for top in mount_both(&node, &peer) {
+        test(&node, &doors, top);
+    }
+}
+
+/// Returns the latest revision of the zone that has the directory `top`.
+fn revision_of(node: &Node<'_>, top: &str) -> u64 {
+    let newest = format!("/api/v2/log?path_prefix={top}/&newest_first=true&limit=1");
+    let log = node.http().get(&newest).ok().json();
+    log["records"][0]["revision"]
+        .as_u64()
+        .expect("it has changed")
+}
+
 #[test]
 fn what_one_door_writes_every_protocol_reads_the_same() {
-    let home = Home::new();
-    let node = home.start();
-    let doors = Doors::new(&node, node.key());
+    in_three_places(write_and_read);
+}
+
+fn write_and_read(node: &Node<'_>, doors: &Doors, top: &str) {
     let mut random = Random::new(1);
     for written_by in ALL {
         for size in [0, 17, 100 << 10, 3 << 20] {
-            let (path, content) = (format!("/{written_by:?}/{size}"), random.content(size));
+            let (path, content) = (format!("{top}/{written_by:?}/{size}"), random.content(size));
             doors
                 .ask(written_by, &Ask::Write(path.clone(), "first".into()))
                 .expect("it is new");
             doors
                 .ask(written_by, &Ask::Write(path.clone(), content.clone()))
                 .expect("it is there");
-            let revision = node.http().revision();
-            let expected = attributes(&node, Door::Rest, &path);
+            let revision = revision_of(node, top);
+            let expected = attributes(node, Door::Rest, &path);
             assert_eq!(
                 (expected.size, expected.version),
                 (size as u64, 2),
@@ -114,7 +135,7 @@ fn what_one_door_writes_every_protocol_reads_the_same() {
                     .ask(read_by, &Ask::Read(path.clone()))
                     .expect("it is there");
                 assert!(read == content, "{path} through {read_by:?}");
-                let mut told = attributes(&node, read_by, &path);
+                let mut told = attributes(node, read_by, &path);
                 told.revision = told.revision.or(expected.revision);
                 assert_eq!(told, expected, "{path} through {read_by:?}");
                 if let Some(end) = size.checked_sub(7) {
@@ -131,9 +152,10 @@ fn what_one_door_writes_every_protocol_reads_the_same() {
 /// What one door makes, moves and removes every door sees.
 #[test]
 fn what_one_door_makes_moves_and_removes_every_protocol_sees() {
-    let home = Home::new();
-    let node = home.start();
-    let doors = Doors::new(&node, node.key());
+    in_three_places(make_move_and_remove);
+}
+
+fn make_move_and_remove(_: &Node<'_>, doors: &Doors, top: &str) {
     let sees = |path: &str| {
         let told = ALL.map(|door| doors.ask(door, &Ask::Stat(path.to_owned())).is_ok());
         assert!(told.iter().all(|one| *one == told[0]), "{path}: {told:?}");
@@ -141,7 +163,7 @@ fn what_one_door_makes_moves_and_removes_every_protocol_sees() {
     };
     for door in ALL {
         let [folder, from, to] =
-            ["", "/from.txt", "/to.txt"].map(|name| format!("/{door:?}{name}"));
+            ["", "/from.txt", "/to.txt"].map(|name| format!("{top}/{door:?}{name}"));
         let ask = |ask| doors.ask(door, &ask).expect("nothing stands against it");
         ask(Ask::Mkdir(folder.clone()));
         assert!(sees(&folder));
@@ -170,14 +192,15 @@ fn what_one_door_makes_moves_and_removes_every_protocol_sees() {
 /// The same mistake is the same kind of error at every door.
 #[test]
 fn the_same_mistake_has_the_same_name_at_every_protocol() {
-    let home = Home::new();
-    let node = home.start();
-    node.http().write("/file", "text").ok();
-    node.http().write("/folder/file", "text").ok();
-    let doors = Doors::new(&node, node.key());
+    in_three_places(make_mistakes);
+}
+
+fn make_mistakes(node: &Node<'_>, doors: &Doors, top: &str) {
+    let of = |path: &str| format!("{top}{path}");
+    node.http().write(&of("/file"), "text").ok();
+    node.http().write(&of("/folder/file"), "text").ok();
     let stale = "b3-0000000000000000000000000000000000000000000000000000000000000000";
     let text = || Bytes::from("text");
-    let of = |path: &str| path.to_owned();
     for (ask, kind) in [
         (Ask::Read(of("/none")), "not_found"),
         (Ask::Stat(of("/none")), "not_found"),
@@ -196,18 +219,24 @@ fn the_same_mistake_has_the_same_name_at_every_protocol() {
         (Ask::Write(of("/file/below"), text()), "wrong_type"),
         (Ask::Edits(of("/folder"), 1), "wrong_type"),
         (Ask::Remove(of("/folder")), "not_empty"),
-        (Ask::WriteOver(of("/file"), text(), of(stale)), "conflict"),
-        (Ask::WriteOver(of("/none"), text(), of(stale)), "conflict"),
+        (
+            Ask::WriteOver(of("/file"), text(), stale.into()),
+            "conflict",
+        ),
+        (
+            Ask::WriteOver(of("/none"), text(), stale.into()),
+            "conflict",
+        ),
         (
             Ask::Rename(of("/folder"), of("/folder/below")),
             "invalid_argument",
         ),
     ] {
-        let before = node.http().revision();
+        let before = revision_of(node, top);
         for door in ALL {
             let refusal = doors.ask(door, &ask).expect_err("it is a mistake");
             assert_eq!(refusal.kind, kind, "{ask:?} through {door:?}: {refusal:?}");
         }
-        assert_eq!(node.http().revision(), before, "{ask:?} changed something");
+        assert_eq!(revision_of(node, top), before, "{ask:?} changed something");
     }
 }

@@ -112,14 +112,9 @@ impl ServedZone {
         let Some(site) = site else {
             return zones.destroy(who.clone(), request).await;
         };
-        let topology = site.lock_topology().await?;
-        let doomed = site.check_unreferenced(&request.name).await?;
-        let destroyed = zones.destroy(who.clone(), request).await?;
-        drop(topology);
-        if let Some(doomed) = doomed {
-            doomed.release_all().await;
-        }
-        Ok(destroyed)
+        let name = request.name.clone();
+        let destroy = async { zones.destroy(who.clone(), request).await };
+        site.destroy_unreferenced(&name, destroy).await
     }
 }
 

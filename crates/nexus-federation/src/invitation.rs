@@ -154,7 +154,7 @@ fn check_url(url: &str) -> Result<()> {
     });
     match scheme {
         _ if is_link_local || address.is_some_and(|it| it.is_unspecified()) => refused(
-            "a peer cannot be reached at this address; give the host's name or public address with --url",
+            "a peer cannot be reached at this address; give the host's name or public address with --public-url",
         ),
         "https" => Ok(()),
         "http" if host == "localhost" || address.is_some_and(|it| it.is_loopback()) => Ok(()),

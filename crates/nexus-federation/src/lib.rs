@@ -24,6 +24,8 @@ mod globs;
 mod invitation;
 mod joining;
 mod mapping;
+#[cfg(test)]
+mod model;
 mod mounting;
 mod names;
 mod peer;

@@ -180,13 +180,8 @@ impl Site {
         Ok(self.reconcile_all(true).await)
     }
 
-    /// Checks that nothing refers to the zone `name`, so that it may be destroyed. The caller must
-    /// hold the [topology lock](Self::lock_topology). Returns the zone if it can be opened.
-    ///
-    /// # Errors
-    ///
-    /// `Conflict` while the zone is mounted or shared.
-    pub async fn check_unreferenced(&self, name: &str) -> Result<Option<Self>> {
+    /// Checks that nothing refers to the zone `name`. Returns the zone if it can be opened.
+    async fn check_unreferenced(&self, name: &str) -> Result<Option<Self>> {
         let Ok(site) = self.node.site(name).await else {
             // A damaged zone must remain destroyable, so ask the zones that could mount it.
             for other in [ROOT_ZONE.to_owned()]
@@ -220,7 +215,7 @@ impl Site {
 
     /// Releases the references that this zone held, after it was destroyed. A local reference that
     /// remains is removed by its zone's reconciler, and a peer's operator can end a remote one.
-    pub async fn release_all(&self) {
+    async fn release_all(&self) {
         for mount in self.state.mounts.all().values() {
             if let Err(error) = self.release(mount).await {
                 tracing::warn!(
@@ -230,6 +225,29 @@ impl Site {
                 );
             }
         }
+    }
+}
+
+impl Site {
+    /// Runs `destroy` if nothing refers to the zone `name`, and then releases the references that
+    /// the zone held.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` while the zone is mounted or shared, and the errors of `destroy`.
+    pub async fn destroy_unreferenced<T>(
+        &self,
+        name: &str,
+        destroy: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let topology = self.lock_topology().await?;
+        let doomed = self.check_unreferenced(name).await?;
+        let destroyed = destroy.await?;
+        drop(topology);
+        if let Some(doomed) = doomed {
+            doomed.release_all().await;
+        }
+        Ok(destroyed)
     }
 }
 

@@ -75,11 +75,7 @@ impl Site {
     }
 
     /// Keeps mounts between this node's zones from being added until the guard is dropped.
-    ///
-    /// # Errors
-    ///
-    /// `Unavailable` if the node is stopping.
-    pub async fn lock_topology(&self) -> Result<OwnedMutexGuard<()>> {
+    pub(crate) async fn lock_topology(&self) -> Result<OwnedMutexGuard<()>> {
         let root = self.other(ROOT_ZONE).await?;
         Ok(Arc::clone(&root.state.topology).lock_owned().await)
     }

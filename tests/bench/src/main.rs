@@ -12,6 +12,7 @@ mod baseline;
 mod cluster;
 mod create;
 mod diff;
+mod federation;
 mod feed;
 mod fork;
 mod grep;
@@ -46,14 +47,15 @@ use report::Report;
 #[derive(Parser)]
 struct Args {
     /// Only these groups: create, read, stream, archive, grep, http, feed, lock, scale, history,
-    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, cluster, cluster-zones,
+    /// start, diff, undo, fork, stores, records, permissions, revocations, zones, federation,
+    /// cluster, cluster-zones,
     /// cluster-snapshot, database, knowledge, automation, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
     #[arg(long, default_value_t = 1_000_000)]
     files: usize,
-    /// MiB in the groups `stream` and `stores`, and in that row of the group `mount`.
+    /// MiB in the groups `stream`, `stores` and `federation`, and in that row of the group `mount`.
     #[arg(long, default_value_t = 1024)]
     stream_mib: usize,
     /// Only these rows of the group `mount`: create, fsync, stat, read, medium, list, git, copy,
@@ -67,6 +69,9 @@ struct Args {
     /// The release build of the node, for the groups `http`, `feed`, `start` and `mount`.
     #[arg(long, default_value = "target/release/nexus-node")]
     node: PathBuf,
+    /// The node of another release, with which the group `federation` compares paths without mounts.
+    #[arg(long)]
+    earlier_node: Option<PathBuf>,
     /// A file of the LoCoMo data set, with which the group `knowledge` measures what is found too.
     #[arg(long)]
     locomo: Option<PathBuf>,
@@ -198,6 +203,15 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
     }
     if wanted("zones") {
         zones::run(report, &args.node)?;
+    }
+    if wanted("federation") {
+        federation::run(
+            report,
+            &args.node,
+            args.earlier_node.as_deref(),
+            args.stream_mib,
+        )
+        .await?;
     }
     if wanted("cluster") {
         cluster::run(report, &args.node).await?;

@@ -15,7 +15,11 @@ use crate::{disk, enclosure, network};
 pub(crate) struct Cluster {
     program: PathBuf,
     key: String,
-    /// The process of each node, starting with node 1. An entry is `None` while its node is down.
+    /// The number of the first node.
+    first: usize,
+    /// The `NEXUS_` variables of every node.
+    settings: Vec<(&'static str, String)>,
+    /// The process of each node, starting with the first. An entry is `None` while its node is down.
     processes: Vec<Option<Child>>,
 }
 
@@ -32,13 +36,23 @@ pub(crate) fn log(node: usize) -> PathBuf {
 impl Cluster {
     /// Starts a cluster of `nodes` members and waits until all of them are voters.
     pub(crate) fn found(program: PathBuf, nodes: usize) -> Result<Self> {
-        network::make_bridge()?;
+        Self::found_with(program, 1..=nodes, Vec::new())
+    }
+
+    /// Like [`found`](Self::found), with chosen node numbers and settings.
+    pub(crate) fn found_with(
+        program: PathBuf,
+        nodes: RangeInclusive<usize>,
+        settings: Vec<(&'static str, String)>,
+    ) -> Result<Self> {
         let mut cluster = Self {
             program,
+            first: *nodes.start(),
+            settings,
             key: String::new(),
             processes: Vec::new(),
         };
-        for node in 1..=nodes {
+        for node in nodes {
             cluster.add(node).with_context(|| {
                 let log = std::fs::read_to_string(log(node)).unwrap_or_default();
                 format!("{log}node {node} did not become a member")
@@ -51,12 +65,12 @@ impl Cluster {
         network::attach(node)?;
         disk::make(node)?;
         let address = network::address(node);
-        if node == 1 {
+        if node == self.first {
             let said = self.ask(node, &["init", "--address", &address])?;
             let key = said.lines().find_map(|it| it.strip_prefix("admin key: "));
             self.key = key.context("`cluster init` printed no key")?.to_owned();
         } else {
-            let token = patiently(|| self.ask(1, &["invite"]))?;
+            let token = patiently(|| self.ask(self.first, &["invite"]))?;
             self.ask(node, &["join", "--address", &address, token.trim()])?;
         }
         self.processes.push(None);
@@ -65,7 +79,7 @@ impl Cluster {
     }
 
     pub(crate) fn nodes(&self) -> RangeInclusive<usize> {
-        1..=self.processes.len()
+        self.first..=self.first + self.processes.len() - 1
     }
 
     /// The admin key of the root zone.
@@ -81,6 +95,7 @@ impl Cluster {
         for name in names.filter(|name| name.as_encoded_bytes().starts_with(b"NEXUS_")) {
             command.env_remove(name);
         }
+        command.envs(self.settings.iter().cloned());
         command.args(before).arg(&self.program);
         command.arg("--data").arg(data(node));
         command
@@ -93,19 +108,19 @@ impl Cluster {
 
     /// Starts a node unless it is already running.
     pub(crate) fn start(&mut self, node: usize) -> Result<()> {
-        if self.processes[node - 1].is_none() {
+        if self.processes[node - self.first].is_none() {
             let log = File::options().create(true).append(true).open(log(node))?;
             let door = network::door(node).to_string();
             let mut command = self.command(node, &[]);
             command.args(["--allow-remote", "--listen", &door]);
             command.stdin(Stdio::null()).stdout(log.try_clone()?);
-            self.processes[node - 1] = Some(command.stderr(log).spawn()?);
+            self.processes[node - self.first] = Some(command.stderr(log).spawn()?);
         }
         Ok(())
     }
 
     pub(crate) fn kill(&mut self, node: usize) -> Result<()> {
-        if let Some(mut process) = self.processes[node - 1].take() {
+        if let Some(mut process) = self.processes[node - self.first].take() {
             process.kill()?;
             process.wait()?;
         }
@@ -113,7 +128,7 @@ impl Cluster {
     }
 
     pub(crate) fn signal(&self, node: usize, signal: Signal) -> Result<()> {
-        if let Some(process) = &self.processes[node - 1] {
+        if let Some(process) = &self.processes[node - self.first] {
             kill_process(Pid::from_child(process), signal)?;
         }
         Ok(())
@@ -121,7 +136,7 @@ impl Cluster {
 
     /// Returns the exit status of a node that has exited by itself. Each exit is reported once.
     pub(crate) fn ended(&mut self, node: usize) -> Result<Option<ExitStatus>> {
-        let process = &mut self.processes[node - 1];
+        let process = &mut self.processes[node - self.first];
         let status = process.as_mut().map_or(Ok(None), Child::try_wait)?;
         process.take_if(|_| status.is_some());
         Ok(status)
@@ -144,7 +159,7 @@ impl Cluster {
     }
 
     pub(crate) fn all_are_up_to_date(&self) -> Result<()> {
-        let members = self.members(1)?;
+        let members = self.members(self.first)?;
         let is_well =
             |one: &&Value| one["role"] != "learner" && one["behind"] == 0 && one["answers"] == true;
         ensure!(

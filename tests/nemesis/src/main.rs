@@ -20,6 +20,7 @@ mod http;
 mod network;
 mod report;
 mod shell;
+mod sites;
 mod trial;
 
 use std::path::PathBuf;
@@ -51,7 +52,12 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Start a cluster, print how to reach it, and run until interrupted.
-    Cluster,
+    Cluster {
+        /// The number of separate clusters. With more than one, the nodes serve TLS, so that the
+        /// clusters can share directories.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
+        sites: u8,
+    },
     /// Run clients against a cluster while injecting faults, and check the responses.
     Nemesis(trial::Options),
 }
@@ -71,14 +77,19 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
         return enclosure::start_again_inside();
     }
     enclosure::move_in()?;
-    let mut cluster = Cluster::found(program, arguments.nodes.into())?;
+    network::make_bridge()?;
+    let nodes = arguments.nodes.into();
     match &arguments.command {
-        Command::Cluster => show(&cluster),
-        Command::Nemesis(options) => trial::run(&mut cluster, options),
+        Command::Cluster { sites: 1 } => show(&Cluster::found(program, nodes)?),
+        Command::Cluster { sites } => sites::start(&program, usize::from(*sites), nodes)?,
+        Command::Nemesis(options) => {
+            return trial::run(&mut Cluster::found(program, nodes)?, options);
+        }
     }
+    wait()
 }
 
-fn show(cluster: &Cluster) -> Result<ExitCode> {
+fn show(cluster: &Cluster) {
     for node in cluster.nodes() {
         println!(
             "{}  http://{}  data {}  log {}",
@@ -89,6 +100,9 @@ fn show(cluster: &Cluster) -> Result<ExitCode> {
         );
     }
     println!("admin key: {}", cluster.key());
+}
+
+fn wait() -> Result<ExitCode> {
     println!("These addresses and paths are visible only to a shell or command started with");
     let process = enclosure::process_from_outside()?;
     println!("  nsenter --target {process} --net --mount --wd");

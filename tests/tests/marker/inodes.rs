@@ -29,7 +29,7 @@ pub(super) fn try_grpc(node: &Node<'_>, scene: &Scene<'_>, faults: &mut Faults) 
     }));
 }
 
-async fn by_path(eve: &Client, path: &str, etag: &str) -> String {
+pub(super) async fn by_path(eve: &Client, path: &str, etag: &str) -> String {
     let (remove, usual) = (ask!(Remove { path: path.into() }), WriteOptions::default);
     let mode = SetAttributes {
         mode: Some(0o777),
@@ -47,7 +47,7 @@ async fn by_path(eve: &Client, path: &str, etag: &str) -> String {
     format!("{answers:?}")
 }
 
-async fn by_inode(eve: &Client, ino: u64, past: &At) -> String {
+pub(super) async fn by_inode(eve: &Client, ino: u64, past: &At) -> String {
     let (inodes, mut said) = (eve.inodes(Durability::Sync), String::new());
     for at in [past, &At::latest()] {
         let answers = (

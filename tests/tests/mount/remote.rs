@@ -48,7 +48,7 @@ impl Remote {
         self.folder.path()
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.root().join(name)
     }
 
@@ -72,7 +72,7 @@ impl Drop for Remote {
 
 /// The number of the error, which must be one.
 #[track_caller]
-fn errno<T>(result: io::Result<T>) -> i32 {
+pub(super) fn errno<T>(result: io::Result<T>) -> i32 {
     let error = result.err().expect("an error");
     error.raw_os_error().unwrap_or_else(|| panic!("{error}"))
 }

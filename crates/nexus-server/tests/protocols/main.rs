@@ -4,6 +4,7 @@
 mod actors;
 mod archive;
 mod auth;
+mod below_mounts;
 mod cancelled;
 mod conditions;
 mod connections;

@@ -1,0 +1,108 @@
+//! Tests FUSE mounts of a tree that has other zones in it.
+
+use std::fs;
+
+use nexus_tests::places::Place;
+use nexus_tests::{Home, Polling, sh};
+use rustix::io::Errno;
+
+use super::remote::{Remote, errno};
+use crate::federation::mount_both;
+use crate::sharing::{key, ok};
+
+/// The suites and programs that need nothing but a directory.
+const IN_A_DIRECTORY: [&str; 5] = [
+    "mount::suites::",
+    "mount::work::builds::a_c_project",
+    "mount::work::copies::",
+    "mount::work::git::",
+    "mount::work::sharing::",
+];
+
+#[test]
+fn the_suites_pass_below_a_local_mount() {
+    Place::LocalMount.rerun(&IN_A_DIRECTORY);
+}
+
+#[test]
+fn the_suites_pass_below_a_remote_mount() {
+    Place::RemoteMount.rerun(&IN_A_DIRECTORY);
+}
+
+#[test]
+fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    let cli = node.cli();
+    mount_both(&node, &peer);
+    ok(&cli, "zone create deep --at /local/deep");
+    ok(&cli, "zone mount deep /view --read-only");
+    let mounted = Remote::mount(node.cli());
+    let at = |name: &str| mounted.path(name);
+    sh(
+        mounted.root(),
+        "for d in . local local/deep remote; do echo one > $d/f; done",
+    );
+    assert_eq!(
+        sh(mounted.root(), "find . -printf '%i\\n' | sort | uniq -d"),
+        ""
+    );
+    assert_eq!(ok(&peer.cli(), "cat /team/specs/f"), "one");
+
+    let code = Errno::raw_os_error;
+    assert_eq!(errno(fs::rename(at("f"), at("local/g"))), code(Errno::XDEV));
+    assert_eq!(
+        errno(fs::hard_link(at("remote/f"), at("local/g"))),
+        code(Errno::XDEV)
+    );
+    assert_eq!(errno(fs::remove_dir(at("view"))), code(Errno::BUSY));
+    assert_eq!(errno(fs::write(at("view/f"), "x")), code(Errno::ROFS));
+    sh(
+        mounted.root(),
+        "mv f remote/moved && cd local/deep && test -f ../../remote/moved",
+    );
+
+    let time = node.http().write("/mark", "").ok().json()["stat"]["changed"].clone();
+    for (cli, path, here) in [
+        (&cli, "/zone:deep", "local/deep"),
+        (&peer.cli(), "/team/specs", "remote"),
+    ] {
+        let read = |name: &str| fs::read_to_string(at(here).join(name)).unwrap_or_default();
+        assert_eq!(read("f") + &read("new"), "one\n");
+        ok(cli, &format!("write {path}/f two"));
+        ok(cli, &format!("write {path}/new three"));
+        Polling::by_system_call().until("the change arrives", || {
+            read("f") + &read("new") == "twothree"
+        });
+        let past = at(&format!(".nexus/at/{}/{here}/f", time.as_str().unwrap()));
+        assert_eq!(fs::read_to_string(past).unwrap(), "one\n");
+    }
+
+    let guest = Remote::mount(node.cli_with(&key(&node, "eve")));
+    assert_eq!(sh(guest.root(), "ls"), "local\nmark\nremote\nview\n");
+    assert!(fs::read(guest.path("remote/f")).is_err());
+    ok(&peer.cli(), "zone unshare /team/specs");
+    assert!(fs::read(at("remote/f")).is_err());
+    guest.unmount();
+    mounted.unmount();
+}
+
+#[test]
+fn more_zones_than_stay_open_are_all_kept_up_to_date() {
+    let home = Home::new();
+    fs::create_dir(home.mount_point()).unwrap();
+    let root = home.mount_point();
+    let node = home.start_with(&[("NEXUS_MOUNT_DIRECTORY", root.to_str().unwrap())]);
+    ok(&node.cli(), "zone create eng");
+    ok(&node.cli(), "write /zone:eng/f one");
+    for number in 0..70 {
+        let mount = serde_json::json!({"source": "eng", "path": format!("/m{number}")});
+        node.http().post("/api/v2/mounts", &mount).ok();
+    }
+    assert_eq!(sh(&root, "cat */f"), "one".repeat(70));
+    ok(&node.cli(), "write /zone:eng/f two");
+    Polling::by_process().until("the change arrives", || {
+        sh(&root, "cat */f") == "two".repeat(70)
+    });
+    assert!(node.stop().success());
+}
