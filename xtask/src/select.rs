@@ -13,6 +13,9 @@ pub(crate) const PROGRAMS: [&str; 2] = ["nexus", "nexus-node"];
 /// The package of the end-to-end tests.
 const END_TO_END: &str = "nexus-tests";
 
+/// The tests of the server, some of which start those programs too.
+const PROTOCOLS: &str = "protocols";
+
 /// The module of those tests that starts the programs in `tests/released`.
 const RELEASED: &str = "released::";
 
@@ -83,7 +86,7 @@ impl Selection {
             }
             found = true;
             self.add_target(package, target, part);
-            if package.name == END_TO_END {
+            if package.name == END_TO_END || target.name == PROTOCOLS {
                 let released = names.iter().any(|name| name.starts_with(RELEASED));
                 self.add_programs(workspace, released);
             }

@@ -256,6 +256,11 @@ impl RunningNode {
     /// then.
     #[compile_once]
     pub async fn shutdown(mut self) -> Result<()> {
+        // The mount goes first, because it stores its last writes in mounted zones through the server.
+        let unmounted = match self.mount.take() {
+            Some(mount) => mount.unmount().await,
+            None => Ok(()),
+        };
         self.stop.cancel();
         if tokio::time::timeout(self.deadline, self.ended())
             .await
@@ -265,10 +270,6 @@ impl RunningNode {
             self.serving.iter().for_each(JoinHandle::abort);
             self.ended().await;
         }
-        let unmounted = match self.mount {
-            Some(mount) => mount.unmount().await,
-            None => Ok(()),
-        };
         let closed = match self.zones {
             Some(zones) => zones.close().await,
             None => Ok(()),

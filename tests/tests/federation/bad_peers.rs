@@ -153,9 +153,6 @@ fn a_peer_that_lies_about_a_content_a_size_or_a_path_is_not_believed() {
         let output = cli.run(line.split(' '));
         assert!(output.stdout.is_empty(), "{line}: {output:?}");
         let said = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            said.contains("the peer sent") || said.contains("mounted zone"),
-            "{line}: {said}"
-        );
+        assert!(said.contains("its answer was discarded"), "{line}: {said}");
     }
 }

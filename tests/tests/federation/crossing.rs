@@ -192,7 +192,7 @@ fn a_move_that_fails_keeps_its_source_and_resumes() {
 }
 
 #[test]
-fn a_fork_never_writes_to_a_mounted_zone() {
+fn a_fork_or_a_copy_never_writes_to_a_mounted_zone() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();
@@ -200,7 +200,10 @@ fn a_fork_never_writes_to_a_mounted_zone() {
     ok(&cli, "write /company/eng/f live");
     ok(&cli, "write /company/own x");
     let fork = json!({"from": "/company", "to": "/draft"});
-    node.http().post("/api/v2/forks", &fork).ok();
-    assert_ne!(node.http().write("/draft/eng/f", "draft").status / 100, 5);
+    let forked = node.http().post("/api/v2/forks", &fork).text();
+    assert!(forked.contains("contains a mount"), "{forked}");
+    ok(&cli, "cp -r nx:/company nx:/draft");
+    assert_eq!(ok(&cli, "cat /draft/eng/f"), "live");
+    ok(&cli, "write /draft/eng/f draft");
     assert_eq!(ok(&cli, "cat /company/eng/f"), "live");
 }

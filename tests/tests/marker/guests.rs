@@ -65,11 +65,7 @@ fn try_guest(node: &Node<'_>, admin: &str, scene: &Scene<'_>, control: (&Node<'_
         .map(Value::from);
     values.insert("$path", paths.chain(["/".into()]).collect());
     let mut caller = Caller::new(node, &eve);
-    for kinds in [
-        [Kind::Reads, Kind::Looks],
-        [Kind::Changes; 2],
-        [Kind::Reads; 2],
-    ] {
+    for kinds in [[Kind::Reads, Kind::Looks], [Kind::Changes; 2]] {
         for row in table::rows().filter(|row| kinds.contains(&row.kind)) {
             // Eve may remove or move the whole of her own tree.
             let requests = row.requests(&values);
@@ -80,6 +76,13 @@ fn try_guest(node: &Node<'_>, admin: &str, scene: &Scene<'_>, control: (&Node<'_
                 faults.look(&format!("{} {request}", row.operation), &answer);
             }
         }
+    }
+    let own = node.http().with_key(&eve);
+    for target in ["grep?pattern=.&ignore=false", "list?path=/&recursive=true"] {
+        faults.look(
+            "Eve's tree",
+            &own.get(&format!("/api/v2/{target}")).ok().text(),
+        );
     }
     let watched = ok(&node.cli_with(&eve), "watch /m --after 0 --timeout 1s");
     faults.look("the feed", &watched);

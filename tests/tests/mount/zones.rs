@@ -79,7 +79,7 @@ fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
     }
 
     let guest = Remote::mount(node.cli_with(&key(&node, "eve")));
-    assert_eq!(sh(guest.root(), "ls"), "local\nmark\nremote\nview\n");
+    assert_eq!(sh(guest.root(), "ls"), "local\nmark\nremote\nview");
     assert!(fs::read(guest.path("remote/f")).is_err());
     ok(&peer.cli(), "zone unshare /team/specs");
     assert!(fs::read(at("remote/f")).is_err());

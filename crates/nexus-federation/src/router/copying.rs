@@ -25,7 +25,11 @@ impl Router {
             zones.push(located.map(|(point, _)| point.mount.ino));
         }
         if zones[0] == zones[1] {
-            return self.in_one_zone(caller, copy).await;
+            match self.in_one_zone(caller, copy.clone()).await {
+                // The directory has a mount point in it, whose files are copied like any others.
+                Err(error) if error.fact(ZONE_MOUNT).is_some() => {}
+                copied => return copied,
+            }
         }
         if copy.replace == Replace::Exchange {
             return Err(Error::invalid(

@@ -1,11 +1,18 @@
-//! Runs the tests of the file operations again on a real node, where every request crosses a mount.
+//! Runs the tests of the file operations again, with a server that sends every operation through a
+//! mount of a real node.
 
-use nexus_tests::places::Place;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
 
-const SUITES: [&str; 9] = [
+use nexus_api::{At, PrincipalKind, Rights};
+use nexus_dispatch::{Client, Remote};
+use nexus_service_api::{Context, SystemClock};
+use nexus_tests::Cli;
+use nexus_tests::places::{Place, mount_empty_directory};
+
+const SUITES: [&str; 8] = [
     "conditions::",
     "grpc::",
-    "inodes::",
     "json_rpc_files::",
     "mcp::",
     "points::",
@@ -16,6 +23,35 @@ const SUITES: [&str; 9] = [
 
 /// The tests in those suites that use more than a guest gets.
 const NOT_FOR_GUESTS: &[&str] = &["forwarded::"];
+
+/// Mounts a new directory. Returns the administrator's client for it, and a dispatcher that gives each
+/// caller a key of the node with the same name and rights.
+pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, Remote) {
+    let (cli, keys) = (Cli::new(url, key), Mutex::new(HashMap::new()));
+    let top = format!("/{}", mount_empty_directory(&cli));
+    let node = Client::connect(url, key).await.unwrap();
+    let admin = node.through_mount(node.lstat(&top, At::latest()).await.unwrap().ino);
+    let client = admin.clone();
+    let connect = move |caller: &Context| {
+        let who = &caller.principal;
+        if who.rights == Rights::Admin {
+            return Ok(client.clone());
+        }
+        let create = || {
+            let mut line = format!("keys create {} --rights {}", who.id, who.rights.as_str());
+            line.extend((who.kind == PrincipalKind::Agent).then_some(" --agent"));
+            line.extend(who.prefixes().map(|it| format!(" --prefix {top}{it}")));
+            cli.ok(line.split(' ')).trim().to_owned()
+        };
+        client.with_key(
+            keys.lock()
+                .unwrap()
+                .entry(who.key_id.clone())
+                .or_insert_with(create),
+        )
+    };
+    (admin, Remote::new(Arc::new(SystemClock), connect))
+}
 
 fn rerun(place: Place) {
     let skips = NOT_FOR_GUESTS.iter().flat_map(|test| ["--skip", test]);

@@ -130,12 +130,23 @@ impl<'s> Agent<'s> {
 }
 
 async fn put(server: &Server, path: &str, text: &'static str) {
+    if let Some(mounted) = &server.mounted {
+        mounted
+            .write(path, text.into(), Default::default())
+            .await
+            .unwrap();
+        return;
+    }
     let files = server.zone.session(Context::system());
     let written = files.write(path, text.into(), WriteOptions::default());
     written.await.unwrap();
 }
 
 async fn text(server: &Server, path: &str) -> String {
+    if let Some(mounted) = &server.mounted {
+        let file = mounted.read(path, Default::default()).await.unwrap();
+        return String::from_utf8(file.bytes.into()).unwrap();
+    }
     let files = server.zone.session(Context::system());
     let file = files.read(path, At::Latest).await.unwrap();
     String::from_utf8(file.bytes.into()).unwrap()

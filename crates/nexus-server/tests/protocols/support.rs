@@ -1,6 +1,5 @@
 //! A test server, with a client for each of its protocols.
 
-use std::cell::RefCell;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,7 +9,6 @@ use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use nexus_api::VIA_HEADER;
 use nexus_driver_memory::{MemoryCacheStore, MemoryMetastore, MemoryObjectStore};
 use nexus_fs::{Stores, Zone, ZoneConfig};
 use nexus_kernel::Result;
@@ -24,8 +22,6 @@ use nexus_service_api::{
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::{KeyParts, Keys};
 use nexus_services::rates::Rates;
-use nexus_tests::Cli;
-use nexus_tests::places::{mount_empty_directory, node_of_rerun};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -35,19 +31,14 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
-thread_local! {
-    /// [`Server::via`] for the gRPC clients that a test builds itself.
-    static VIA: RefCell<Option<String>> = const { RefCell::new(None) };
-}
-
 pub(crate) struct Server {
     pub(crate) url: String,
     /// An administrator's API key.
     pub(crate) admin: String,
     pub(crate) keys: Keys,
     pub(crate) zone: Zone,
-    /// The mount point that every request crosses, in a test that is run again below a mount.
-    via: Option<String>,
+    /// In a test that is run again below a mount, the directory that takes the place of `zone`.
+    pub(crate) mounted: Option<nexus_dispatch::Client>,
     client: Client<HttpConnector, Full<Bytes>>,
     stop: Option<oneshot::Sender<()>>,
     closing: CancellationToken,
@@ -84,16 +75,14 @@ impl Answer {
 
 impl Server {
     pub(crate) async fn start() -> Self {
-        let mut server = Self::with_limits(Limits::default()).await;
-        if let Some((url, admin)) = node_of_rerun() {
-            let name = mount_empty_directory(&Cli::new(&url, &admin));
-            (server.url, server.admin) = (url, admin);
-            let point = server
-                .get(&format!("/api/v2/stat?path=/{name}&no_follow=true"))
-                .await;
-            server.via = Some(point.json()["ino"].to_string());
-            VIA.set(server.via.clone());
-        }
+        let Some((url, key)) = nexus_tests::places::node_of_rerun() else {
+            return Self::with_limits(Limits::default()).await;
+        };
+        let (mounted, remote) = crate::below_mounts::forward_to_mount(&url, &key).await;
+        let mut services = Services::default();
+        services.remote = Some(Arc::new(remote));
+        let mut server = Self::with_services(Limits::default(), services).await;
+        server.mounted = Some(mounted);
         server
     }
 
@@ -144,7 +133,7 @@ impl Server {
             admin,
             keys,
             zone,
-            via: None,
+            mounted: None,
             client,
             stop: Some(stop),
             closing,
@@ -170,23 +159,6 @@ impl Server {
         id: &str,
         rights: Rights,
     ) -> String {
-        if let Some(via) = &self.via {
-            let mounts = self
-                .send(self.plain_request("GET", "/api/v2/mounts"), "")
-                .await
-                .json();
-            let mut mounts = mounts.as_array().unwrap().iter();
-            let top = &mounts
-                .find(|it| it["via"][0].as_u64() == via.parse().ok())
-                .unwrap()["path"];
-            let prefix = prefix.map(|prefix| [top.as_str().unwrap(), prefix].concat());
-            let new =
-                json!({"name": id, "id": id, "kind": kind, "rights": rights, "prefix": prefix});
-            let made = self
-                .send(self.plain_request("POST", "/api/v2/keys"), new.to_string())
-                .await;
-            return made.json()["secret"].as_str().unwrap().to_owned();
-        }
         let new = NewKey {
             name: id.into(),
             kind,
@@ -204,13 +176,6 @@ impl Server {
     }
 
     pub(crate) fn request(&self, method: &str, path: &str) -> http::request::Builder {
-        let request = self.plain_request(method, path);
-        self.via
-            .iter()
-            .fold(request, |request, via| request.header(VIA_HEADER, via))
-    }
-
-    fn plain_request(&self, method: &str, path: &str) -> http::request::Builder {
         Request::builder()
             .method(Method::from_bytes(method.as_bytes()).unwrap())
             .uri(format!("{}{path}", self.url))
@@ -364,11 +329,6 @@ impl Interceptor for Bearer {
     ) -> Result<tonic::Request<()>, tonic::Status> {
         let value = format!("Bearer {}", self.0).parse().unwrap();
         request.metadata_mut().insert("authorization", value);
-        if let Some(via) = VIA.with_borrow(Clone::clone) {
-            request
-                .metadata_mut()
-                .insert(VIA_HEADER, via.parse().unwrap());
-        }
         Ok(request)
     }
 }
