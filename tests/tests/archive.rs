@@ -503,3 +503,22 @@ fn a_zone_of_format_6_opens() {
         4
     );
 }
+
+#[test]
+fn a_zone_of_format_7_opens_with_its_mount() {
+    let samples = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/samples"));
+    let (home, mounted) = (Home::new(), samples.join("zone-format-7-mounted.archive"));
+    imported(&import(
+        &home,
+        &samples.join("zone-format-7.archive"),
+        &["--json"],
+    ));
+    imported(&import(&home, &mounted, &["--json", "--zone", "team"]));
+    make_admin_key(&home);
+    let node = home.start();
+    assert_eq!(
+        node.http().read("/team/theirs.txt").ok().text(),
+        "of the team"
+    );
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
+}
