@@ -79,7 +79,7 @@ fn history_locks_and_undo_cross() {
             .get(&format!("/api/v2/versions?path={path}"))
             .ok()
             .json();
-        assert_eq!(versions["versions"].as_array().unwrap().len(), 2);
+        assert_eq!(versions.as_array().unwrap().len(), 2);
         assert!(ok(&cli, &format!("log {top}")).contains(&path));
 
         let lock = json!({"resource": path, "ttl_ms": 60_000});

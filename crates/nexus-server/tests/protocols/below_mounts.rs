@@ -10,7 +10,7 @@ use nexus_service_api::{Context, SystemClock};
 use nexus_tests::Cli;
 use nexus_tests::places::{Place, mount_empty_directory};
 
-const SUITES: [&str; 8] = [
+const SUITES: [&str; 7] = [
     "conditions::",
     "grpc::",
     "json_rpc_files::",
@@ -18,11 +18,22 @@ const SUITES: [&str; 8] = [
     "points::",
     "rest::",
     "rest_content::",
-    "uploads::",
 ];
 
-/// The tests in those suites that use more than a guest gets.
-const NOT_FOR_GUESTS: &[&str] = &["forwarded::"];
+/// The tests of keys, cursors, snapshots, workspaces, indexes and maintenance, which belong to one zone,
+/// and the tests that open the zone themselves.
+const NOT_FOR_GUESTS: [&str; 10] = [
+    "forwarded::",
+    "grpc::a_key_is_changed",
+    "grpc::a_watch_is_narrowed_and_begins_at_a_cursor",
+    "grpc::keys_are_managed",
+    "grpc::verification_reports",
+    "json_rpc_files::a_workspace_is_registered",
+    "mcp::an_agent_finds_and_calls_any_operation",
+    "mcp::watching::",
+    "rest::metadata_and_tags_are_set_and_found",
+    "rest::the_zone_is_cared_for",
+];
 
 /// Mounts a new directory. Returns the administrator's client for it, and a dispatcher that gives each
 /// caller a key of the node with the same name and rights.
