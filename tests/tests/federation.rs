@@ -7,6 +7,7 @@ use crate::sharing::ok;
 
 mod bad_peers;
 mod border;
+mod commands;
 mod crossing;
 mod lifetime;
 mod peers;

@@ -20,6 +20,7 @@ mod json;
 mod known_nodes;
 mod location;
 mod modes;
+mod mounts;
 mod node_program;
 mod output;
 mod password;

@@ -34,7 +34,7 @@ pub(crate) async fn cannot_match(client: &Client, base: &str, pattern: &str) -> 
 
 /// Returns the directory before the first wildcard of an absolute pattern, or the whole pattern if
 /// it has no wildcard.
-fn fixed_part(pattern: &str) -> &str {
+pub(crate) fn fixed_part(pattern: &str) -> &str {
     let Some(wild) = pattern.find(['*', '?', '[', '{', '\\']) else {
         return pattern;
     };

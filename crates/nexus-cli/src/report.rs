@@ -73,7 +73,12 @@ pub(crate) fn is_watched() -> bool {
 fn text(error: &Error) -> String {
     let hint = match error.fact("fingerprint") {
         Some(_) => Some(known_nodes::advice()),
-        None if error.fact("hook").is_some() => None,
+        None if ["hook", "peer", nexus_api::MOUNT_ENDED]
+            .iter()
+            .any(|fact| error.fact(fact).is_some()) =>
+        {
+            None
+        }
         None => hint(error.kind()).map(str::to_owned),
     };
     let error = format::printable(&error.to_string());

@@ -39,7 +39,8 @@ impl Texts for Vec<String> {
 }
 
 /// Implements [`Outward`] for structs. Each field is marked as holding a `path`, a `name`, a lock's
-/// `resource`, or another `part` of a response. A `private` field is cleared for peers.
+/// `resource`, a `diff`, the directory that is closed to `guests`, or another
+/// `part` of a response. A `private` field is cleared for peers.
 macro_rules! outward {
     ($($type:ty { $($kind:ident $field:ident),* })*) => {$(
         impl Outward for $type {
@@ -56,6 +57,8 @@ macro_rules! outward {
         $field.texts().iter_mut().for_each(|name| $mapping.name(name))
     };
     (@resource $mapping:ident $field:expr) => { $mapping.resource(&mut $field) };
+    (@diff $mapping:ident $field:expr) => { $mapping.diff(&mut $field) };
+    (@guests $mapping:ident $field:expr) => { $mapping.restriction(&mut $field)? };
     (@part $mapping:ident $field:expr) => { $field.outward($mapping)? };
     (@private $mapping:ident $field:expr) => {
         if $mapping.is_for_peer() {
@@ -76,11 +79,11 @@ outward! {
     Changed { part stat, private warnings }
     MergedWrite { part changed }
     BatchChanged { part changes }
-    Edited { part stat }
+    Edited { diff diff, part stat }
     FileBytes { part stat }
     Version { name author }
     CurrentRevision {}
-    FileDiff { part old, part new }
+    FileDiff { diff text, part old, part new }
     TreeDiffPage { part changes }
     TreeChange { path path, path old_path, part old, part new }
     LineagePage { part file, part entries }
@@ -97,7 +100,7 @@ outward! {
     LockState { resource resource, path path, part leases, part waiters }
     LockPage { part locks }
     Forced { part leases }
-    Sharing { path path, path restricted_at, part grants, part hard_links }
+    Sharing { path path, guests restricted_at, part grants, part hard_links }
     HardLinkAccess { path path, part grants }
     Grant { path path, name subject }
     Verdict {}

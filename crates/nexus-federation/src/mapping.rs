@@ -82,6 +82,43 @@ impl Mapping {
         Ok(())
     }
 
+    /// Rewrites the paths in the header of a diff.
+    pub(crate) fn diff(&self, text: &mut String) {
+        let label = |label: &str| {
+            let (quote, path) = label.split_at(usize::from(label.starts_with('"')));
+            let mut path = path.to_owned();
+            if path != "/dev/null" && !rebase(&mut path, &self.inner, &self.outer) {
+                // The label has escapes in the part that the caller must not see.
+                return self.outer.escape_debug().to_string();
+            }
+            quote.to_owned() + &path.replace(char::is_control, "?")
+        };
+        let binary = text
+            .strip_prefix("Binary files ")
+            .and_then(|it| it.strip_suffix(" differ\n"));
+        if let Some((old, new)) = binary.and_then(|it| it.split_once(" and /")) {
+            *text = format!(
+                "Binary files {} and {} differ\n",
+                label(old),
+                label(&format!("/{new}"))
+            );
+        } else if let Some((old, rest)) = text
+            .strip_prefix("--- ")
+            .and_then(|it| it.split_once("\n+++ "))
+            && let Some((new, hunks)) = rest.split_once('\n')
+        {
+            *text = format!("--- {}\n+++ {}\n{hunks}", label(old), label(new));
+        }
+    }
+
+    /// Rewrites the nearest restricted directory. For guests, the mounted directory always is one.
+    pub(crate) fn restriction(&self, path: &mut Option<String>) -> Result<()> {
+        if let Side::Entrance { home: Some(_) } = self.side {
+            path.get_or_insert_with(|| self.inner.clone());
+        }
+        path.iter_mut().try_for_each(|path| self.path(path))
+    }
+
     /// Rewrites `kind:id` in a request.
     pub(crate) fn inward_name(&self, name: &mut String) {
         *name = match &self.side {

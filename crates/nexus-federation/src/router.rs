@@ -24,6 +24,7 @@ use crate::rules::{Rule, rule_of};
 use crate::space::{Point, Space};
 
 mod copying;
+mod erasing;
 mod listing;
 mod merging;
 mod searching;
@@ -95,6 +96,7 @@ impl Router {
             Copy => copy,
             MakeSymlink => symlink,
             Undo => undo,
+            ErasePath => erase,
             nexus_api::Sync => sync,
             Watch => watch,
             BeginUpload => begin_upload,
@@ -143,8 +145,8 @@ impl Router {
         }
         match found {
             Some(point) if stays => Err(point.across(
-                "the paths are in different zones, and one operation works in one zone; use `nexus \
-                 mv` or `nexus cp` to move or copy between zones",
+                "the paths are in different zones, and one operation works in one zone; copy and \
+                 then remove, as `nexus mv` does",
             )),
             None if is_change => check_fences(who).map(|()| None),
             found => Ok(found),
@@ -155,10 +157,7 @@ impl Router {
     /// otherwise apply to the empty mount point, and a hook or webhook would never be called.
     async fn check_stays(&self, who: &Context, request: &mut AnyRequest) -> Result<()> {
         let mut paths = watching::patterns_of(request);
-        // What a split left in this zone's history is erased here, under its former path.
-        if request.get::<ErasePath>().is_none() {
-            paths.extend(request.path_within("/").map(str::to_owned));
-        }
+        paths.extend(request.path_within("/").map(str::to_owned));
         for path in paths {
             if let Some((point, _)) = self.space.locate(who, &path, &At::latest(), true).await? {
                 return Err(point.not_reached(request));

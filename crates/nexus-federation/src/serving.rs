@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_api::TRASH_DIRECTORY;
+use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY};
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 
 use crate::root_space::RootSpace;
@@ -33,13 +33,24 @@ impl Site {
         caller: &'a Caller,
         request: AnyRequest,
     ) -> Answering<'a> {
-        let narrowing = Narrowing::of(&request);
-        if !self.state.has_mounts() && caller.via.is_empty() && narrowing.is_none() {
+        let (narrowing, erases) = (
+            Narrowing::of(&request),
+            request.get::<ErasePath>().is_some(),
+        );
+        if !self.state.has_mounts() && caller.via.is_empty() && narrowing.is_none() && !erases {
             return self.own.dispatch(caller, request);
         }
         Box::pin(async move {
             let router = Router::new(Arc::new(self.clone()));
-            let answer = router.route(caller, request).await?;
+            let mut answer = router.route(caller, request).await?;
+            if let Some(report) = answer.get_mut::<EraseReport>() {
+                for (parent, _) in self.split_from().await? {
+                    report.out_of_reach.push(format!(
+                        "The history from before this zone was split off is in the zone {}; erase the path that the files had there.",
+                        parent.state.name
+                    ));
+                }
+            }
             if let Some(narrowing) = narrowing {
                 self.narrow_history(&caller.context, narrowing).await?;
             }

@@ -73,6 +73,11 @@ impl Site {
                 .await?;
             place.site.check_not_mounted_elsewhere(top).await?;
             let name = request.name.unwrap_or_else(|| name_after(&place.written));
+            if name.is_empty() {
+                return Err(Error::invalid(
+                    "no zone name can be made from this directory's name; give one with --name",
+                ));
+            }
             let key = self.node.create_zone(&name).await?;
             let mount = place
                 .new_mount(Target::Zone(name.clone()), "/".to_owned(), false)
@@ -120,24 +125,30 @@ impl Site {
         Ok(())
     }
 
+    /// Returns the zone that this one was split off from, while that zone still mounts it.
+    pub(crate) async fn split_from(&self) -> Result<Vec<(Self, SplitRecord)>> {
+        let mut parents = Vec::new();
+        for reference in self.state.references.all().values() {
+            if let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
+                && let Some(parent) = self.node.site(home).await?
+                && let Some(split) = parent
+                    .state
+                    .mount_with(&reference.id)
+                    .and_then(|it| it.split)
+            {
+                parents.push((parent, split));
+            }
+        }
+        Ok(parents)
+    }
+
     /// After access was taken away in a zone that a split made, closes that zone's earlier history,
     /// which stayed in its parent, to the same subject.
     pub(crate) async fn narrow_history(&self, who: &Context, narrowing: Narrowing) -> Result<()> {
         let narrowed = async {
-            for reference in self.state.references.all().values() {
-                let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
-                else {
-                    continue;
-                };
-                if let Some(parent) = self.node.site(home).await?
-                    && let Some(split) = parent
-                        .state
-                        .mount_with(&reference.id)
-                        .and_then(|it| it.split)
-                {
-                    self.close_history(who, &parent, split.former, &narrowing)
-                        .await?;
-                }
+            for (parent, split) in self.split_from().await? {
+                self.close_history(who, &parent, split.former, &narrowing)
+                    .await?;
             }
             Ok(())
         };
@@ -272,8 +283,9 @@ fn name_after(path: &str) -> String {
 
 fn warnings(split: &Split, path: &str) -> Vec<String> {
     let mut warnings = vec![format!(
-        "the hooks, workflows, webhooks, retention policies, locks and public links of the old zone \
-         no longer apply below {path}"
+        "the hooks, workflows, webhooks, retention policies, locks, public links and memories of the \
+         old zone no longer apply below {path}, and its earlier snapshots, forks and operations \
+         cannot be restored, merged or undone there"
     )];
     let links = split.outward_links();
     if !links.is_empty() {

@@ -51,4 +51,5 @@ fn a_composed_root_shows_its_mounts_and_nothing_else() {
     refused(&coder, "cat /code/a", "no such file");
     ok(&admin, "zone unmount / --for agent:coder");
     assert_eq!(ok(&coder, "cat /e"), "needle");
+    coder.fails(["cat", "/local/src/a"]);
 }

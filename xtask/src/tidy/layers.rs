@@ -147,8 +147,9 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 8] = [
+const TESTED_ON_DRIVERS: [&str; 9] = [
     APP,
+    "nexus-federation",
     "nexus-automation",
     "nexus-knowledge",
     "nexus-fs",
@@ -203,8 +204,8 @@ fn may_test_with(package: &str, name: &str) -> bool {
     // A driver's tests compare it with the reference driver.
     let is_compared = package.starts_with(DRIVER) && name == REFERENCE_DRIVER;
     let stands_on_it = name.starts_with(DRIVER) && TESTED_ON_DRIVERS.contains(&package);
-    // The server's tests open the zone that it serves.
-    let opens_zone = package == "nexus-server" && [FS, SERVICES].contains(&name);
+    // The server's tests open the zone that it serves, or start a node that has it.
+    let opens_zone = package == "nexus-server" && [FS, SERVICES, "nexus-tests"].contains(&name);
     [TESTKIT, TEST_S3, TEST_MODEL].contains(&name) || is_compared || stands_on_it || opens_zone
 }
 

@@ -160,12 +160,18 @@ impl Tree {
             if entry.kind == FileKind::Directory
                 && self.depth.is_none_or(|most| levels.len() < most)
             {
-                levels.push(
-                    children(&client, &entry.path, &at)
-                        .await?
-                        .into_iter()
-                        .peekable(),
-                );
+                match children(&client, &entry.path, &at).await {
+                    Ok(inside) => levels.push(inside.into_iter().peekable()),
+                    Err(error) if client.lstat(&entry.path, at.clone()).await?.mount => {
+                        app.out.flush()?;
+                        crate::report::warn(&format!(
+                            "{} is left out: {}",
+                            entry.path,
+                            error.message()
+                        ));
+                    }
+                    Err(error) => return Err(error),
+                }
             }
         }
         let (directories, files) = counts;

@@ -8,6 +8,7 @@ use nexus_client::{Change, ChangeKind, LogQuery, Record, Result, Timestamp};
 use crate::app::App;
 use crate::format;
 use crate::location::RemotePath;
+use crate::mounts::note_left_out;
 use crate::points;
 use crate::style::{Paint, Style};
 
@@ -74,8 +75,19 @@ impl Log {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let most = if self.all { usize::MAX } else { self.limit };
-        let records = client.log_all(self.query(most, app.now)?).take(most);
-        app.out.show_stream(records, text).await
+        let query = self.query(most, app.now)?;
+        let path = query.path_prefix.clone().unwrap_or_else(|| "/".to_owned());
+        app.out
+            .show_stream(client.log_all(query).take(most), text)
+            .await?;
+        app.out.flush()?;
+        note_left_out(
+            &client,
+            &path,
+            "each has its own log, at the path of its mount point",
+        )
+        .await;
+        Ok(())
     }
 
     fn query(self, most: usize, now: Timestamp) -> Result<LogQuery> {

@@ -184,6 +184,10 @@ fn text(path: &PastPath, stat: &nexus_client::Stat, style: Style) -> String {
             .as_ref()
             .map(|target| format!("  target    {}", printable(target))),
     );
+    lines.extend(
+        stat.mount
+            .then(|| "  mount     leads into another zone; see `nexus zones mounts`".to_owned()),
+    );
     lines.join("\n")
 }
 

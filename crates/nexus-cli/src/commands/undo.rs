@@ -13,6 +13,7 @@ use nexus_client::{
 use crate::app::App;
 use crate::format::{printable, shell_word};
 use crate::location::RemotePath;
+use crate::mounts::note_left_out;
 use crate::points;
 use crate::report::{Verbosity, verbosity};
 use crate::shared_args::DurabilityArgument;
@@ -96,7 +97,8 @@ impl Undo {
         }
         if self.last {
             let path = self.path.as_ref().map(ToString::to_string);
-            let record = last::find(app, path).await?;
+            let (record, path) = last::find(app, path).await?;
+            self.path = path.and_then(|path| path.parse().ok());
             last::announce(app, &record)?;
             self.revision = Some(record.revision);
         }
@@ -180,6 +182,7 @@ impl Restore {
             durability: self.durability.into(),
         };
         let report = client.restore(self.path.as_str(), at, options).await?;
+        note_left_out(&client, self.path.as_str(), "restore each by its own path").await;
         show(app, &report, self.dry_run)
     }
 }

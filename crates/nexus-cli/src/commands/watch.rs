@@ -106,6 +106,13 @@ impl Watch {
                 note(&format!("nothing matches {pattern} yet: {why}"));
             }
         }
+        let base = resuming::base_of(
+            self.patterns
+                .first()
+                .map(|it| patterns::pattern(it))
+                .as_ref(),
+        );
+        crate::mounts::note_left_out(&client, &base, "add --mounts to follow them").await;
         if let Some(command) = self.exec.command() {
             let source = Source {
                 client: &client,

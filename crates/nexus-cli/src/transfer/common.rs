@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::format;
 use crate::location::if_found;
+use crate::mounts;
 
 /// A file of up to this size is sent in one piece. A larger file is streamed.
 pub(super) const SMALL_BYTES_MAX: u64 = 1 << 20;
@@ -72,13 +73,17 @@ impl Summary {
 }
 
 /// Returns a fixed point for the whole transfer to read: `at`, or the current revision if `at` is
-/// the latest state.
+/// the latest state. A tree that spans several zones has no one revision, so its latest state is read.
 pub(super) async fn pin(client: &Client, path: &str, at: At) -> Result<At> {
     if at == At::latest() {
         // A revision includes only the parts of an attached store that were listed before it, so
         // walk the tree first. `NotFound` is ignored, because the path may be a dangling link.
         if_found(client.usage(path, at).await)?;
-        client.revision().await.map(At::revision)
+        if !mounts::below(client, path).await?.is_empty() {
+            return Ok(At::latest());
+        }
+        let revision = mounts::revision_at(client, path).await?;
+        Ok(revision.map_or_else(At::latest, At::revision))
     } else {
         Ok(at)
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_api::{StatPath, ZoneMount, ask};
+use nexus_api::{Role, StatPath, ZoneMount, ask};
 use nexus_dispatch::ZoneClient;
 use nexus_fs::normalize;
 use nexus_kernel::{Error, Result};
@@ -118,6 +118,34 @@ impl Site {
             .await
     }
 
+    /// Takes back the role that a mount in a composed root came with, unless another one needs it.
+    async fn revoke_role(&self, who: &Context, actor: &str, mount: &MountRecord) -> Result<()> {
+        let Target::Zone(name) = &mount.target else {
+            return Ok(());
+        };
+        let is_alike = |other: &Arc<MountRecord>| {
+            other.ino != mount.ino
+                && (&other.target, &other.directory, other.read_only)
+                    == (&mount.target, &mount.directory, mount.read_only)
+        };
+        if !self.mounts_of_root(actor, "/").iter().any(is_alike)
+            && let Some(target) = self.node.site(name).await?
+            && let Some(reference) = target.state.references.get(&mount.reference)
+        {
+            let subject = crate::names::of_actor(actor, |id| guest::qualify(&self.state.name, id));
+            let role = if mount.read_only {
+                Role::Viewer
+            } else {
+                Role::Editor
+            };
+            let (visitor, shares) = (target.as_root_administrator(who), &target.state.shares);
+            shares
+                .set_role(&visitor, (reference.directory, &subject, role), false)
+                .await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn remove_from_root(
         &self,
         who: &Context,
@@ -139,6 +167,7 @@ impl Site {
         }
         let mut removed = ZoneMount::default();
         for mount in mounts {
+            self.revoke_role(who, &actor, &mount).await?;
             let problem = self.end_mount(who, &mount).await?;
             removed = ZoneMount {
                 problem,

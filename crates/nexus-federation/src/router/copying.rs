@@ -97,6 +97,9 @@ impl Router {
             ..copy.{parents, durability}
         });
         let mut changed = self.call(who, top).await?;
+        changed
+            .warnings
+            .extend(self.lost_restriction(who, &copy.from, &copy.to).await);
         // A symbolic link in `from` is resolved in the paths of the listing.
         let from = entries
             .first()
@@ -113,12 +116,33 @@ impl Router {
             } else {
                 Durability::Relaxed
             };
+            if entry.kind == FileKind::Directory {
+                changed
+                    .warnings
+                    .extend(self.lost_restriction(who, &entry.path, &path).await);
+            }
             let copied = self.copy_entry(who, entry, path, durability).await;
             let incomplete =
                 |error: Error| error.with("incomplete_copy", &copy.to).outcome_unknown();
             changed.revision = copied.map_err(incomplete)?.revision;
         }
         Ok(changed)
+    }
+
+    /// Returns a warning if the directory `from` is restricted, because its copy is not.
+    async fn lost_restriction(&self, who: &Context, from: &str, to: &str) -> Option<String> {
+        let sharing = self
+            .call(
+                who,
+                ask!(GetSharing {
+                    path: from.to_owned()
+                }),
+            )
+            .await
+            .ok()?;
+        (sharing.restricted_at? == sharing.path).then(|| {
+            format!("{from} is restricted, but its copy is not; run `nexus restrict {to}` if it should be")
+        })
     }
 
     /// Lists a tree before anything is copied, because another mount may lead from the copy back

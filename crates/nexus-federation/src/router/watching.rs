@@ -1,6 +1,6 @@
 //! Sends a watch to the zone that its patterns are in.
 
-use nexus_api::{AddHook, At, CreateExporter, CreateWebhook};
+use nexus_api::{AddHook, At, CreateExporter, CreateWebhook, SetRetention};
 use nexus_dispatch::requests::{Feed, Watch};
 use nexus_dispatch::{AnyRequest, Caller};
 use nexus_fs::PathPattern;
@@ -31,9 +31,11 @@ pub(super) fn patterns_of(request: &AnyRequest) -> Vec<String> {
                 .get::<CreateExporter>()
                 .map(|exporter| &exporter.paths)
         });
+    let retained = request.get::<SetRetention>().map(|policy| &policy.pattern);
     patterns
         .into_iter()
         .flatten()
+        .chain(retained)
         .map(|glob| start_of(glob))
         .collect()
 }

@@ -1,9 +1,12 @@
 //! Moves a file or tree from one zone to another: copies everything, makes the copies durable, and
 //! only then removes the files that still equal their copies.
 
+use std::path::Path;
+
 use futures::{StreamExt, TryStreamExt, stream};
+use nexus_api::{GetSharing, Grant, Role, ask};
 use nexus_client::{
-    At, Changed, Client, Durability, Error, FileKind, ListOptions, MkdirOptions, MoveOptions,
+    At, Changed, Client, Durability, Error, FileKind, Kind, ListOptions, MkdirOptions, MoveOptions,
     Precondition, ReadOptions, RemoveOptions, Replace, Result, SetAttributes, Stat, WriteOptions,
 };
 
@@ -43,12 +46,19 @@ pub(super) async fn move_path(
         to: to.to_owned(),
         stat,
     };
+    check_distinct(client, &top).await?;
+    check_no_roles(client, &top).await?;
     if !top.stat.is_dir() {
         copy_file(client, &top, options).await?;
         client.sync().await?;
-        return remove(client, &top, options.durability).await;
+        let removed = remove(client, &top, options.durability).await;
+        return removed.map_err(|error| error.with("copied to", to));
     }
     let entries = list(client, &top).await?;
+    let checks = stream::iter(&entries).map(Ok);
+    checks
+        .try_for_each_concurrent(AT_ONCE, |entry| check_no_roles(client, entry))
+        .await?;
     begin(client, &top, options).await?;
     let again = |error: Error| error.with("to resume", "run the same command again");
     move_entries(client, &top, &entries).await.map_err(again)?;
@@ -56,6 +66,56 @@ pub(super) async fn move_path(
     client
         .set_metadata(to, Vec::new(), unmark, options.durability)
         .await
+}
+
+/// Refuses a destination that is the source or lies in it. Two mounts can lead to the same files.
+async fn check_distinct(client: &Client, top: &Moved) -> Result<()> {
+    let identity = |stat: &Stat| (stat.ino, stat.created);
+    for path in Path::new(&top.to).ancestors().filter_map(Path::to_str) {
+        // Writing to the destination follows a symbolic link, which may lead to the source.
+        for found in [
+            client.stat(path, At::latest()).await,
+            client.lstat(path, At::latest()).await,
+        ] {
+            if found.is_ok_and(|stat| identity(&stat) == identity(&top.stat)) {
+                return Err(Error::invalid(
+                    "the destination is the source itself, or is inside it, through another mount; \
+                     choose another destination",
+                )
+                .with("from", &top.from)
+                .with("to", &top.to));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to move an entry that is restricted or denied to someone, because roles stay in their zone.
+async fn check_no_roles(client: &Client, entry: &Moved) -> Result<()> {
+    if entry.stat.kind == FileKind::Symlink {
+        return Ok(());
+    }
+    let sharing = match client
+        .call(ask!(GetSharing {
+            path: entry.from.clone()
+        }))
+        .await
+    {
+        // A peer does not show its roles.
+        Err(error) if error.kind() == Kind::PermissionDenied => return Ok(()),
+        sharing => sharing?,
+    };
+    let is_denial = |grant: &Grant| grant.role == Role::Denied && grant.path == sharing.path;
+    if sharing.restricted_at.as_ref() != Some(&sharing.path)
+        && !sharing.grants.iter().any(is_denial)
+    {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "this path is restricted or denied to someone, and roles cannot move to another zone; \
+         restrict a new directory there, copy into it with `nexus cp -r`, and remove the original",
+    )
+    .with("path", &entry.from))
 }
 
 /// Lists everything below a directory, each directory before its entries.

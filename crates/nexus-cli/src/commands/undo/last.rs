@@ -10,6 +10,7 @@ use nexus_client::{
 use crate::app::App;
 use crate::commands::log::changes_files;
 use crate::format::{count, printable};
+use crate::mounts;
 use crate::report::{Verbosity, verbosity};
 
 /// The number of log records that one request fetches. The first record is usually the one wanted.
@@ -17,8 +18,36 @@ const PAGE: u32 = 20;
 /// The largest number of the caller's log records that are examined.
 const RECORDS_MAX: usize = 10_000;
 
+/// Returns the newest of the caller's last operations in the zones at and below `path`, and the path
+/// that leads an undo to its zone.
+pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<(Record, Option<String>)> {
+    let mounts = mounts::below(&app.client().await?, path.as_deref().unwrap_or("/")).await?;
+    let mut newest = find_in_zone(app, path.clone())
+        .await
+        .map(|record| (record, path));
+    // A composed root has no log of its own.
+    let has_none = |error: &Error| {
+        matches!(
+            error.kind(),
+            Kind::NotFound | Kind::PermissionDenied | Kind::Unsupported
+        )
+    };
+    for mount in mounts.into_iter().filter(|mount| !mount.read_only) {
+        match (find_in_zone(app, Some(mount.path.clone())).await, &newest) {
+            (_, Err(error)) if !has_none(error) => break,
+            (Ok(record), Ok((other, _))) if record.time <= other.time => {}
+            (Ok(record), _) => newest = Ok((record, Some(mount.path))),
+            (Err(error), _) if has_none(&error) => {}
+            (Err(error), _) => {
+                return Err(error.with("advice", "name a path outside this mount with --path"));
+            }
+        }
+    }
+    newest
+}
+
 /// The caller's newest operation that changed files, is not an undo, and has not been undone.
-pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<Record> {
+async fn find_in_zone(app: &mut App, path: Option<String>) -> Result<Record> {
     let client = app.client().await?;
     let caller = client.whoami().await?;
     let actor = format!("{}:{}", caller.kind.as_str(), caller.id);

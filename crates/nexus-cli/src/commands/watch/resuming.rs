@@ -7,6 +7,8 @@ use futures::stream::{self, BoxStream};
 use nexus_client::{Client, Kind, Record, Result, WatchQuery, WatchStart};
 use tokio::time::{Instant, sleep};
 
+use crate::mounts;
+use crate::patterns::fixed_part;
 use crate::report::note;
 
 /// How long to keep trying to reconnect. It equals the default timeout of a mount.
@@ -18,7 +20,9 @@ type Records = BoxStream<'static, Result<Record>>;
 /// Returns a stream of log records that ends only with an error.
 pub(super) async fn watch(client: &Client, mut query: WatchQuery) -> Result<Records> {
     if query.start == WatchStart::Now {
-        query.start = client.revision().await?.into();
+        // All patterns of a watch are in one zone.
+        let revision = mounts::revision_at(client, &base_of(query.patterns.first())).await?;
+        query.start = revision.map_or(WatchStart::Now, WatchStart::from);
     }
     let (records, client) = (client.watch(query.clone()).await?, client.clone());
     let next = async |(client, mut query, mut records): (Client, WatchQuery, Records)| loop {
@@ -32,6 +36,12 @@ pub(super) async fn watch(client: &Client, mut query: WatchQuery) -> Result<Reco
         }
     };
     Ok(stream::try_unfold((client, query, records), next).boxed())
+}
+
+/// Returns the directory below which a pattern matches.
+pub(super) fn base_of(pattern: Option<&String>) -> String {
+    let pattern = pattern.map_or("", |pattern| pattern.trim_start_matches('/'));
+    fixed_part(&format!("/{pattern}")).to_owned()
 }
 
 async fn again(client: &Client, query: &WatchQuery) -> Result<Records> {

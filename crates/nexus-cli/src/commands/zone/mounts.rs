@@ -92,9 +92,11 @@ impl Mounts {
             Self::Unmount { path, root_of } => {
                 let path = path.to_string();
                 let gone = client.call(ask!(UnmountZone { path, root_of })).await?;
-                app.out.show_each(&[gone], |it, _| {
-                    format!("unmounted {} from {}", it.source, it.path)
-                })
+                app.out
+                    .show_each(&[gone], |it, _| match (&it.root_of, &*it.source) {
+                        (Some(who), "") => format!("{who} sees the zone's own tree again"),
+                        (_, source) => format!("unmounted {source} from {}", it.path),
+                    })
             }
             Self::List { path, roots } => {
                 let path = path.map(|path| path.to_string());

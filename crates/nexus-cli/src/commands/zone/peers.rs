@@ -185,6 +185,11 @@ impl Share {
                 until.unwrap_or_default(),
                 made.url
             ));
+            if let (Some(peer), Some(path)) = (&made.share.holder, &made.share.path) {
+                note(&format!(
+                    "if {peer} has joined before, it can instead run `nexus zones mount NAME:{path} PATH`"
+                ));
+            }
         }
         Ok(())
     }
