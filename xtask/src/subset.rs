@@ -11,7 +11,9 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 12] = [
+const WIDE: [&str; 14] = [
+    "mount::zones::",
+    "doubled_and_lost_messages",
     "a_file_holds_what_random_operations_left_in_it",
     "after_kills_and_restarts_under_load",
     "while_nodes_come_and_go",

@@ -44,17 +44,20 @@ pub(crate) trait Sink: Send {
 
 impl Core {
     pub(crate) async fn opendir(&self, ino: INodeNo) -> FuseResult<(FileHandle, FopenFlags)> {
-        if !self.volume.getattr(Ino(ino.0)).await?.is_dir() {
+        let stat = self.volume.getattr(Ino(ino.0)).await?;
+        if !stat.is_dir() {
             return Err(Errno::ENOTDIR.into());
         }
         let number = self.directories.next.fetch_add(1, Ordering::Relaxed);
         let mut open = self.directories.open.lock();
         open.insert(number, Arc::default());
-        // The kernel may cache the listing; it lists again when the modification time changes.
-        Ok((
-            FileHandle(number),
-            FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE,
-        ))
+        // The kernel may cache the listing; it lists again when the modification time changes. The
+        // attributes of a mount point show neither changes nor a loss of access in its zone.
+        let flags = match stat.mount {
+            true => FopenFlags::empty(),
+            false => FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE,
+        };
+        Ok((FileHandle(number), flags))
     }
 
     pub(crate) fn releasedir(&self, directory: FileHandle) {

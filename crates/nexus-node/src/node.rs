@@ -258,7 +258,7 @@ impl RunningNode {
     pub async fn shutdown(mut self) -> Result<()> {
         // The mount goes first, because it stores its last writes in mounted zones through the server.
         let unmounted = match self.mount.take() {
-            Some(mount) => mount.unmount().await,
+            Some(mount) => mount.unmount(false).await,
             None => Ok(()),
         };
         self.stop.cancel();
@@ -303,7 +303,7 @@ impl MountedZone {
     /// Returns any error from unmounting or from the stores.
     #[compile_once]
     pub async fn close(self) -> Result<()> {
-        let unmounted = self.mount.unmount().await;
+        let unmounted = self.mount.unmount(true).await;
         let closed = self.zones.close().await;
         unmounted.and(closed)
     }

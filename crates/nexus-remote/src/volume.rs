@@ -13,8 +13,8 @@ use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeF
 use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
 use nexus_service_api::Clock;
 use nexus_types::{
-    At, DirEntry, Ino, KeyPresence, NewInode, NewKind, OpenMode, Record, Replace, SetAttributes,
-    Stat, Version,
+    At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, Record, Replace,
+    SetAttributes, Stat, Version,
 };
 
 use crate::convert;
@@ -276,7 +276,8 @@ impl Volume for RemoteVolume {
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
-        if self.shared.dir_cache.lacks((parent, name)) {
+        // The node refuses a name that is too long with another error.
+        if name.len() <= NAME_BYTES_MAX && self.shared.dir_cache.lacks((parent, name)) {
             return Err(
                 Error::not_found("no such file or directory").with("name", name.escape_debug())
             );
@@ -298,9 +299,12 @@ impl Volume for RemoteVolume {
     }
 
     async fn setattr(&self, ino: Ino, mut set: SetAttributes) -> Result<Stat> {
-        if let (Some(size), Some(writer)) = (set.size, self.shared.open.writer(ino.0)) {
-            // Apply the resize in order with the buffered writes.
-            writer.resize(size).await?;
+        if let (Some(size), Some(_)) = (set.size, self.shared.open.writer(ino.0)) {
+            // Apply the resize in order with the buffered writes. It needs an open file of its own,
+            // because the last writer may be closing the file right now.
+            let file = self.open(ino, OpenMode::ReadWrite, false).await?;
+            let resized = file.truncate(size).await;
+            resized.and(file.close().await)?;
             set.size = None;
         }
         self.shared.open.settle(ino.0).await?;

@@ -25,6 +25,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// through it, in the same way as a mount on another machine.
 #[doc(hidden)]
 pub struct InProcess {
+    shared: Shared,
     router: Router,
     stopped: CancellationToken,
     _stops_when_dropped: DropGuard,
@@ -38,10 +39,19 @@ impl InProcess {
         shared.start_sweeping_handles(stopped.clone());
         let as_caller = middleware::from_fn_with_state((shared.clone(), context), admit);
         Self {
-            router: grpc::router(catalog()).layer(as_caller).with_state(shared),
+            router: grpc::router(catalog())
+                .layer(as_caller)
+                .with_state(shared.clone()),
+            shared,
             _stops_when_dropped: stopped.clone().drop_guard(),
             stopped,
         }
+    }
+
+    /// Ends all connections, and closes the files that are still open and the other zones.
+    pub async fn stop(&self) {
+        self.stopped.cancel();
+        self.shared.stop().await;
     }
 
     /// Opens a connection, which is served until this value is dropped.

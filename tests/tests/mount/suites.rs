@@ -9,6 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nexus_tests::places::node_of_rerun;
 use nexus_tests::{Home, Process, WORK_MAX, suite};
 use tempfile::TempDir;
 
@@ -124,13 +125,15 @@ fn a_file_holds_what_random_operations_left_in_it() {
     let mounted = home.mount();
     let exercise = home.folder().join("fsx.toml");
     fs::write(&exercise, EXERCISE).expect("the folder is ours");
+    // Below a mounted zone, each operation is a call to a server.
+    let operations = node_of_rerun().map_or(10_000, |_| 1_000);
     let mut fsx = Command::new(suite("fsx"));
     fsx.arg("-f").arg(&exercise);
     fsx.args([
         "-S",
         &SEED.to_string(),
         "-N",
-        &nexus_tests::widened(10_000).to_string(),
+        &nexus_tests::widened(operations).to_string(),
     ]);
     // What it leaves of a failure: the content as it should be.
     fsx.arg("-P").arg(home.folder());

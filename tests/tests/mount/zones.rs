@@ -3,30 +3,50 @@
 use std::fs;
 
 use nexus_tests::places::Place;
-use nexus_tests::{Home, Polling, sh};
+use nexus_tests::{Home, Polling, sh, widened};
 use rustix::io::Errno;
 
 use super::remote::{Remote, errno};
 use crate::federation::mount_both;
 use crate::sharing::{key, ok};
 
-/// The suites and programs that need nothing but a directory.
-const IN_A_DIRECTORY: [&str; 5] = [
-    "mount::suites::",
-    "mount::work::builds::a_c_project",
-    "mount::work::copies::",
-    "mount::work::git::",
-    "mount::work::sharing::",
-];
+/// Returns the tests of real programs that need nothing but a directory. The slow ones run only in
+/// `cargo xtask wide`.
+fn programs() -> Vec<&'static str> {
+    let quick = [
+        "git::git_keeps",
+        "back_in_tar",
+        "sharing::a_mapping",
+        "sharing::appends",
+    ];
+    let slow = [
+        "git::git_sees",
+        "back_in_rsync",
+        "sharing::sqlite",
+        "builds::a_c_project",
+    ];
+    let slow = slow.into_iter().filter(|_| widened(1) > 1);
+    quick.into_iter().chain(slow).collect()
+}
 
 #[test]
 fn the_suites_pass_below_a_local_mount() {
-    Place::LocalMount.rerun(&IN_A_DIRECTORY);
+    Place::LocalMount.rerun(&["mount::suites::"]);
 }
 
 #[test]
 fn the_suites_pass_below_a_remote_mount() {
-    Place::RemoteMount.rerun(&IN_A_DIRECTORY);
+    Place::RemoteMount.rerun(&["mount::suites::"]);
+}
+
+#[test]
+fn programs_work_below_a_local_mount() {
+    Place::LocalMount.rerun(&programs());
+}
+
+#[test]
+fn programs_work_below_a_remote_mount() {
+    Place::RemoteMount.rerun(&programs());
 }
 
 #[test]
@@ -81,8 +101,10 @@ fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
     let guest = Remote::mount(node.cli_with(&key(&node, "eve")));
     assert_eq!(sh(guest.root(), "ls"), "local\nmark\nremote\nview");
     assert!(fs::read(guest.path("remote/f")).is_err());
+    assert_eq!(sh(mounted.root(), "ls remote"), "f\nmoved\nnew");
     ok(&peer.cli(), "zone unshare /team/specs");
     assert!(fs::read(at("remote/f")).is_err());
+    assert!(fs::read_dir(at("remote")).unwrap().next().unwrap().is_err());
     guest.unmount();
     mounted.unmount();
 }

@@ -247,8 +247,8 @@ impl Site {
         let has_key = |label: &str| self.state.peer_keys.get(&label[PEER.len()..]).is_some();
         match (&reference.holder, known) {
             (Some(meant), _) if has_key(meant) && known != Some(meant) => Err(Error::denied(
-                "this invitation is for another cluster; ask for one of your own, and join with \
-                 the same --peer name as before",
+                "this invitation is for another cluster; if you joined before, use the same --peer \
+                 name, or if you forgot that peer, ask its operator to run `nexus zones forget` too",
             )),
             (_, Some(known)) => Ok(known.to_owned()),
             (Some(meant), None) => Ok(meant.clone()),

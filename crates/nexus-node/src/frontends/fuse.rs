@@ -1,7 +1,7 @@
 //! Mounts the zone as a local directory through FUSE.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_client::Client;
@@ -11,13 +11,37 @@ use nexus_kernel::{Durability, Result};
 use nexus_remote::RemoteVolume;
 use nexus_server::{App, InProcess, Services};
 use nexus_service_api::{Context, SystemClock};
+use tokio::io::duplex;
 
 use crate::config::MountConfig;
 
-pub(crate) use nexus_fuse::Mount;
-
 /// How long a call to a mounted zone that does not answer is retried.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+pub(crate) struct Mount {
+    fuse: nexus_fuse::Mount,
+    /// The way into mounted zones.
+    server: Option<Arc<InProcess>>,
+}
+
+impl Mount {
+    pub(crate) fn directory(&self) -> &Path {
+        self.fuse.directory()
+    }
+
+    pub(crate) async fn ended(&mut self) {
+        self.fuse.ended().await;
+    }
+
+    /// Unmounts the zone. With `is_only_user`, nothing else serves the zones, so they are stopped too.
+    pub(crate) async fn unmount(self, is_only_user: bool) -> Result<()> {
+        let unmounted = self.fuse.unmount().await;
+        if let Some(server) = self.server.filter(|_| is_only_user) {
+            server.stop().await;
+        }
+        unmounted
+    }
+}
 
 /// Mounts the zone. `data` is the folder whose free space `df` reports, or `None` if the zone is in
 /// memory. Mounted zones are reached through `served`.
@@ -30,8 +54,10 @@ pub(crate) async fn mount(
     served: Option<(App, Services)>,
 ) -> Result<Mount> {
     let mut volume = LocalVolume::new(zones.zone().session(context.clone()));
-    if let Some((app, services)) = served {
-        volume = volume.entering_with(enter_zone(app, services, context.clone())?);
+    let server =
+        served.map(|(app, services)| Arc::new(InProcess::new(app, services, context.clone())));
+    if let Some(server) = &server {
+        volume = volume.entering_with(enter_zone(Arc::downgrade(server), &context)?);
     }
     let volume = Arc::new(volume);
     let system = Arc::new(zones.system_files().beside(zones.zone().clone(), context));
@@ -42,11 +68,20 @@ pub(crate) async fn mount(
         options.locks = Locks::Mount;
     }
     options.space_of = data.map(Path::to_owned);
-    Mount::start_with_system_files(volume, Some(system), &config.directory, options).await
+    let fuse = nexus_fuse::Mount::start_with_system_files(
+        volume,
+        Some(system),
+        &config.directory,
+        options,
+    );
+    Ok(Mount {
+        fuse: fuse.await?,
+        server,
+    })
 }
 
 /// Enters mounted zones as a client of this process, so that their rules apply as to any other mount.
-fn enter_zone(app: App, services: Services, context: Context) -> Result<EnterZone> {
+fn enter_zone(server: Weak<InProcess>, context: &Context) -> Result<EnterZone> {
     let named = nexus_client::Options {
         request_id: context.request_id.as_deref().map(str::to_owned),
         ..Default::default()
@@ -57,8 +92,13 @@ fn enter_zone(app: App, services: Services, context: Context) -> Result<EnterZon
         clock: Arc::new(SystemClock),
         request_id: named.request_id.clone().unwrap_or_default(),
     };
-    let server = InProcess::new(app, services, context);
-    let client = Client::in_process(&named, move || server.connect())?;
+    // After the unmount, a connection ends at once, so that no background task keeps a zone open.
+    let connect = move || {
+        server
+            .upgrade()
+            .map_or_else(|| duplex(1).0, |it| it.connect())
+    };
+    let client = Client::in_process(&named, connect)?;
     Ok(Arc::new(move |point| {
         let (client, options) = (client.clone(), options.clone());
         Box::pin(async move { RemoteVolume::start_mounted(&client, options, point).await })

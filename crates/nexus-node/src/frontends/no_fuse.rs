@@ -36,7 +36,7 @@ impl Mount {
         match self.0 {}
     }
 
-    pub(crate) async fn unmount(self) -> Result<()> {
+    pub(crate) async fn unmount(self, _: bool) -> Result<()> {
         match self.0 {}
     }
 }
