@@ -36,7 +36,10 @@ fn downloads_exports_and_watches_do_not_use_another_zones_revision() {
     }
     ok(&cli, "export / all.tar");
     assert_eq!(
-        sh(cli.folder(), "tar -xOf all.tar --wildcards '*remote/d/f'"),
+        sh(
+            cli.folder(),
+            "tar --warning=no-unknown-keyword -xOf all.tar --wildcards '*remote/d/f'"
+        ),
         "50"
     );
 

@@ -16,7 +16,7 @@ use tokio::io::duplex;
 use crate::config::MountConfig;
 
 /// How long a call to a mounted zone that does not answer is retried.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Mount {
     fuse: nexus_fuse::Mount,
