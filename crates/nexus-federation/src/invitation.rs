@@ -115,6 +115,19 @@ pub(crate) fn matches(secret: &str, stored: &str) -> bool {
 }
 
 impl Address {
+    /// Returns whether any of the URLs has a loopback host.
+    pub(crate) fn names_this_machine(&self) -> bool {
+        let uris = self
+            .url
+            .split(',')
+            .filter_map(|url| url.parse::<http::Uri>().ok());
+        uris.filter_map(|uri| Some(uri.host()?.to_ascii_lowercase()))
+            .any(|host| {
+                let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+                host == "localhost" || address.is_ok_and(|it| it.to_canonical().is_loopback())
+            })
+    }
+
     /// Checks that secrets can be sent to this address, and returns how to verify its certificate.
     pub(crate) fn trust(&self) -> Result<Trust> {
         let urls = self.url.split(',');
@@ -189,6 +202,18 @@ mod tests {
         assert_eq!(parsed.expect("it is whole").path, "/specs");
         for length in 0..text.len() {
             assert!(Ticket::parse(&text[..length]).is_err(), "{length}");
+        }
+    }
+
+    #[test]
+    fn a_loopback_host_is_found_in_any_of_the_urls() {
+        for (url, expected) in [
+            ("https://a.example", false),
+            ("https://a.example,https://127.0.0.2:1", true),
+            ("https://[::ffff:127.0.0.1]", true),
+            ("https://LOCALHOST", true),
+        ] {
+            assert_eq!(ticket(url).address.names_this_machine(), expected, "{url}");
         }
     }
 

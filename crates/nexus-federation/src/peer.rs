@@ -165,7 +165,8 @@ impl PeerClient {
         // A peer on another machine must not point this node at its own loopback ports.
         let is_downgrade =
             self.record.address.url.starts_with("https://") && !address.url.starts_with("https://");
-        if address.trust().is_err() || is_downgrade || address == self.record.address {
+        let is_inward = address.names_this_machine() && !self.record.address.names_this_machine();
+        if address.trust().is_err() || is_downgrade || is_inward || address == self.record.address {
             return self.unavailable("the peer says that its zone has moved, but gave no usable address; tell its operator");
         }
         let (peers, system) = (&self.state.peers, Context::system());

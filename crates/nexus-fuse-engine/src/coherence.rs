@@ -111,6 +111,8 @@ async fn watch(
         if error.fact("mount_ended").is_some() {
             return;
         }
+        // The changes before that are gone, and what the kernel cached from them expires by itself.
+        after = oldest_readable(&error).map_or(after, |oldest| oldest.max(after));
         tracing::error!(
             ?error,
             "cannot follow the zone's changes; changes made elsewhere are not visible until a \

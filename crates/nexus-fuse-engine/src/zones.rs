@@ -5,6 +5,7 @@
 //! its own inode and attributes, so it can be listed while its zone is unreachable.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -40,6 +41,14 @@ struct Located {
 }
 
 impl Located {
+    /// Notes that the zone is about to be changed.
+    fn for_change(self) -> Self {
+        if let Some(zone) = &self.zone {
+            zone.is_changed.store(true, Ordering::Release);
+        }
+        self
+    }
+
     /// Refuses to join two zones by a rename or a hard link. Programs get `EXDEV`.
     fn check_same_zone(&self, other: &Self) -> Result<()> {
         let [one, other] = [self, other].map(|it| it.zone.as_ref().map(|zone| zone.point()));
@@ -157,34 +166,40 @@ impl Volume for WithZones {
     }
 
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
-        let it = self.inode(ino).await?;
+        let it = self.inode(ino).await?.for_change();
         self.shown(&it, it.volume.setattr(it.ino, set).await?)
     }
 
     async fn make(&self, (parent, name): Name<'_>, new: NewInode) -> Result<Stat> {
-        let parent = self.directory(parent).await?;
+        let parent = self.directory(parent).await?.for_change();
         self.shown(&parent, parent.volume.make((parent.ino, name), new).await?)
     }
 
     async fn unlink(&self, (parent, name): Name<'_>) -> Result<()> {
-        let parent = self.directory(parent).await?;
+        let parent = self.directory(parent).await?.for_change();
         parent.volume.unlink((parent.ino, name)).await
     }
 
     async fn rmdir(&self, (parent, name): Name<'_>) -> Result<()> {
-        let parent = self.directory(parent).await?;
+        let parent = self.directory(parent).await?.for_change();
         parent.volume.rmdir((parent.ino, name)).await
     }
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
-        let (source, target) = (self.directory(from.0).await?, self.directory(to.0).await?);
+        let (source, target) = (
+            self.directory(from.0).await?.for_change(),
+            self.directory(to.0).await?,
+        );
         source.check_same_zone(&target)?;
         let (from, to) = ((source.ino, from.1), (target.ino, to.1));
         source.volume.rename(from, to, replace).await
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
-        let (file, parent) = (self.inode(ino).await?, self.directory(parent).await?);
+        let (file, parent) = (
+            self.inode(ino).await?.for_change(),
+            self.directory(parent).await?,
+        );
         file.check_same_zone(&parent)?;
         self.shown(&file, file.volume.link(file.ino, (parent.ino, name)).await?)
     }
@@ -230,7 +245,7 @@ impl Volume for WithZones {
         value: Option<Bytes>,
         must: KeyPresence,
     ) -> Result<()> {
-        let it = self.inode(ino).await?;
+        let it = self.inode(ino).await?.for_change();
         it.volume.set_metadata_value(it.ino, key, value, must).await
     }
 
@@ -241,6 +256,11 @@ impl Volume for WithZones {
 
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
         let it = self.inode(ino).await?;
+        let it = if mode == OpenMode::Read && !truncate {
+            it
+        } else {
+            it.for_change()
+        };
         let file = it.volume.open(it.ino, mode, truncate).await?;
         Ok(match it.zone {
             None => file,
@@ -249,7 +269,9 @@ impl Volume for WithZones {
     }
 
     async fn sync(&self) -> Result<()> {
-        let zones = self.table.entered();
+        // A zone that was only read is not asked, so a peer that is down fails no other zone's sync.
+        let mut zones = self.table.entered();
+        zones.retain(|zone| zone.is_changed.load(Ordering::Acquire));
         let volumes = zones.iter().map(|zone| &zone.volume).chain([&self.home]);
         let synced = join_all(volumes.map(|volume| volume.sync())).await;
         // A zone that is no longer mounted has nothing left that this mount could store.

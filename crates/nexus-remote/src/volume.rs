@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -30,6 +31,8 @@ use crate::shared::Shared;
 
 /// The number of recent commits that are searched for a change whose response was lost.
 const COMMITS_SEARCHED: u32 = 256;
+/// The number of mounted zones that this process has opened.
+static ENTERED: AtomicU64 = AtomicU64::new(0);
 
 /// Options for accessing a zone on a remote node.
 #[derive(Clone)]
@@ -105,10 +108,15 @@ impl RemoteVolume {
     /// not answer.
     pub async fn start_mounted(
         client: &Client,
-        options: Options,
+        mut options: Options,
         point: Ino,
     ) -> Result<MountedVolume> {
-        let client = client.through_mount(point.0);
+        // Two mounts can lead to the same files, and each must hear of the other's changes.
+        let mount = options.request_id.split('.').next().unwrap_or_default();
+        options.request_id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
+        let client = client
+            .through_mount(point.0)
+            .with_header("x-request-id", &options.request_id)?;
         let top = Ino(client.stat("/", latest()).await?.ino);
         let volume = Arc::new(Self::start(client, options).await?);
         Ok(MountedVolume { volume, top })

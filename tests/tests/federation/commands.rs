@@ -124,6 +124,10 @@ fn a_move_between_zones_never_loses_a_file_or_a_restriction() {
     refused(&cli, "mv /eng/d/f /alias/f", "the source itself");
     refused(&cli, "mv /eng/d /alias/inside", "the source itself");
     assert_eq!(ok(&cli, "ls /eng/d"), "f");
+    ok(&cli, "write /own other");
+    ok(&cli, "ln -s f /eng/d/link");
+    refused(&cli, "mv /own /eng/d/link", "symbolic link");
+    assert_eq!(ok(&cli, "cat /eng/d/f"), "kept");
 
     ok(&cli, "write -p /tree/private/f secret");
     ok(&cli, "restrict /tree/private");

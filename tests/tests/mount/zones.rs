@@ -82,6 +82,12 @@ fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
         "mv f remote/moved && cd local/deep && test -f ../../remote/moved",
     );
 
+    assert_eq!(sh(mounted.root(), "cat view/f; ls view"), "one\nf");
+    sh(mounted.root(), "touch local/deep/twice");
+    Polling::by_system_call().until("another mount of the zone shows it", || {
+        at("view/twice").exists()
+    });
+
     let time = node.http().write("/mark", "").ok().json()["stat"]["changed"].clone();
     for (cli, path, here) in [
         (&cli, "/zone:deep", "local/deep"),

@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use fuser::{INodeNo, Notifier};
@@ -64,6 +64,8 @@ pub(super) struct Entered {
     /// The zone's present state, through which its own mount points are entered.
     present: Arc<dyn Volume>,
     point: Arc<Point>,
+    /// Whether this mount has changed the zone since it was opened.
+    pub(super) is_changed: AtomicBool,
     last_use: AtomicU64,
     _coherence: Option<Coherence>,
 }
@@ -206,6 +208,7 @@ impl Table {
                 top,
                 present,
                 point: Arc::clone(&point),
+                is_changed: AtomicBool::new(false),
                 last_use: AtomicU64::new(self.uses.load(Ordering::Relaxed)),
                 _coherence: coherence,
             });

@@ -49,6 +49,13 @@ pub(super) async fn move_path(
     check_distinct(client, &top).await?;
     check_no_roles(client, &top).await?;
     if !top.stat.is_dir() {
+        let existing = if_found(client.lstat(to, At::latest()).await)?;
+        if existing.is_some_and(|it| it.kind == FileKind::Symlink) {
+            return Err(Error::already_exists(
+                "the destination is a symbolic link; remove it first",
+            )
+            .with("path", to));
+        }
         copy_file(client, &top, options).await?;
         client.sync().await?;
         let removed = remove(client, &top, options.durability).await;
@@ -157,6 +164,10 @@ async fn begin(client: &Client, top: &Moved, options: MoveOptions) -> Result<()>
         ..MkdirOptions::default()
     };
     client.mkdir(&top.to, new).await?;
+    mark(client, top).await
+}
+
+async fn mark(client: &Client, top: &Moved) -> Result<()> {
     let mark = vec![(MARK.to_owned(), top.from.clone().into())];
     client
         .set_metadata(&top.to, mark, Vec::new(), Durability::Sync)
@@ -183,7 +194,8 @@ async fn move_entries(client: &Client, top: &Moved, entries: &[Moved]) -> Result
     for directory in &directories {
         copy_attributes(client, directory).await?;
     }
-    client.sync().await?;
+    // A durable commit in the destination's zone makes all earlier ones there durable.
+    mark(client, top).await?;
     let removals = stream::iter(&files).map(|file| remove(client, file, RELAXED));
     removals
         .buffer_unordered(AT_ONCE)
@@ -259,8 +271,20 @@ async fn copy_attributes(client: &Client, entry: &Moved) -> Result<()> {
     client.set_attributes(&entry.to, set).await.map(drop)
 }
 
-/// Removes a source, unless its content changed after it was listed.
+/// Removes a source if it is still what was listed, and its copy still equals it. The destination's
+/// node may have lost a copy in a crash before the copies were made durable.
 async fn remove(client: &Client, entry: &Moved, durability: Durability) -> Result<Changed> {
+    for path in [&entry.to, &entry.from] {
+        let now = client.lstat(path, At::latest()).await?;
+        if (now.kind, &now.target) != (entry.stat.kind, &entry.stat.target)
+            || !has_same_content(&now, &entry.stat)
+        {
+            return Err(Error::conflict(
+                "the file changed during the move, so the source was kept",
+            )
+            .with("path", path));
+        }
+    }
     let options = RemoveOptions {
         recursive: false,
         if_match: entry
@@ -271,4 +295,10 @@ async fn remove(client: &Client, entry: &Moved, durability: Durability) -> Resul
         durability,
     };
     client.remove(&entry.from, options).await
+}
+
+/// The etag of a file in an attached store is not a hash of its content, so only its size is compared.
+fn has_same_content(one: &Stat, other: &Stat) -> bool {
+    let has_hashes = !one.external && !other.external;
+    one.kind != FileKind::File || one.size == other.size && (!has_hashes || one.etag == other.etag)
 }
