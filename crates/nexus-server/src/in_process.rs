@@ -15,6 +15,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::auth::{attach, with_headers};
 use crate::grpc;
+use crate::observe::{RequestId, request_id};
 use crate::protocol::Protocol;
 use crate::shared::Shared;
 
@@ -74,9 +75,14 @@ impl InProcess {
 
 async fn admit(
     State((shared, context)): State<(Shared, Context)>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
+    // A mount recognises its own changes by the request id that it sends.
+    match request_id(&shared, &request) {
+        Ok(id) => request.extensions_mut().insert(RequestId(id)),
+        Err(error) => return Protocol::Grpc.refuse(error),
+    };
     let (mut parts, body) = request.into_parts();
     match with_headers(&shared, &parts, context).and_then(|it| attach(&shared, &mut parts, it)) {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,

@@ -91,7 +91,7 @@ pub(crate) async fn observe(
     response
 }
 
-fn request_id(shared: &Shared, request: &Request) -> Result<Arc<str>> {
+pub(crate) fn request_id(shared: &Shared, request: &Request) -> Result<Arc<str>> {
     let given = named(request.headers(), REQUEST_ID)?;
     Ok(given.map_or_else(|| fresh_id(shared), Arc::from))
 }

@@ -134,3 +134,27 @@ fn more_zones_than_stay_open_are_all_kept_up_to_date() {
     });
     assert!(node.stop().success());
 }
+
+/// A mount tells its own changes from those of others by their request id.
+#[test]
+fn a_nodes_own_mount_writes_to_each_mounted_zone_under_an_id_of_its_own() {
+    let home = Home::new();
+    let root = home.mount_point();
+    fs::create_dir(&root).unwrap();
+    let node = home.start_with(&[("NEXUS_MOUNT_DIRECTORY", root.to_str().unwrap())]);
+    ok(&node.cli(), "zone create eng --at /one");
+    ok(&node.cli(), "zone mount eng /other");
+    sh(&root, "mkdir one/a one/b other/c");
+    let [a, b, c] = ["a", "b", "c"].map(|name| {
+        let log = node
+            .http()
+            .get(&format!("/api/v2/log?path_prefix=/one/{name}"));
+        log.ok().json()["records"][0]["request_id"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    });
+    assert_eq!(a, b);
+    assert_ne!(a, c);
+    assert!(node.stop().success());
+}

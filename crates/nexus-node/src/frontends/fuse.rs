@@ -82,15 +82,11 @@ pub(crate) async fn mount(
 
 /// Enters mounted zones as a client of this process, so that their rules apply as to any other mount.
 fn enter_zone(server: Weak<InProcess>, context: &Context) -> Result<EnterZone> {
-    let named = nexus_client::Options {
-        request_id: context.request_id.as_deref().map(str::to_owned),
-        ..Default::default()
-    };
     let options = nexus_remote::Options {
         patience: PATIENCE,
         durability: Durability::Relaxed,
         clock: Arc::new(SystemClock),
-        request_id: named.request_id.clone().unwrap_or_default(),
+        request_id: context.request_id.as_deref().unwrap_or_default().to_owned(),
     };
     // After the unmount, a connection ends at once, so that no background task keeps a zone open.
     let connect = move || {
@@ -98,7 +94,7 @@ fn enter_zone(server: Weak<InProcess>, context: &Context) -> Result<EnterZone> {
             .upgrade()
             .map_or_else(|| duplex(1).0, |it| it.connect())
     };
-    let client = Client::in_process(&named, connect)?;
+    let client = Client::in_process(&nexus_client::Options::default(), connect)?;
     Ok(Arc::new(move |point| {
         let (client, options) = (client.clone(), options.clone());
         Box::pin(async move { RemoteVolume::start_mounted(&client, options, point).await })
