@@ -122,10 +122,7 @@ impl Address {
             .split(',')
             .filter_map(|url| url.parse::<http::Uri>().ok());
         uris.filter_map(|uri| Some(uri.host()?.to_ascii_lowercase()))
-            .any(|host| {
-                let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-                host == "localhost" || address.is_ok_and(|it| it.to_canonical().is_loopback())
-            })
+            .any(|host| is_loopback(&host))
     }
 
     /// Checks that secrets can be sent to this address, and returns how to verify its certificate.
@@ -146,6 +143,15 @@ impl Address {
     }
 }
 
+fn ip_address(host: &str) -> Option<IpAddr> {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok()?;
+    Some(address.to_canonical())
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || ip_address(host).is_some_and(|address| address.is_loopback())
+}
+
 fn check_url(url: &str) -> Result<()> {
     let refused = |why: &'static str| Err(Error::invalid(why).with("url", shown(url)));
     let uri = url.parse::<http::Uri>().ok();
@@ -156,11 +162,7 @@ fn check_url(url: &str) -> Result<()> {
     else {
         return refused("invalid URL of a peer; expected, for example, https://nexus.example:2026");
     };
-    let address = host
-        .trim_matches(['[', ']'])
-        .parse::<IpAddr>()
-        .ok()
-        .map(|it| it.to_canonical());
+    let address = ip_address(host);
     let is_link_local = address.is_some_and(|address| match address {
         IpAddr::V4(address) => address.is_link_local(),
         IpAddr::V6(address) => address.is_unicast_link_local(),
@@ -170,7 +172,7 @@ fn check_url(url: &str) -> Result<()> {
             "a peer cannot be reached at this address; give the host's name or public address with --public-url",
         ),
         "https" => Ok(()),
-        "http" if host == "localhost" || address.is_some_and(|it| it.is_loopback()) => Ok(()),
+        "http" if is_loopback(host) => Ok(()),
         _ => refused(
             "a share between machines needs TLS; start the sharing node with --tls, and use its https:// URL",
         ),

@@ -46,6 +46,7 @@ mod zone_space;
 
 pub use claim::GUEST_HEADER;
 pub use invitation::is_peer_credential;
+pub use router::upload_state;
 pub use site::{Node, ROOT_ADMINISTRATOR_SUFFIX, Site, is_root_administrator};
 pub use state::{Federation, NewRouter, keep_revocations, session};
 pub use tree_watch::watch_tree;

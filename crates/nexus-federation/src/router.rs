@@ -33,6 +33,7 @@ mod uploading;
 mod watching;
 
 pub(crate) use listing::CURSOR;
+pub use uploading::upload_state;
 
 /// During a split, a streamed content of up to this size is kept, so that its write can be repeated.
 const REPEATABLE_BYTES_MAX: usize = 4 << 20;

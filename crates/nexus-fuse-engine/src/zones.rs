@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::BoxStream;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
+use nexus_types::time::nanos;
 use nexus_types::{
     At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, Record, Replace, SetAttributes, Stat,
     Version,
@@ -129,10 +130,7 @@ impl Volume for WithZones {
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
         let at = match at {
             // Zones that are entered later must show the same moment.
-            At::Ago(ago) => {
-                let nanos = i64::try_from(ago.as_nanos()).unwrap_or(i64::MAX);
-                At::Time(self.now().plus_nanos(-nanos))
-            }
+            At::Ago(ago) => At::Time(self.now().plus_nanos(-nanos(ago))),
             at => at,
         };
         Ok(Arc::new(Self {

@@ -1,6 +1,7 @@
 //! Handlers for the operations on resumable uploads.
 
-use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload, Upload};
+use nexus_dispatch::requests::{BeginUpload, ContinueUpload, DeleteUpload, GetUpload};
+use nexus_federation::upload_state;
 
 use super::{Table, write_options};
 
@@ -8,9 +9,11 @@ pub(super) fn serve(table: &mut Table) {
     table.handle(|call, request: BeginUpload| async move {
         let (files, options) = (call.files, write_options(request.options)?);
         let begun = files.begin_upload(&request.path, &options, request.size, request.about);
-        Ok(state(&begun.await?))
+        Ok(upload_state(&begun.await?))
     });
-    table.handle(|call, GetUpload(id)| async move { Ok(state(&call.files.upload(id).await?)) });
+    table.handle(
+        |call, GetUpload(id)| async move { Ok(upload_state(&call.files.upload(id).await?)) },
+    );
     table.handle(|call, request: ContinueUpload| async move {
         let upload = call.files.upload(request.id).await?;
         request.check_offset(upload.received())?;
@@ -23,19 +26,9 @@ pub(super) fn serve(table: &mut Table) {
             }
             false => upload.add(request.body, request.path, options).await?,
         };
-        Ok((state(&upload), written.map(Into::into)))
+        Ok((upload_state(&upload), written.map(Into::into)))
     });
     table.handle(
         |call, DeleteUpload(id)| async move { call.files.upload(id).await?.remove().await },
     );
-}
-
-fn state(upload: &nexus_fs::Upload) -> Upload {
-    Upload {
-        id: upload.id(),
-        size: upload.size(),
-        received: upload.received(),
-        about: upload.about().to_owned(),
-        expires: upload.expires(),
-    }
 }

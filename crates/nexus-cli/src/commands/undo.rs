@@ -213,7 +213,7 @@ fn text(report: &UndoReport, dry_run: bool, style: Style) -> String {
         .filter_map(|it| Some((it, it.revisions.last()?)));
     let in_mounts: Vec<String> = changed
         .map(|(mount, revision)| {
-            let path = crate::format::shell_word(&mount.path);
+            let path = shell_word(&mount.path);
             format!(
                 "revision {revision} of {path}; `nexus undo {revision} --path {path}` reverts it"
             )

@@ -94,11 +94,11 @@ pub struct Watch {
 impl Watch {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let zone = client.whoami().await?.zone;
         let most = self.exit_after.or(self.wait.then_some(1));
         if self.mounts {
             return mounts::watch(app, &client, self, most).await;
         }
+        let zone = client.whoami().await?.zone;
         let mut records = resuming::watch(&client, self.query(&client).await?).await?;
         let until = self.timeout.map(|timeout| Instant::now() + timeout);
         for pattern in &self.patterns {

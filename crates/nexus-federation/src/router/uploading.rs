@@ -14,7 +14,9 @@ use super::Router;
 /// The fact that marks the error with which a trial write is abandoned.
 const TRIAL: &str = "trial";
 
-fn state(upload: &nexus_fs::Upload) -> Upload {
+/// Describes an upload for its client.
+#[must_use]
+pub fn upload_state(upload: &nexus_fs::Upload) -> Upload {
     Upload {
         id: upload.id(),
         size: upload.size(),
@@ -41,7 +43,7 @@ impl Router {
         }
         self.check_write(who, begin.path, begin.options).await?;
         let files = self.space.home(who);
-        Ok(state(
+        Ok(upload_state(
             &files.begin_relayed_upload(begin.size, begin.about).await?,
         ))
     }
@@ -101,6 +103,6 @@ impl Router {
             .boxed()
         };
         let (upload, written) = upload.relay(more.body, more.atomic, write).await?;
-        Ok((state(&upload), written))
+        Ok((upload_state(&upload), written))
     }
 }

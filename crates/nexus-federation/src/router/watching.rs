@@ -21,7 +21,7 @@ fn start_of(glob: &str) -> String {
     }
 }
 
-/// Returns where the patterns of a new hook, webhook or exporter start.
+/// Returns where the patterns of a new hook, webhook, exporter or retention policy start.
 pub(super) fn patterns_of(request: &AnyRequest) -> Vec<String> {
     let patterns = None
         .or_else(|| request.get::<AddHook>().map(|hook| &hook.paths))

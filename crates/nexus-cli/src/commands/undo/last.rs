@@ -32,9 +32,11 @@ pub(super) async fn find(app: &mut App, path: Option<String>) -> Result<(Record,
             Kind::NotFound | Kind::PermissionDenied | Kind::Unsupported
         )
     };
+    if newest.as_ref().is_err_and(|error| !has_none(error)) {
+        return newest;
+    }
     for mount in mounts.into_iter().filter(|mount| !mount.read_only) {
         match (find_in_zone(app, Some(mount.path.clone())).await, &newest) {
-            (_, Err(error)) if !has_none(error) => break,
             (Ok(record), Ok((other, _))) if record.time <= other.time => {}
             (Ok(record), _) => newest = Ok((record, Some(mount.path))),
             (Err(error), _) if has_none(&error) => {}
