@@ -102,6 +102,9 @@ pub struct UnmountZone {
 pub struct ListMounts {
     /// Only list the mounts below this directory.
     pub path: Option<String>,
+    /// Do not contact the mounted zones. The list then lacks their problems and the mounts inside them.
+    #[serde(default)]
+    pub unchecked: bool,
 }
 
 /// List the mounts that make up the composed roots of users and agents.

@@ -226,7 +226,7 @@ pub struct LockState {
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LockPage {
-    /// The locks, ordered by resource.
+    /// The locks, ordered by resource. Those of a mounted zone follow on pages of their own.
     pub locks: Vec<LockState>,
     /// The `cursor` for the next page. Absent on the last page.
     pub next: Option<String>,

@@ -172,6 +172,10 @@ pub struct ExplainAccess {
     /// The minimum role to check for. Defaults to `viewer`.
     #[serde(default)]
     pub role: Role,
+    /// If the subject is a guest, the groups that it brings along, such as `group:@root/engineers`.
+    /// A request that crosses a mount gets them automatically.
+    #[serde(default)]
+    pub groups: Vec<String>,
 }
 
 /// The result of a permission check, with its reasons.

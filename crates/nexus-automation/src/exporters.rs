@@ -10,11 +10,12 @@ use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Message, Service, Topic};
 use nexus_services::register::{Register, Registered, check_label};
+use nexus_services::vault::StoredSecret;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::context::{ZoneContext, encode, read_entry};
-use crate::sealing::{StoredSecret, open_register};
+use crate::sealing::open_register;
 use crate::subscription::{Events, Position, Status, SubscriptionSpec, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
@@ -146,12 +147,12 @@ impl Exporters {
 impl Exporter {
     fn reseal(&mut self, context: &ZoneContext) -> bool {
         if let Some(login) = &mut self.login {
-            return login.reseal(context, &self.of.id);
+            return login.reseal(&context.vault, &self.of.id);
         }
         let public = self.of.public_url();
         if context.vault.can_seal() && public != self.of.url {
             let url = std::mem::replace(&mut self.of.url, public);
-            self.login = Some(StoredSecret::new(context, &self.of.id, &url));
+            self.login = Some(StoredSecret::new(&context.vault, &self.of.id, &url));
         }
         self.login.is_some()
     }
@@ -182,7 +183,9 @@ async fn export(
     let mut stored = stored.unwrap_or(Position::after(of.since));
     status.lock().revision = Some(stored.revision());
     let login = exporter.login.as_ref();
-    let url = login.map(|login| login.open(context, &of.id)).transpose()?;
+    let url = login
+        .map(|login| login.open(&context.vault, &of.id))
+        .transpose()?;
     let topic = connect(context, url.as_ref().unwrap_or(&of.url)).await?;
     let mut events = Events::open(context, of, stored, status).await?;
     loop {

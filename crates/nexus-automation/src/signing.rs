@@ -9,10 +9,10 @@ use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use nexus_kernel::Result;
 use nexus_service_api::HttpRequest;
+use nexus_services::vault::StoredSecret;
 use sha2::Sha256;
 
 use crate::context::ZoneContext;
-use crate::sealing::StoredSecret;
 
 /// A signing key, encoded in Base64. It is stored as a [`StoredSecret`].
 pub(crate) struct Secret(String);
@@ -24,11 +24,11 @@ impl Secret {
 
     /// Returns the stored form of the key, bound to the `url` whose requests it signs.
     pub(crate) fn stored(&self, context: &ZoneContext, url: &str) -> StoredSecret {
-        StoredSecret::new(context, url, &self.0)
+        StoredSecret::new(&context.vault, url, &self.0)
     }
 
     pub(crate) fn open(context: &ZoneContext, url: &str, stored: &StoredSecret) -> Result<Self> {
-        stored.open(context, url).map(Self)
+        stored.open(&context.vault, url).map(Self)
     }
 
     /// Returns the key in the `whsec_` format that verification libraries accept.

@@ -12,10 +12,11 @@ use nexus_kernel::{Durability, Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Service;
 use nexus_services::register::{Register, Registered, check_label};
+use nexus_services::vault::StoredSecret;
 use serde::{Deserialize, Serialize};
 
 use crate::context::{ZoneContext, administers, check_may_change, later, page_size};
-use crate::sealing::{StoredSecret, open_register};
+use crate::sealing::open_register;
 use crate::signing::Secret;
 use crate::subscription::{Status, SubscriptionSpec, Tasks, taken};
 
@@ -41,8 +42,8 @@ struct Webhook {
 impl Webhook {
     fn reseal(&mut self, context: &ZoneContext) -> bool {
         let old = self.old_secret.as_mut();
-        let old = old.is_some_and(|(old, _)| old.reseal(context, &self.of.url));
-        self.secret.reseal(context, &self.of.url) || old
+        let old = old.is_some_and(|(old, _)| old.reseal(&context.vault, &self.of.url));
+        self.secret.reseal(&context.vault, &self.of.url) || old
     }
 
     /// Returns the secrets that sign requests at the time `now`.
@@ -207,7 +208,7 @@ impl Webhooks {
         let (secret, url) = (Secret::new(&self.context), &old.of.url);
         let until = later(self.context.now(), Duration::from_secs(overlap));
         // An old secret whose master key is lost cannot sign, so it is dropped.
-        let opens = old.secret.open(&self.context, url).is_ok();
+        let opens = old.secret.open(&self.context.vault, url).is_ok();
         let new = Webhook {
             of: old.of.clone(),
             secret: secret.stored(&self.context, url),

@@ -16,12 +16,12 @@ const NAMED_MAX: usize = 3;
 /// Returns the mounts below a path. There are none if the path cannot be read, which the command
 /// itself reports, or if the node has no federation.
 pub(crate) async fn below(client: &Client, path: &str) -> Result<Vec<ZoneMount>> {
-    match client
-        .call(ask!(ListMounts {
-            path: Some(path.to_owned())
-        }))
-        .await
-    {
+    list(client, path, false).await
+}
+
+async fn list(client: &Client, path: &str, unchecked: bool) -> Result<Vec<ZoneMount>> {
+    let path = Some(path.to_owned());
+    match client.call(ask!(ListMounts { path, unchecked })).await {
         Err(error) if error.kind() == Kind::Unavailable => Err(error),
         listed => Ok(listed.unwrap_or_default()),
     }
@@ -38,7 +38,9 @@ pub(crate) async fn revision_at(client: &Client, path: &str) -> Result<Option<Re
     for end in ends.filter(|end| *end > 1) {
         match client.lstat(&path[..end], At::latest()).await {
             Ok(stat) if stat.mount => zone = zone.through_mount(stat.ino),
-            Ok(stat) if stat.kind == FileKind::Symlink && !below(client, "/").await?.is_empty() => {
+            Ok(stat)
+                if stat.kind == FileKind::Symlink && !list(client, "/", true).await?.is_empty() =>
+            {
                 return Ok(None);
             }
             Err(error) if error.kind() == Kind::Unavailable => return Err(error),
@@ -50,7 +52,7 @@ pub(crate) async fn revision_at(client: &Client, path: &str) -> Result<Option<Re
 
 /// Tells the user that a command leaves out the zones that are mounted below `path`.
 pub(crate) async fn note_left_out(client: &Client, path: &str, advice: &str) {
-    let zones = match below(&client.clone().ending_in(NOTE_WITHIN), path).await {
+    let zones = match list(&client.clone().ending_in(NOTE_WITHIN), path, true).await {
         Ok(mounts) if mounts.is_empty() => return,
         Ok(mounts) => {
             let named = mounts.iter().take(NAMED_MAX).map(|it| shell_word(&it.path));

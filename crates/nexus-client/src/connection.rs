@@ -34,6 +34,8 @@ const AUTHORIZATION: &str = "authorization";
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The HTTP/2 flow-control window of one response, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
+/// The largest HTTP/2 frame that the node may send. The default of 16 KiB costs a system call each.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// The flow-control window of the whole connection. It exceeds the sum of all stream windows, so an
 /// unread response never blocks another.
 const CONNECTION_WINDOW: u32 = i32::MAX as u32;
@@ -369,6 +371,7 @@ pub(crate) fn endpoint(url: &str) -> Result<Endpoint> {
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
+        .max_frame_size(FRAME_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_max_header_list_size(HEADERS_BYTES_MAX)

@@ -92,7 +92,7 @@ impl Site {
         let peer = PeerRecord {
             address: ticket.address.clone(),
             zone: ticket.zone.clone(),
-            secret: [state.random(), state.random()].concat(),
+            secret: state.new_peer_secret(),
             connection: Arc::default(),
         };
         state.peers.put(who, name, || Ok(peer)).await.map(|_| true)

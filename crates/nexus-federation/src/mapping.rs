@@ -186,6 +186,7 @@ pub(crate) fn split_resource(resource: &str) -> Option<(&str, u64)> {
 pub(crate) fn rebase(path: &mut String, from: &str, to: &str) -> bool {
     match below(path, from).map(str::len) {
         None => return false,
+        Some(_) if from == to => {}
         Some(0) => to.clone_into(path),
         Some(rest) => path.replace_range(..path.len() - rest - 1, to.trim_end_matches('/')),
     }

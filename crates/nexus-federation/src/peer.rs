@@ -62,6 +62,10 @@ impl PeerClient {
         self.record.address.clone()
     }
 
+    fn secret(&self) -> Result<String> {
+        self.state.secret_of(&self.record)
+    }
+
     fn unavailable(&self, message: &'static str) -> Error {
         Error::unavailable(message).with("peer", &self.name)
     }
@@ -224,19 +228,19 @@ impl PeerClient {
     }
 
     pub(crate) async fn describe(&self) -> Result<DescribePeerResponse> {
-        let peer_secret = self.record.secret.clone();
+        let peer_secret = self.secret()?;
         let Raw(described) = self.call(DescribePeerRequest { peer_secret }).await?;
         Ok(described)
     }
 
     pub(crate) async fn attach(&self, mut request: AttachShareRequest) -> Result<()> {
-        request.peer_secret.clone_from(&self.record.secret);
-        request.credential_hash = hash(&credential(&self.record.secret, &request.share));
+        request.peer_secret = self.secret()?;
+        request.credential_hash = hash(&credential(&request.peer_secret, &request.share));
         self.call(request).await.map(drop)
     }
 
     pub(crate) async fn release(&self, share: &str) -> Result<()> {
-        let (share, peer_secret) = (share.to_owned(), self.record.secret.clone());
+        let (share, peer_secret) = (share.to_owned(), self.secret()?);
         match self.call(ReleaseShareRequest { share, peer_secret }).await {
             // The peer no longer has the zone.
             Err(error) if error.kind() == Kind::NotFound => Ok(()),
@@ -284,7 +288,7 @@ impl PeerClient {
     ) -> Result<(AnyAnswer, Client)> {
         let connection = self.connect().await?;
         let key = with_zone(
-            credential(&self.record.secret, &mount.reference),
+            credential(&self.secret()?, &mount.reference),
             &self.record.zone,
         );
         let client = connection

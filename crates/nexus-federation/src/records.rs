@@ -7,6 +7,7 @@ use nexus_api::{Role, ZoneMount};
 use nexus_client::Client;
 use nexus_service_api::{Revocation, Service, guest};
 use nexus_services::register::Registered;
+use nexus_services::vault::StoredSecret;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -141,7 +142,7 @@ pub(crate) struct PeerRecord {
     /// The peer's zone that shares the directories.
     pub zone: String,
     /// The secret by which the peer recognises this zone. Each share's credential is derived from it.
-    pub secret: String,
+    pub secret: StoredSecret,
     #[serde(skip)]
     pub connection: Arc<Mutex<Connection>>,
 }

@@ -258,7 +258,7 @@ fn locks_and_roles(rules: &mut Rules) {
         ListLocks => p.enters(&mut r.path_prefix).names(&mut r.holder);
         Share => p.enters([&mut r.path]).subject(&mut r.with);
         Unshare => p.enters([&mut r.path]).subject(&mut r.with);
-        ExplainAccess => p.enters([&mut r.path]).subject(&mut r.subject);
+        ExplainAccess => p.enters([&mut r.path]).subject(&mut r.subject).names(&mut r.groups);
         Restrict => p.enters([&mut r.path]);
         GetSharing => p.enters([&mut r.path]);
     }

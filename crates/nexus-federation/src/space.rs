@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use nexus_api::{At, Right, ZONE_MOUNT};
+use nexus_api::{At, ExplainAccess, Right, ZONE_MOUNT};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
@@ -12,7 +12,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
 
 use crate::mapping::{Mapping, Side, split_resource};
-use crate::records::MountRecord;
+use crate::records::{MountRecord, Target};
 use crate::rules::rule_of;
 
 /// A tree that a caller sees: a zone, or a composed root. Its methods return only the mount points
@@ -54,6 +54,9 @@ pub(crate) trait Passage: Send + Sync + 'static {
 
     /// Resolves the subject of a role, as a user of the mounting zone typed it, to `kind:id`.
     async fn full_name(&self, name: &str) -> Result<String>;
+
+    /// Returns the groups that the named user or agent would take through a mount.
+    async fn groups_of(&self, name: &str) -> Result<Vec<String>>;
 
     /// Returns the groups that the caller takes through a mount.
     fn groups(&self, who: &Context) -> Result<Vec<String>>;
@@ -114,6 +117,13 @@ impl Point {
         mut request: AnyRequest,
     ) -> Result<AnyAnswer> {
         let rule = rule_of(&request).ok_or_else(|| self.not_reached(&request))?;
+        if let (Some(why), Target::Zone(_)) =
+            (request.get_mut::<ExplainAccess>(), &self.mount.target)
+        {
+            // The mounted zone reports a name that is wrong, or that only it knows.
+            let groups = self.passage.groups_of(&why.subject).await;
+            why.groups.extend(groups.unwrap_or_default());
+        }
         let mut parts = (rule.parts)(&mut request);
         if let Some(subject) = parts
             .subject

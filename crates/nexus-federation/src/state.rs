@@ -9,8 +9,9 @@ use nexus_kernel::{Error, Mount, Result, VfsRouter};
 use nexus_macros::compile_once;
 use nexus_service_api::{Clock, Context, Entropy, KeyService, PrincipalKind, Settings};
 use nexus_services::identity::KeyParts;
-use nexus_services::register::Register;
+use nexus_services::register::{Register, Registered};
 use nexus_services::sharing::Shares;
+use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
 use crate::records::{
@@ -19,6 +20,9 @@ use crate::records::{
 
 /// Creates an empty routing table, for a composed root.
 pub type NewRouter = fn() -> Arc<dyn VfsRouter>;
+
+/// The purpose that the secret of a peer is encrypted for.
+const PEER_SECRET: &str = "peer";
 
 /// The state that one zone needs to take part in a tree of zones.
 #[derive(nexus_macros::SendSync)]
@@ -35,6 +39,8 @@ pub struct Federation {
     pub(crate) peer_keys: Register<PeerKey>,
     pub(crate) roots: Register<RootRecord>,
     pub(crate) location: Register<Address>,
+    /// Encrypts the secrets of peers. Without it, they are stored as they are.
+    vault: Option<Arc<Vault>>,
     new_router: NewRouter,
     /// The composed roots, by actor. The target of each entry is the name of its mount's row.
     routers: RwLock<HashMap<String, Arc<dyn VfsRouter>>>,
@@ -88,6 +94,7 @@ impl Federation {
             peer_keys: Register::open(settings).await?,
             roots: Register::open(settings).await?,
             location: Register::open(settings).await?,
+            vault: None,
             new_router,
             routers: RwLock::default(),
             in_progress: Mutex::default(),
@@ -102,6 +109,55 @@ impl Federation {
         }
         state.route_roots()?;
         Ok(state)
+    }
+
+    /// Encrypts the secrets of peers with the master key of `vault`, if it has one. In a zone that
+    /// `is_writable`, that includes the secrets that are already stored.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the zone's storage.
+    pub async fn with_vault(mut self, vault: Arc<Vault>, is_writable: bool) -> Result<Self> {
+        let (system, mut has_changed) = (Context::system(), false);
+        for (name, peer) in self
+            .peers
+            .all()
+            .iter()
+            .filter(|_| is_writable && vault.can_seal())
+        {
+            let mut peer = PeerRecord::clone(peer);
+            if peer.secret.reseal(&vault, PEER_SECRET) {
+                self.peers.put(&system, name, || Ok(peer)).await?;
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            // Earlier versions of the rows still contain the secrets in their previous form.
+            let files = self.files(&system);
+            files
+                .erase_service_history(PeerRecord::SERVICE, true)
+                .await?;
+        }
+        self.vault = Some(vault);
+        Ok(self)
+    }
+
+    pub(crate) fn new_peer_secret(&self) -> StoredSecret {
+        let secret = [self.random(), self.random()].concat();
+        match &self.vault {
+            Some(vault) => StoredSecret::new(vault, PEER_SECRET, &secret),
+            None => StoredSecret::Plain(secret),
+        }
+    }
+
+    pub(crate) fn secret_of(&self, peer: &PeerRecord) -> Result<String> {
+        match (&peer.secret, &self.vault) {
+            (StoredSecret::Plain(secret), _) => Ok(secret.clone()),
+            (sealed, Some(vault)) => sealed.open(vault, PEER_SECRET),
+            (_, None) => Err(Error::unavailable(
+                "the secret of the peer is encrypted; open the zone with its master key",
+            )),
+        }
     }
 
     /// Returns whether the zone's tree has a mount.

@@ -157,6 +157,10 @@ impl Passage for Site {
         }
     }
 
+    async fn groups_of(&self, name: &str) -> Result<Vec<String>> {
+        self.state.shares.groups_abroad(name).await
+    }
+
     fn groups(&self, who: &Context) -> Result<Vec<String>> {
         crate::claim::groups(&self.state.shares, &who.principal)
     }

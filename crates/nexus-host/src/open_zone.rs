@@ -109,7 +109,12 @@ impl OpenZone {
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
-            federation: Arc::new(federation.await?),
+            federation: Arc::new(
+                federation
+                    .await?
+                    .with_vault(Arc::clone(&vault), is_writable)
+                    .await?,
+            ),
             shares,
             vault,
             keys,

@@ -13,6 +13,8 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct Retry {
     end: Instant,
     pause: Duration,
+    /// The peer that the node blamed for the last failure.
+    peer: Option<String>,
 }
 
 impl Retry {
@@ -20,6 +22,7 @@ impl Retry {
         Self {
             end: Instant::now() + lasts,
             pause: FIRST_PAUSE,
+            peer: None,
         }
     }
 
@@ -27,7 +30,7 @@ impl Retry {
     pub(crate) async fn once<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
         timeout_at(self.end, call)
             .await
-            .unwrap_or_else(|_| Err(no_answer()))
+            .unwrap_or_else(|_| Err(no_answer(self.peer.as_deref())))
     }
 
     /// Sleeps before the next attempt. Returns `error` instead if it is not transient or the
@@ -38,6 +41,7 @@ impl Retry {
         if !passes || wakes >= self.end {
             return Err(error);
         }
+        self.peer = error.fact("peer").map(str::to_owned);
         sleep(self.pause).await;
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
         Ok(())
@@ -66,9 +70,17 @@ where
     }
 }
 
-fn no_answer() -> Error {
-    Error::unavailable("the node did not respond in time; check that nexus-node is running")
-        .outcome_unknown()
+fn no_answer(peer: Option<&str>) -> Error {
+    let error = match peer {
+        Some(peer) => Error::unavailable(
+            "the peer that has this directory did not respond in time; see `nexus zones peers`",
+        )
+        .with("peer", peer),
+        None => {
+            Error::unavailable("the node did not respond in time; check that nexus-node is running")
+        }
+    };
+    error.outcome_unknown()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::register::{Register, Registered, check_label};
 
 mod texts;
 
-pub use texts::SealedText;
+pub use texts::{SealedText, StoredSecret};
 
 type Key = [u8; 32];
 const NONCE_BYTES: usize = 24;

@@ -164,6 +164,8 @@ async fn listen(listener: TcpListener, state: Arc<State>) {
     while let Ok((socket, _)) = listener.accept().await {
         let state = state.clone();
         connections.spawn(async move {
+            // Without this, Nagle's algorithm adds 40 ms to a response that has several parts.
+            let _ = socket.set_nodelay(true);
             let answer = service_fn(move |request| state.clone().answer(request));
             let serving = auto::Builder::new(TokioExecutor::new());
             // Errors are expected here, because faults close the connection on purpose.
@@ -224,7 +226,9 @@ impl State {
 
     /// Forwards the request on a new connection, so that cutting it does not affect other requests.
     async fn pass(&self, request: Request<Body>) -> io::Result<Response<Body>> {
-        let socket = TokioIo::new(TcpStream::connect(self.server).await?);
+        let socket = TcpStream::connect(self.server).await?;
+        socket.set_nodelay(true)?;
+        let socket = TokioIo::new(socket);
         let answer = if request.version() == Version::HTTP_2 {
             let shaken = http2::handshake(TokioExecutor::new(), socket).await;
             let (mut server, connection) = shaken.map_err(io::Error::other)?;

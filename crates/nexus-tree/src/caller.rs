@@ -243,6 +243,12 @@ impl Caller {
     }
 
     pub async fn place_in(&self, view: &View<'_>, ino: u64) -> Result<(String, Vec<u64>)> {
+        // A file may have hard links both inside and outside the directory that a guest can use.
+        if let Some(guest) = self.context.principal.guest()
+            && let Some(place) = view.path_within(ino, guest.directory).await?
+        {
+            return Ok(place);
+        }
         if let Some(place) = view.path_of(ino).await? {
             return Ok(place);
         }

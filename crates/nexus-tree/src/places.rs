@@ -39,6 +39,16 @@ impl View<'_> {
     /// Returns a path of an inode and the inodes on it. It uses the inode's primary name, or else
     /// the first other name that is in the tree. Returns `None` if the inode is not in the tree.
     pub async fn path_of(&self, ino: u64) -> Result<Option<(String, Vec<u64>)>> {
+        self.path_within(ino, Ino::ROOT.0).await
+    }
+
+    /// Works like [`path_of`](Self::path_of), but considers only the names at or below `directory`.
+    pub async fn path_within(
+        &self,
+        ino: u64,
+        directory: u64,
+    ) -> Result<Option<(String, Vec<u64>)>> {
+        let is_within = |(_, chain): &(String, Vec<u64>)| chain.contains(&directory);
         let Some(inode) = self.inode(ino).await? else {
             return Ok(None);
         };
@@ -48,14 +58,14 @@ impl View<'_> {
             links,
             ..
         } = &inode.record;
-        let first = self.path_by(ino, *parent, name).await?;
+        let first = self.path_by(ino, *parent, name).await?.filter(is_within);
         if first.is_some() || *links < 2 {
             return Ok(first);
         }
-        // The primary name is in a deleted tree that has not been purged yet.
+        // The primary name is elsewhere, or in a deleted tree that has not been purged yet.
         if is_forked(ino) {
             for (parent, name) in self.names_of(ino, &inode.record).await? {
-                if let Some(found) = self.path_by(ino, parent, &name).await? {
+                if let Some(found) = self.path_by(ino, parent, &name).await?.filter(is_within) {
                     return Ok(Some(found));
                 }
             }
@@ -65,7 +75,7 @@ impl View<'_> {
         while let Some(entry) = rows.next_row().await? {
             let other = keys::parse_extra_name(&entry.key);
             let (parent, name) = other.ok_or_else(|| unreadable("name of an inode"))?;
-            if let Some(found) = self.path_by(ino, parent, name).await? {
+            if let Some(found) = self.path_by(ino, parent, name).await?.filter(is_within) {
                 return Ok(Some(found));
             }
         }

@@ -128,6 +128,16 @@ fn a_move_between_zones_never_loses_a_file_or_a_restriction() {
     ok(&cli, "ln -s f /eng/d/link");
     refused(&cli, "mv /own /eng/d/link", "symbolic link");
     assert_eq!(ok(&cli, "cat /eng/d/f"), "kept");
+    for line in [
+        "ln -s a /one",
+        "ln -s b /two",
+        "mv -p /one /eng/d/new/link",
+        "mv /two /eng/d/new/link",
+    ] {
+        ok(&cli, line);
+    }
+    assert!(ok(&cli, "ls -l /eng/d/new").ends_with("link -> b"));
+    assert_eq!(ok(&cli, "ls /eng/d/new").lines().count(), 1);
 
     ok(&cli, "write -p /tree/private/f secret");
     ok(&cli, "restrict /tree/private");
@@ -154,4 +164,30 @@ fn a_diff_shows_the_callers_paths() {
     }
     ok(&cli, "write /remote/f two");
     assert!(!ok(&cli, "edit /remote/f --old two --new three").contains("specs"));
+}
+
+#[test]
+fn locks_are_listed_and_access_is_explained_across_mounts() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    let cli = node.cli();
+    mount_both(&node, &peer);
+    let paths = ["/own", "/local/a", "/local/b", "/remote/a"];
+    for path in paths {
+        node.http().write(path, "").ok();
+        let lock = serde_json::json!({"resource": path, "ttl_ms": 600_000});
+        node.http().post("/api/v2/locks", &lock).ok();
+    }
+    let listed = ok(&cli, "locks list");
+    assert!(
+        paths.iter().all(|path| listed.matches(path).count() == 1),
+        "{listed}"
+    );
+
+    ok(&cli, "zone create eng --at /eng");
+    key(&node, "eve");
+    ok(&cli, "groups add engineers eve");
+    assert!(!cli.run(["why", "eve", "read", "/eng"]).status.success());
+    ok(&cli, "share /eng --with group:engineers");
+    assert!(ok(&cli, "why eve read /eng").contains("engineers"));
 }

@@ -163,3 +163,17 @@ fn a_zone_that_has_moved_says_where_it_went() {
     ok(&node.cli(), "write /partner/g x");
     assert!(ok(&node.cli(), "zone peers").contains(new.url()));
 }
+
+#[test]
+fn the_secret_of_a_peer_is_encrypted_once_the_node_has_a_master_key() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    ok(&peer.cli(), "write -p /specs/api v1");
+    share_and_join(&peer.cli(), "/specs", &node.cli(), "/specs");
+    assert!(node.stop().success());
+    let master = "07".repeat(32);
+    let node = home.start_with(&[("NEXUS_MASTER_KEY", "env:M"), ("M", &master)]);
+    assert_eq!(ok(&node.cli(), "cat /specs/api"), "v1");
+    assert!(node.stop().success());
+    refused(&home.start().cli(), "ls /specs", "lacks the master key");
+}

@@ -104,6 +104,13 @@ fn programs_see_one_tree_whose_borders_are_like_those_of_disks() {
         assert_eq!(fs::read_to_string(past).unwrap(), "one\n");
     }
 
+    ok(&peer.cli(), "write /unshared linked");
+    ok(&peer.cli(), "ln /unshared /team/specs/new2");
+    assert_eq!(
+        sh(mounted.root(), "cat remote/new2 && rm remote/new2"),
+        "linked"
+    );
+
     let guest = Remote::mount(node.cli_with(&key(&node, "eve")));
     assert_eq!(sh(guest.root(), "ls"), "local\nmark\nremote\nview");
     assert!(fs::read(guest.path("remote/f")).is_err());

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{HookCall, Verdict};
+use nexus_services::vault::StoredSecret;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,7 +20,6 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use crate::context::{ZoneContext, encode};
-use crate::sealing::StoredSecret;
 use crate::signing::{OutgoingMessage, Secret};
 
 const ANSWER_BYTES_MAX: usize = 8 << 20;
@@ -60,7 +60,7 @@ impl Endpoint {
 
     pub(super) fn reseal(&mut self, context: &ZoneContext) -> bool {
         match self {
-            Self::Address { url, secret } => secret.reseal(context, url),
+            Self::Address { url, secret } => secret.reseal(&context.vault, url),
             Self::Program(_) => false,
         }
     }

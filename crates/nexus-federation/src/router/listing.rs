@@ -161,6 +161,12 @@ impl Router {
             return self.in_one_zone(caller, request).await;
         }
         let (_, points) = self.space.below(who, path, &At::latest()).await?;
+        if request.unchecked {
+            let described = points
+                .into_iter()
+                .map(|point| point.mount.describe(point.path));
+            return Ok(described.collect());
+        }
         let asked = points
             .into_iter()
             .map(|point| describe(who.clone(), point).boxed());

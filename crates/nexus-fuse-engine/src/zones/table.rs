@@ -184,8 +184,7 @@ impl Table {
 
     fn already_open(&self, point: Ino) -> Option<Arc<Entered>> {
         let zone = self.open.lock().get(&point).cloned()?;
-        let now = self.uses.fetch_add(1, Ordering::Relaxed);
-        zone.last_use.store(now, Ordering::Relaxed);
+        zone.last_use.store(self.next_use(), Ordering::Relaxed);
         Some(zone)
     }
 
@@ -209,7 +208,7 @@ impl Table {
                 present,
                 point: Arc::clone(&point),
                 is_changed: AtomicBool::new(false),
-                last_use: AtomicU64::new(self.uses.load(Ordering::Relaxed)),
+                last_use: AtomicU64::new(self.next_use()),
                 _coherence: coherence,
             });
             self.open.lock().insert(point.ino, Arc::clone(&zone));
@@ -244,29 +243,47 @@ impl Table {
         Ok((Arc::clone(present), Some(coherence)))
     }
 
-    /// Closes the least recently used zone that has no open file or running request.
+    /// Starts to close the least recently used zone that has no open file or running request.
     fn close_one_if_full(&self) {
-        let mut open = self.open.lock();
+        let open = self.open.lock();
         if open.len() <= OPEN_ZONES_MAX {
             return;
         }
         let idle = open.values().filter(|zone| Arc::strong_count(zone) == 1);
         let oldest = idle.min_by_key(|zone| zone.last_use.load(Ordering::Relaxed));
-        let oldest = oldest.map(|zone| zone.point());
-        let (Some(zone), notifier) = (oldest.and_then(|it| open.remove(&it)), self.notifier.get())
-        else {
+        if let (Some(zone), Some(table)) = (oldest.cloned(), self.this.upgrade()) {
+            let last_use = zone.last_use.load(Ordering::Relaxed);
+            tokio::spawn(async move { table.close(zone, last_use).await });
+        }
+    }
+
+    /// Closes a zone unless it was used after `last_use`. The zone stays open until its changes are
+    /// durable, so that `fsync` and an unmount still wait for them.
+    async fn close(&self, zone: Arc<Entered>, last_use: u64) {
+        if zone.is_changed.load(Ordering::Acquire)
+            && let Err(error) = zone.volume.sync().await
+            && error.fact("mount_ended").is_none()
+        {
+            tracing::warn!(?error, "cannot make the changes in a mounted zone durable");
+            // Other zones are tried before this one is tried again.
+            zone.last_use.store(self.next_use(), Ordering::Relaxed);
             return;
-        };
-        let notifier = notifier.cloned();
-        tokio::spawn(async move {
-            if let Err(error) = zone.volume.sync().await {
-                tracing::warn!(?error, "cannot make the changes in a mounted zone durable");
-            }
-            // Without its feed, the kernel must look up the zone's paths again, which reopens it.
-            let (parent, name) = zone.point.name.lock().clone();
-            tokio::task::spawn_blocking(move || {
-                notifier.map(|it| it.inval_entry(INodeNo(parent.0), OsStr::new(&name)))
-            });
+        }
+        let mut open = self.open.lock();
+        if Arc::strong_count(&zone) > 2 || zone.last_use.load(Ordering::Relaxed) != last_use {
+            drop(open);
+            return self.close_one_if_full();
+        }
+        open.remove(&zone.point());
+        // Without its feed, the kernel must look up the zone's paths again, which reopens it.
+        let (notifier, (parent, name)) =
+            (self.notifier.get().cloned(), zone.point.name.lock().clone());
+        tokio::task::spawn_blocking(move || {
+            notifier.map(|it| it.inval_entry(INodeNo(parent.0), OsStr::new(&name)))
         });
+    }
+
+    fn next_use(&self) -> u64 {
+        self.uses.fetch_add(1, Ordering::Relaxed)
     }
 }

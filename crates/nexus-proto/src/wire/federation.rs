@@ -16,7 +16,7 @@ messages! {
 requests! {
     MountZone = MountZoneRequest { source, path, read_only, root_of, }
     UnmountZone = UnmountZoneRequest { path, root_of, }
-    ListMounts = ListMountsRequest { path, }
+    ListMounts = ListMountsRequest { path, unchecked, }
     ListRoots = ListRootsRequest { }
     SplitZone = SplitZoneRequest { path, name, }
     ReconcileMounts = ReconcileMountsRequest { }

@@ -24,7 +24,7 @@ requests! {
     Unshare = UnshareRequest { path, with, }
     Restrict = RestrictRequest { path, lift, }
     GetSharing = WhoRequest { path, }
-    ExplainAccess = WhyRequest { path, subject, role, }
+    ExplainAccess = WhyRequest { path, subject, role, groups, }
     ChangeGroup = ChangeGroupRequest { name, add, remove, }
     ListGroups = ListGroupsRequest { }
     GetRelationSchema = GetRelationSchemaRequest { }

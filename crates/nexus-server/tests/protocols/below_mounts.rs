@@ -10,7 +10,7 @@ use nexus_service_api::{Context, SystemClock};
 use nexus_tests::Cli;
 use nexus_tests::places::{Place, mount_empty_directory};
 
-const SUITES: [&str; 7] = [
+const SUITES: [&str; 9] = [
     "conditions::",
     "grpc::",
     "json_rpc_files::",
@@ -18,6 +18,8 @@ const SUITES: [&str; 7] = [
     "points::",
     "rest::",
     "rest_content::",
+    "uploads::",
+    "inodes::",
 ];
 
 /// The tests of keys, cursors, snapshots, workspaces, indexes and maintenance, which belong to one zone,

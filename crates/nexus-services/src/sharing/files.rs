@@ -142,7 +142,7 @@ impl Shares {
         let asked = asked?.object;
         let mut verdict = match fork {
             None if guest::split(&asked.id).is_some() => {
-                self.verdict_on_guest(who, &place, &asked, ask.role)?
+                self.verdict_on_guest(who, &place, &asked, (ask.role, &ask.groups))?
             }
             None => self.verdict(&place, &asked, ask.role)?,
             Some((fork, maker, inodes)) => {
@@ -215,12 +215,17 @@ impl Shares {
         who: &Context,
         place: &Place,
         asked: &Object,
-        role: Role,
+        (role, brought): (Role, &[String]),
     ) -> Result<Verdict> {
         let (wanted, id) = (access_of(role)?, unescaped(&asked.id));
         let is_caller = who.principal.id == id;
         let groups = match (who.principal.guest(), guest::split(&id)) {
             (Some(guest), _) if is_caller => guest.groups.clone(),
+            _ if !brought.is_empty() => Vec::from_iter(
+                brought
+                    .iter()
+                    .map(|it| it.trim_start_matches("group:").to_owned()),
+            ),
             (_, Some((home, _))) => vec![guest::qualify(home, guest::EVERYONE)],
             (_, None) => Vec::new(),
         };
@@ -242,7 +247,7 @@ impl Shares {
         if reasons.is_empty() {
             reasons.push("a guest has only the roles that were granted to it".to_owned());
         }
-        if !is_caller {
+        if !is_caller && brought.is_empty() {
             reasons.push("the roles of their groups at home were not checked".to_owned());
         }
         Ok(Verdict { allowed, reasons })

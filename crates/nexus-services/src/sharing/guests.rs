@@ -44,6 +44,29 @@ impl Shares {
         Ok(groups.map(|id| unescaped(&id)).collect())
     }
 
+    /// Returns the groups that a user or agent, named as people type it, takes through a mount.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown name, and any error from the zone's storage.
+    pub async fn groups_abroad(&self, name: &str) -> Result<Vec<String>> {
+        let known = self.known().await?;
+        let subject = known.one(name)?.object;
+        let (text, now) = (subject.to_string(), self.clock.now());
+        let index = self.relation_store.index()?;
+        let rights = index.rights(relations::Principal::parse(&text)?, now);
+        let groups = rights.groups().filter(|id| guest::split(id).is_none());
+        let mut groups: Vec<String> = groups.map(|id| unescaped(&id)).collect();
+        if guest::split(&subject.id).is_none() {
+            groups.push(guest::EVERYONE.to_owned());
+        }
+        let mut keys = known.keys_of(&subject).filter(|key| key.revoked.is_none());
+        if keys.any(|key| key.rights == Rights::Admin && key.expires.is_none_or(|end| end > now)) {
+            groups.push(guest::ADMINS.to_owned());
+        }
+        Ok(groups.iter().map(|id| format!("group:{id}")).collect())
+    }
+
     /// Checks that the caller is an administrator or a member of [`OPERATORS`], and not an agent.
     ///
     /// # Errors

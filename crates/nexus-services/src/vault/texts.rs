@@ -15,6 +15,45 @@ pub struct SealedText {
     sealed: String,
 }
 
+/// A secret as it is stored in a row. An encrypted secret can be decrypted only with the `purpose`
+/// that it was stored with.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum StoredSecret {
+    /// The node had no master key.
+    Plain(String),
+    /// The secret is encrypted.
+    Sealed(SealedText),
+}
+
+impl StoredSecret {
+    /// Encrypts a secret if the node has a master key.
+    #[must_use]
+    pub fn new(vault: &Vault, purpose: &str, text: &str) -> Self {
+        let sealed = vault.seal_text(purpose, text);
+        sealed.map_or_else(|| Self::Plain(text.to_owned()), Self::Sealed)
+    }
+
+    /// Returns the secret, or `Unavailable` if its master key is missing.
+    pub fn open(&self, vault: &Vault, purpose: &str) -> Result<String> {
+        match self {
+            Self::Plain(text) => Ok(text.clone()),
+            Self::Sealed(sealed) => vault.open_text(purpose, sealed),
+        }
+    }
+
+    /// Encrypts the secret with the current (first) master key, unless it already uses that key or
+    /// cannot be decrypted. Returns whether the secret changed.
+    pub fn reseal(&mut self, vault: &Vault, purpose: &str) -> bool {
+        if matches!(self, Self::Sealed(sealed) if vault.is_current(sealed)) {
+            return false;
+        }
+        let text = self.open(vault, purpose);
+        text.map(|text| *self = Self::new(vault, purpose, &text))
+            .is_ok()
+    }
+}
+
 impl Vault {
     /// Returns whether the node has a master key.
     #[must_use]

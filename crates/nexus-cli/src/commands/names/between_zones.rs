@@ -50,7 +50,7 @@ pub(super) async fn move_path(
     check_no_roles(client, &top).await?;
     if !top.stat.is_dir() {
         let existing = if_found(client.lstat(to, At::latest()).await)?;
-        if existing.is_some_and(|it| it.kind == FileKind::Symlink) {
+        if top.stat.target.is_none() && existing.is_some_and(|it| it.kind == FileKind::Symlink) {
             return Err(Error::already_exists(
                 "the destination is a symbolic link; remove it first",
             )
@@ -153,24 +153,49 @@ async fn list(client: &Client, top: &Moved) -> Result<Vec<Moved>> {
     Ok(all)
 }
 
-/// Creates and marks the destination directory, unless an earlier run did.
+/// Creates and marks the destination directory, unless an earlier run did. It gets its name only
+/// with its mark, because a repeated command would move the source into an unmarked directory.
 async fn begin(client: &Client, top: &Moved, options: MoveOptions) -> Result<()> {
     if is_unfinished(client, &top.from, &top.to).await? {
         return Ok(());
     }
     let new = MkdirOptions {
         parents: options.parents,
+        exist_ok: true,
         durability: RELAXED,
         ..MkdirOptions::default()
     };
-    client.mkdir(&top.to, new).await?;
-    mark(client, top).await
+    let draft = draft_of(top);
+    client.mkdir(&draft, new).await?;
+    mark(client, &draft, &top.from).await?;
+    publish(client, &draft, &top.to, Replace::Refuse).await
 }
 
-async fn mark(client: &Client, top: &Moved) -> Result<()> {
-    let mark = vec![(MARK.to_owned(), top.from.clone().into())];
+/// Returns the temporary name of a destination. A repeated command chooses the same one.
+fn draft_of(entry: &Moved) -> String {
+    let (directory, _) = entry.to.rsplit_once('/').unwrap_or_default();
+    format!("{directory}/.nexus-moving-{}", entry.stat.ino)
+}
+
+/// Gives a draft its name, or removes it if that fails.
+async fn publish(client: &Client, draft: &str, to: &str, replace: Replace) -> Result<()> {
+    let options = MoveOptions {
+        replace,
+        durability: RELAXED,
+        ..MoveOptions::default()
+    };
+    let renamed = client.rename(draft, to, options).await;
+    if renamed.is_err() {
+        // The rename's error is the one that matters, and the next attempt reuses the draft's name.
+        let _ = client.remove(draft, RemoveOptions::default()).await;
+    }
+    renamed.map(drop)
+}
+
+async fn mark(client: &Client, directory: &str, source: &str) -> Result<()> {
+    let mark = vec![(MARK.to_owned(), source.to_owned().into())];
     client
-        .set_metadata(&top.to, mark, Vec::new(), Durability::Sync)
+        .set_metadata(directory, mark, Vec::new(), Durability::Sync)
         .await
         .map(drop)
 }
@@ -195,7 +220,7 @@ async fn move_entries(client: &Client, top: &Moved, entries: &[Moved]) -> Result
         copy_attributes(client, directory).await?;
     }
     // A durable commit in the destination's zone makes all earlier ones there durable.
-    mark(client, top).await?;
+    mark(client, &top.to, &top.from).await?;
     let removals = stream::iter(&files).map(|file| remove(client, file, RELAXED));
     removals
         .buffer_unordered(AT_ONCE)
@@ -229,7 +254,7 @@ async fn copy_unless_copied(client: &Client, file: &Moved) -> Result<()> {
 
 async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Result<()> {
     if let Some(target) = &file.stat.target {
-        return client.symlink(target, &file.to, RELAXED).await.map(drop);
+        return copy_link(client, file, target, options).await;
     }
     let content = client.open(&file.from, ReadOptions::default()).await?;
     let options = WriteOptions {
@@ -244,6 +269,31 @@ async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Resul
     };
     client.write_stream(&file.to, content.body, options).await?;
     copy_attributes(client, file).await
+}
+
+async fn copy_link(
+    client: &Client,
+    link: &Moved,
+    target: &str,
+    options: MoveOptions,
+) -> Result<()> {
+    let parent = link.to.rsplit_once('/').map(|(parent, _)| parent);
+    if let Some(parent) = parent.filter(|parent| options.parents && !parent.is_empty()) {
+        let new = MkdirOptions {
+            parents: true,
+            exist_ok: true,
+            durability: RELAXED,
+            ..MkdirOptions::default()
+        };
+        client.mkdir(parent, new).await?;
+    }
+    if options.replace == Replace::Refuse {
+        return client.symlink(target, &link.to, RELAXED).await.map(drop);
+    }
+    let draft = draft_of(link);
+    if_found(client.remove(&draft, RemoveOptions::default()).await)?;
+    client.symlink(target, &draft, RELAXED).await?;
+    publish(client, &draft, &link.to, options.replace).await
 }
 
 async fn copy_attributes(client: &Client, entry: &Moved) -> Result<()> {
