@@ -98,6 +98,7 @@ impl OpenZone {
         let (shares, new_router) = (shares.await?, environment.new_router);
         let federation =
             Federation::open(zone.clone(), &parts, shares.clone(), all_keys, new_router);
+        let federation = federation.await?.with_vault(vault.clone(), is_writable);
         let storage = &environment.storage;
         let folder = storage.folder_of(listed).filter(|_| is_writable);
         let store = folder
@@ -109,12 +110,7 @@ impl OpenZone {
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
             knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
-            federation: Arc::new(
-                federation
-                    .await?
-                    .with_vault(Arc::clone(&vault), is_writable)
-                    .await?,
-            ),
+            federation: Arc::new(federation.await?),
             shares,
             vault,
             keys,
