@@ -24,12 +24,15 @@ const SUITES: [&str; 9] = [
 
 /// The tests of keys, cursors, snapshots, workspaces, indexes and maintenance, which belong to one zone,
 /// and the tests that open the zone themselves.
-const NOT_FOR_GUESTS: [&str; 10] = [
+const NOT_FOR_GUESTS: [&str; 13] = [
     "forwarded::",
     "grpc::a_key_is_changed",
     "grpc::a_watch_is_narrowed_and_begins_at_a_cursor",
     "grpc::keys_are_managed",
     "grpc::verification_reports",
+    "inodes::what_was_written_and_not_flushed",
+    "uploads::an_upload_belongs_to_its_key",
+    "uploads::uploads_of_one_key",
     "json_rpc_files::a_workspace_is_registered",
     "mcp::an_agent_finds_and_calls_any_operation",
     "mcp::watching::",
@@ -37,14 +40,14 @@ const NOT_FOR_GUESTS: [&str; 10] = [
     "rest::the_zone_is_cared_for",
 ];
 
-/// Mounts a new directory. Returns the administrator's client for it, and a dispatcher that gives each
-/// caller a key of the node with the same name and rights.
-pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, Remote) {
+/// Mounts a new directory. Returns the administrator's client for it, its path, and a dispatcher that
+/// gives each caller a key of the node with the same name and rights.
+pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, String, Remote) {
     let (cli, keys) = (Cli::new(url, key), Mutex::new(HashMap::new()));
     let top = format!("/{}", mount_empty_directory(&cli));
     let node = Client::connect(url, key).await.unwrap();
     let admin = node.through_mount(node.lstat(&top, At::latest()).await.unwrap().ino);
-    let client = admin.clone();
+    let (client, path) = (admin.clone(), top.clone());
     let connect = move |caller: &Context| {
         let who = &caller.principal;
         if who.rights == Rights::Admin {
@@ -63,7 +66,7 @@ pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, Remote) {
                 .or_insert_with(create),
         )
     };
-    (admin, Remote::new(Arc::new(SystemClock), connect))
+    (admin, path, Remote::new(Arc::new(SystemClock), connect))
 }
 
 fn rerun(place: Place) {

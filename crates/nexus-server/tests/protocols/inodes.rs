@@ -16,9 +16,11 @@ async fn client(server: &Server) -> Client {
 }
 
 /// Creates and opens a file, and returns its inode number and handle.
-async fn make(client: &mut Client) -> (u64, u64) {
+async fn make(server: &Server, client: &mut Client) -> (u64, u64) {
     let request = MakeRequest {
-        parent: 1,
+        parent: server.get("/api/v2/stat?path=/").await.json()["ino"]
+            .as_u64()
+            .unwrap(),
         name: "a".into(),
         kind: FileKind::File.into(),
         mode: 0o644,
@@ -45,7 +47,7 @@ fn append(handle: u64, sequence: u64, texts: &[&str], finish: Finish) -> WriteHa
 async fn a_write_that_is_sent_again_is_done_once() {
     let server = Server::start().await;
     let mut client = client(&server).await;
-    let (ino, handle) = make(&mut client).await;
+    let (ino, handle) = make(&server, &mut client).await;
     for _ in 0..3 {
         let request = append(handle, 1, &["one ", "two "], Finish::Unspecified);
         let ends = client.write(request).await.unwrap().into_inner().ends;
@@ -72,7 +74,7 @@ async fn a_write_that_is_sent_again_is_done_once() {
 async fn a_handle_that_is_closed_is_there_no_more() {
     let server = Server::start().await;
     let mut client = client(&server).await;
-    let (_, handle) = make(&mut client).await;
+    let (_, handle) = make(&server, &mut client).await;
     let handles = vec![handle];
     let keep = KeepAliveRequest {
         handles: handles.clone(),
@@ -96,7 +98,7 @@ async fn a_handle_that_is_closed_is_there_no_more() {
 async fn what_was_written_and_not_flushed_is_kept_when_the_server_stops() {
     let server = Server::start().await;
     let mut client = client(&server).await;
-    let (_, handle) = make(&mut client).await;
+    let (_, handle) = make(&server, &mut client).await;
     let request = append(handle, 1, &["kept"], Finish::Unspecified);
     client.write(request).await.unwrap();
     let zone = server.zone.clone();
@@ -111,7 +113,7 @@ async fn what_was_written_and_not_flushed_is_kept_when_the_server_stops() {
 async fn a_write_that_is_not_numbered_or_too_large_or_another_is_refused() {
     let server = Server::start().await;
     let mut client = client(&server).await;
-    let (_, handle) = make(&mut client).await;
+    let (_, handle) = make(&server, &mut client).await;
     let none = Finish::Unspecified;
     let first = client.write(append(handle, 1, &["one"], none)).await;
     let first = first.unwrap().into_inner().version;

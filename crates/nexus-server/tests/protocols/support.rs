@@ -39,6 +39,8 @@ pub(crate) struct Server {
     pub(crate) zone: Zone,
     /// In a test that is run again below a mount, the directory that takes the place of `zone`.
     pub(crate) mounted: Option<nexus_dispatch::Client>,
+    /// The path of that directory on its node.
+    pub(crate) mount_point: String,
     client: Client<HttpConnector, Full<Bytes>>,
     stop: Option<oneshot::Sender<()>>,
     closing: CancellationToken,
@@ -78,11 +80,11 @@ impl Server {
         let Some((url, key)) = nexus_tests::places::node_of_rerun() else {
             return Self::with_limits(Limits::default()).await;
         };
-        let (mounted, remote) = crate::below_mounts::forward_to_mount(&url, &key).await;
+        let (mounted, top, remote) = crate::below_mounts::forward_to_mount(&url, &key).await;
         let mut services = Services::default();
         services.remote = Some(Arc::new(remote));
         let mut server = Self::with_services(Limits::default(), services).await;
-        server.mounted = Some(mounted);
+        (server.mounted, server.mount_point) = (Some(mounted), top);
         server
     }
 
@@ -134,6 +136,7 @@ impl Server {
             keys,
             zone,
             mounted: None,
+            mount_point: String::new(),
             client,
             stop: Some(stop),
             closing,

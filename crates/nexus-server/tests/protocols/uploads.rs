@@ -15,26 +15,40 @@ const MIB: usize = 1 << 20;
 /// A tus client with an API key.
 struct Tus<'a> {
     server: &'a Server,
+    url: String,
     key: String,
 }
 
 impl<'a> Tus<'a> {
     fn new(server: &'a Server) -> Self {
-        let key = server.admin.clone();
-        Self { server, key }
+        // Uploads cannot be forwarded, so a test that is run again below a mount sends them to its node.
+        let node = nexus_tests::places::node_of_rerun();
+        let (url, key) = node.unwrap_or_else(|| (server.url.clone(), server.admin.clone()));
+        Self { server, url, key }
+    }
+
+    /// Returns the pair of `Upload-Metadata` that names a path.
+    fn path(&self, path: &str) -> String {
+        format!(
+            "path {}",
+            STANDARD.encode([&self.server.mount_point, path].concat())
+        )
     }
 
     fn request(&self, method: &str, address: &str) -> http::request::Builder {
         Request::builder()
             .method(method)
-            .uri(format!("{}{address}", self.server.url))
+            .uri(format!("{}{address}", self.url))
             .header("authorization", format!("Bearer {}", self.key))
             .header("tus-resumable", "1.0.0")
     }
 
     async fn begin(&self, size: usize, metadata: &[(&str, &str)]) -> Answer {
         let pairs = metadata.iter();
-        let pairs = pairs.map(|(name, value)| format!("{name} {}", STANDARD.encode(value)));
+        let pairs = pairs.map(|(name, value)| match *name {
+            "path" => self.path(value),
+            _ => format!("{name} {}", STANDARD.encode(value)),
+        });
         let begin = self
             .request("POST", "/api/v2/uploads")
             .header("upload-length", size)
@@ -84,7 +98,7 @@ impl<'a> Tus<'a> {
 
     /// A connection on which content is announced, and asked for by the node.
     async fn announce(&self, upload: &str, offset: usize, length: usize) -> TcpStream {
-        let address = self.server.url.strip_prefix("http://").unwrap();
+        let address = self.url.strip_prefix("http://").unwrap();
         let mut connection = TcpStream::connect(address).await.unwrap();
         let head = format!(
             "PATCH {upload} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {}\r\n\
@@ -270,8 +284,8 @@ async fn an_upload_belongs_to_its_key() {
     let upload = tus.begun(3, "/mine/b").await;
     let key = server.key(user, "bob", write).await;
     let other = Tus {
-        server: &server,
         key,
+        ..Tus::new(&server)
     };
     assert_eq!(other.head(&upload).await.status, StatusCode::NOT_FOUND);
     assert_eq!(
@@ -351,7 +365,7 @@ async fn an_upload_may_begin_with_its_content() {
         .request("POST", "/api/v2/uploads")
         .header("content-type", "application/offset+octet-stream")
         .header("upload-length", 5)
-        .header("upload-metadata", "path L2E=");
+        .header("upload-metadata", tus.path("/a"));
     let begun = server.send(begin, "hello").await;
     assert_eq!(begun.status, StatusCode::CREATED, "{begun:?}");
     assert_eq!(begun.header("upload-offset"), "5");
@@ -400,8 +414,8 @@ async fn uploads_of_one_key_are_bounded() {
         .key(PrincipalKind::User, "ada", Rights::ReadWrite)
         .await;
     let other = Tus {
-        server: &server,
         key,
+        ..Tus::new(&server)
     };
     for _ in 0..4 {
         other.begun(64 << 30, "/b").await;
@@ -447,7 +461,7 @@ async fn a_body_with_a_checksum_that_is_cut_off_is_discarded() {
         tus.key,
         checksum(b"0123456789")
     );
-    let address = server.url.strip_prefix("http://").unwrap();
+    let address = tus.url.strip_prefix("http://").unwrap();
     let mut connection = TcpStream::connect(address).await.unwrap();
     connection.write_all(head.as_bytes()).await.unwrap();
     connection.shutdown().await.unwrap();
@@ -468,7 +482,7 @@ async fn the_checksum_extension_is_announced_with_the_algorithm_that_tus_require
         let create = tus
             .request("POST", "/api/v2/uploads")
             .header("upload-length", 11)
-            .header("upload-metadata", format!("path {}", STANDARD.encode("/a")))
+            .header("upload-metadata", tus.path("/a"))
             .header("content-type", "application/offset+octet-stream")
             .header("upload-checksum", "sha1 Kq5sNclPz7QV2+lfQIuc6R7oRu0=");
         assert_eq!(server.send(create, body).await.status.as_u16(), status);
