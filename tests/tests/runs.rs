@@ -8,14 +8,20 @@ use nexus_tests::{binary, sh};
 use tempfile::TempDir;
 
 mod borders;
+mod git;
+mod git_model;
 mod harm;
 mod keeping;
 mod kills;
+mod limits;
+mod live;
 mod model;
+mod network;
 mod on_node;
 mod other_names;
 mod points;
 mod readme;
+mod reviewing;
 mod rules;
 mod trouble;
 mod wholes;
@@ -44,6 +50,7 @@ impl Desk {
     fn with(script: &str) -> Self {
         let desk = Self(TempDir::with_prefix("nexus-desk-").expect("it is writable"));
         std::fs::create_dir_all(desk.project()).expect("it is writable");
+        std::fs::write(desk.0.path().join("functions"), FUNCTIONS).expect("it is writable");
         desk.sh(script);
         desk
     }
@@ -64,7 +71,7 @@ impl Desk {
         let (home, desk) = (self.home(), self.0.path().display());
         let places = format!(
             "export RUSTUP_HOME=\"${{RUSTUP_HOME:-$HOME/.rustup}}\" HOME='{}' DESK='{desk}' PATH='{programs}':\"$PATH\"\n\
-             export XDG_DATA_HOME=\"$DESK/data\" XDG_CONFIG_HOME=\"$DESK/config\"\nunset NEXUS_RUN\numask 022",
+             export XDG_DATA_HOME=\"$DESK/data\" XDG_CONFIG_HOME=\"$DESK/config\"\nunset NEXUS_RUN GIT_CONFIG_GLOBAL\numask 022",
             home.display()
         );
         sh(&self.project(), &format!("{places}\n{FUNCTIONS}\n{script}"))

@@ -40,7 +40,15 @@ const NODE_VERIFIER: &str = "1.1.1";
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
 /// The programs that the mount tests use. Each has the same name as its Debian package.
-const PROGRAMS: [&str; 4] = ["make", "npm", "rsync", "strace"];
+const PROGRAMS: [&str; 5] = ["curl", "make", "npm", "rsync", "strace"];
+
+/// The programs that the tests of network rules use, each with the argument that prints its version
+/// and with its Debian package. This package of the ssh server starts no service.
+const NETWORK_PROGRAMS: [(&str, &str, &str); 3] = [
+    ("openssl", "version", "openssl"),
+    ("ssh", "-V", "openssh-client"),
+    ("/usr/sbin/dropbear", "-V", "dropbear-bin"),
+];
 
 /// Runs `work` and the step "setup" at the same time, since much of setup is waiting for downloads.
 pub(crate) fn beside(steps: &mut Steps, work: impl FnOnce(&mut Steps)) {
@@ -257,6 +265,13 @@ fn mount_tools(tools: &Path) -> Result<()> {
         installed_program(program).with_context(|| {
             format!("apt-get could not install it; put `{program}` on the PATH and run `cargo xtask setup` again")
         })?;
+    }
+    for (program, version, package) in NETWORK_PROGRAMS {
+        if !succeeds(program, [version]) {
+            apt_install(package).with_context(|| {
+                format!("`{program}` is missing; the tests of network rules need it")
+            })?;
+        }
     }
     if !succeeds("ip", ["-V"]) {
         apt_install("iproute2")

@@ -22,6 +22,27 @@ pub(crate) fn size(bytes: u64) -> String {
     format!("{value:.digits$} {}", UNITS[unit])
 }
 
+/// Parses a size with the units of coreutils: `G` and `GiB` are powers of 1,024, and `GB` is a
+/// power of 1,000.
+pub(crate) fn parse_size(text: &str) -> Result<u64, &'static str> {
+    let text = text.to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let power = unit
+        .chars()
+        .next()
+        .and_then(|letter| "kmgt".find(letter))
+        .map_or(0, |at| at as i32 + 1);
+    let base = match &unit[usize::from(power > 0)..] {
+        "" | "i" | "ib" => Some(1024_f64),
+        "b" => Some(1000.0),
+        _ => None,
+    };
+    match (number.trim().parse::<f64>(), base) {
+        (Ok(number @ 0.0..), Some(base)) => Ok((number * base.powi(power)).ceil() as u64),
+        _ => Err("write a size like 500MB or 1.5GiB"),
+    }
+}
+
 /// Formats a number with its noun in the singular or plural: `1 file`, `2 files`.
 pub(crate) fn count(number: u64, noun: &str) -> String {
     let ending = match (number, noun.ends_with('y')) {

@@ -1,6 +1,7 @@
 //! Writes the results of commands to standard output, as text or as JSON.
 
 use std::io::{BufWriter, Write};
+use std::process::{Command, Stdio};
 
 use futures::{Stream, TryStreamExt};
 use nexus_client::Result;
@@ -131,6 +132,41 @@ impl Output {
         self.write(text.as_bytes())?;
         self.write(b"\n")?;
         if self.live { self.flush() } else { Ok(()) }
+    }
+
+    /// Like [`Self::line`], but a terminal gets the text through `$PAGER`, or through `less` if that is
+    /// installed.
+    pub(crate) fn paged(&mut self, text: &str) -> Result<()> {
+        let pager = match std::env::var_os("PAGER") {
+            _ if !self.live => return self.line(text),
+            Some(pager) if pager.is_empty() => return self.line(text),
+            Some(pager) => pager,
+            None => "if command -v less >/dev/null; then exec less; else exec cat; fi".into(),
+        };
+        self.flush()?;
+        let mut command = Command::new("sh");
+        // These options keep colours, and show a short text without waiting for a key.
+        command.arg("-c").arg(pager).env(
+            "LESS",
+            std::env::var_os("LESS").unwrap_or_else(|| "FRX".into()),
+        );
+        let failed = |error| {
+            io_error(
+                "could not start the pager; set PAGER, or add --no-pager",
+                &error,
+            )
+        };
+        let mut pager = command.stdin(Stdio::piped()).spawn().map_err(failed)?;
+        // The user may quit before the end.
+        let _ = pager
+            .stdin
+            .take()
+            .map(|mut input| writeln!(input, "{}", terminal::colored(&terminal::escaped(text))));
+        match pager.wait().map_err(failed)?.code() {
+            // The shell has said that it found no such program.
+            Some(126 | 127) => self.line(text),
+            _ => Ok(()),
+        }
     }
 
     /// Writes a chunk of a file's content.

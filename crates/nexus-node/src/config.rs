@@ -13,7 +13,7 @@ use nexus_fs::HashAlgorithm;
 use nexus_kernel::{Error, Result};
 use nexus_platform::logging::LogConfig;
 pub(crate) use nexus_platform::store_uri::StoreUri;
-use nexus_service_api::{Rate, Rights};
+use nexus_service_api::Rate;
 
 use crate::drivers::automation::AllowedHosts;
 pub use key_source::KeySource;
@@ -25,6 +25,7 @@ mod member;
 mod observing;
 pub mod paths;
 mod raw;
+mod sandboxes;
 mod search;
 mod settings;
 mod show;
@@ -32,6 +33,7 @@ mod values;
 
 pub use member::MemberConfig;
 pub(crate) use observing::ObservingConfig;
+pub use sandboxes::SandboxConfig;
 pub(crate) use search::{EmbedderConfig, EndpointConfig, SearchConfig};
 use settings as set;
 use values::either;
@@ -137,16 +139,6 @@ pub enum TlsConfig {
         /// The file that contains the private key, which must not have a passphrase.
         key: PathBuf,
     },
-}
-
-/// Specifies which callers may use sandboxes, and which local paths are hidden from sandboxes.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct SandboxConfig {
-    /// The minimum rights that a caller needs to use a sandbox.
-    pub least: Rights,
-    /// The paths to hide, in addition to those that other settings name.
-    pub hidden: Vec<PathBuf>,
 }
 
 /// The settings for an OpenID Connect provider.
@@ -263,7 +255,7 @@ impl Config {
             data: raw.read(&set::DATA, values::path)?,
             listen,
             tls,
-            sandboxes: sandboxes(raw)?,
+            sandboxes: SandboxConfig::read(raw)?,
             is_one_of_many: false,
             requires_cluster: raw.read(&set::CLUSTER_REQUIRED, values::boolean)?,
             member: MemberConfig::read(raw)?,
@@ -351,14 +343,6 @@ fn tls(raw: &RawConfig) -> Result<Option<TlsConfig>> {
             "tls.certificate and tls.key must be set together",
         )),
     }
-}
-
-fn sandboxes(raw: &RawConfig) -> Result<Option<SandboxConfig>> {
-    let named = raw.read(&set::SANDBOXES_HIDDEN, values::words)?;
-    let hidden = named.into_iter().map(PathBuf::from);
-    let hidden = hidden.chain(raw.file.clone()).collect();
-    let least = raw.read(&set::SANDBOXES_FOR, values::least_rights)?;
-    Ok(least.map(|least| SandboxConfig { least, hidden }))
 }
 
 fn cache(raw: &RawConfig) -> Result<CacheConfig> {

@@ -45,6 +45,7 @@ pub(crate) async fn open(
     let hidden = hidden.filter_map(|path| whole(&path));
     // A user without a home folder has `/` as its home, which must not be hidden.
     runner.hidden = hidden.filter(|path| path.parent().is_some()).collect();
+    runner.restrict(wanted.flags.clone()).await?;
     Ok(Some(Arc::new(Sandboxes::new(runner, wanted.least))))
 }
 

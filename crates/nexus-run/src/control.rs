@@ -38,20 +38,24 @@ struct Failure {
 
 /// Calls `open` with a short path to the socket. A socket address is limited to 107 bytes, so the
 /// path names the folder by a descriptor.
-fn at<T>(folder: &Path, open: impl FnOnce(String) -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn at<T>(
+    folder: &Path,
+    socket: &str,
+    open: impl FnOnce(String) -> io::Result<T>,
+) -> io::Result<T> {
     let folder = File::open(folder)?;
-    open(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))
+    open(format!("/proc/self/fd/{}/{socket}", folder.as_raw_fd()))
 }
 
 /// Creates the socket. The caller must hold the run's lock.
 pub(crate) fn listen(folder: &Path) -> Result<UnixListener> {
     // Remove the socket that an earlier command may have left.
     let _ = fs::remove_file(folder.join(SOCKET));
-    at(folder, UnixListener::bind).could_not("create the run's control socket", folder)
+    at(folder, SOCKET, UnixListener::bind).could_not("create the run's control socket", folder)
 }
 
 pub(crate) fn connect(folder: &Path) -> io::Result<UnixStream> {
-    at(folder, UnixStream::connect)
+    at(folder, SOCKET, UnixStream::connect)
 }
 
 pub(crate) fn connect_inside() -> Result<UnixStream> {

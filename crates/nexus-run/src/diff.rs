@@ -1,18 +1,19 @@
-//! Computes unified diffs of the changes that a run has staged.
+//! Compares two states of a path, and writes the difference as a patch that `git apply` accepts.
 
-use std::io;
-use std::path::PathBuf;
+use std::fmt::Write as _;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
-use nexus_kernel::Result;
 use nexus_text::{LINE_STEPS_MAX, steps_to_compare};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Context;
 use crate::file_state::{Body, FileState};
 use crate::files::contents::Contents;
-use crate::paths::readable;
-use crate::run::Run;
+use crate::paths::{AnyPath, readable};
 use crate::stage::Change;
+
+mod binary;
 
 /// The changes to one path.
 #[derive(Debug, Deserialize, Serialize)]
@@ -26,83 +27,245 @@ pub struct FileDiff {
     pub new_mode: Option<u32>,
     /// The hunks of a unified diff, or `None` unless both sides are text that can be compared.
     pub hunks: Option<String>,
+    /// The numbers of added and removed lines, if there are hunks.
+    pub lines: Option<(usize, usize)>,
+    /// The exact name for the patch.
+    name: AnyPath,
+    /// The body of a binary patch, if it was asked for and the file is not too large.
+    binary: Option<String>,
 }
 
-pub(crate) struct Patch {
-    hunks: String,
-    pub(crate) added: usize,
-    pub(crate) removed: usize,
-}
+/// One side of a comparison: a state, and the store that has its content.
+#[derive(Clone, Copy)]
+pub(crate) struct Side<'a>(pub(crate) &'a Contents, pub(crate) Option<&'a FileState>);
 
-impl Run {
-    pub(crate) fn diff(&self, paths: &[PathBuf]) -> Result<Vec<FileDiff>> {
-        let selection = self.selection(paths)?;
-        let changes = self
-            .state
-            .stage
-            .changes()
-            .filter(|change| selection.has(&change.path));
-        let mut diffs = Vec::new();
-        for change in self.effective_changes(changes)? {
-            let [old_mode, new_mode] =
-                [&change.from, &change.to].map(|thing| mode_for_git(thing.as_ref()?));
-            if old_mode.or(new_mode).is_none() {
-                continue;
-            }
-            let patch =
-                compare(&self.contents, &change).could_not("compare a file", &change.path)?;
-            diffs.push(FileDiff {
-                path: self.shown(&change.path),
-                old_mode,
-                new_mode,
-                hunks: patch.map(|patch| patch.hunks),
-            });
+impl Side<'_> {
+    fn mode(self) -> Option<u32> {
+        self.1?.git_mode()
+    }
+
+    fn text(self, path: &Path) -> io::Result<Option<String>> {
+        match self.1.map(|state| (state, &state.body)) {
+            Some((_, Body::Link(target))) => Ok(target.to_str().map(str::to_owned)),
+            Some((file, _)) if file.is_file() => self.0.text_of(path, file),
+            _ => Ok(Some(String::new())),
         }
-        Ok(diffs)
+    }
+
+    /// Returns the content, or `None` if it is too large for a patch or no longer known.
+    fn bytes(self, path: &Path) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = Vec::new();
+        match self.1.map(|state| (state, &state.body)) {
+            Some((_, Body::Link(target))) => bytes.extend(target.as_os_str().as_bytes()),
+            Some((file, _)) if self.0.size_of(file)? > binary::BYTES_MAX => return Ok(None),
+            Some((file, _)) if file.is_file() => match self.0.bytes_of(path, file)? {
+                Some(mut file) => drop(file.read_to_end(&mut bytes)?),
+                None => return Ok(None),
+            },
+            _ => {}
+        }
+        Ok(Some(bytes))
+    }
+
+    /// Returns whether two sides, which may be of different runs, are the same to git.
+    pub(crate) fn equals(self, other: Self, path: &Path) -> io::Result<bool> {
+        let (Some(a), Some(b), true) = (self.1, other.1, self.mode() == other.mode()) else {
+            return Ok(self.mode() == other.mode());
+        };
+        if !a.is_file() {
+            return Ok(self.mode().is_none() || a.body == b.body);
+        }
+        match (self.0.bytes_of(path, a)?, other.0.bytes_of(path, b)?) {
+            (Some(a), Some(b)) => crate::files::have_same_bytes(a, b),
+            _ => Ok(false),
+        }
     }
 }
 
-fn mode_for_git(thing: &FileState) -> Option<u32> {
-    match thing.body {
-        Body::Link(_) => Some(0o120_000),
-        _ => thing.is_file().then_some(if thing.mode & 0o100 == 0 {
-            0o100_644
-        } else {
-            0o100_755
-        }),
-    }
-}
-
-pub(crate) fn compare(contents: &Contents, change: &Change) -> io::Result<Option<Patch>> {
-    let text = |thing: &Option<FileState>| match thing {
-        None
-        | Some(FileState {
-            body: Body::Directory,
-            ..
-        }) => Ok(Some(String::new())),
-        Some(FileState {
-            body: Body::Link(target),
-            ..
-        }) => Ok(Some(readable(target))),
-        Some(file) => contents.text_of(&change.path, file),
-    };
-    let (Some(old), Some(new)) = (text(&change.from)?, text(&change.to)?) else {
+/// Returns both texts, unless one is not text or comparing them would take too long.
+pub(crate) fn texts(path: &Path, [old, new]: [Side<'_>; 2]) -> io::Result<Option<[String; 2]>> {
+    let (Some(old), Some(new)) = (old.text(path)?, new.text(path)?) else {
         return Ok(None);
     };
     let is_whole = old.is_empty() || new.is_empty();
-    if !is_whole && steps_to_compare(&old, &new, LINE_STEPS_MAX).is_none() {
-        return Ok(None);
-    }
-    let patch = diffy::create_patch(&old, &new);
+    Ok((is_whole || steps_to_compare(&old, &new, LINE_STEPS_MAX).is_some()).then_some([old, new]))
+}
+
+pub(crate) fn sides<'a>(contents: &'a Contents, change: &'a Change) -> [Side<'a>; 2] {
+    [&change.from, &change.to].map(|state| Side(contents, state.as_ref()))
+}
+
+fn count(patch: &diffy::Patch<'_, str>) -> (usize, usize) {
     let lines = || patch.hunks().iter().flat_map(diffy::Hunk::lines);
-    Ok(Some(Patch {
-        added: lines()
+    (
+        lines()
             .filter(|line| matches!(line, diffy::Line::Insert(_)))
             .count(),
-        removed: lines()
+        lines()
             .filter(|line| matches!(line, diffy::Line::Delete(_)))
             .count(),
-        // Skip the two header lines that name the files.
-        hunks: patch.to_string().split_inclusive('\n').skip(2).collect(),
-    }))
+    )
+}
+
+/// Returns the numbers of added and removed lines of a text file.
+pub(crate) fn count_lines(
+    contents: &Contents,
+    change: &Change,
+) -> io::Result<Option<(usize, usize)>> {
+    let texts = texts(&change.path, sides(contents, change))?;
+    Ok(texts.map(|[old, new]| count(&diffy::create_patch(&old, &new))))
+}
+
+/// Applies the chosen hunks of the difference between two texts to the old one.
+pub(crate) fn apply_hunks([old, new]: &[String; 2], chosen: &[bool]) -> String {
+    let (patch, lines) = (
+        diffy::create_patch(old, new),
+        Vec::from_iter(old.split_inclusive('\n')),
+    );
+    let (mut text, mut next) = (String::new(), 0);
+    for (hunk, _) in patch
+        .hunks()
+        .iter()
+        .zip(chosen)
+        .filter(|(_, is_chosen)| **is_chosen)
+    {
+        let range = hunk.old_range();
+        let start = range.start() - usize::from(!range.is_empty());
+        text.extend(lines[next..start].iter().copied());
+        text.extend(hunk.lines().iter().filter_map(|line| match line {
+            diffy::Line::Context(line) | diffy::Line::Insert(line) => Some(*line),
+            diffy::Line::Delete(_) => None,
+        }));
+        next = start + range.len();
+    }
+    text + &lines[next..].concat()
+}
+
+impl FileDiff {
+    /// Compares two states of `path`, whose name in the patch is `name`. Git has no patch that turns a
+    /// file into a link, so such a change has two diffs.
+    pub(crate) fn between(
+        path: &Path,
+        name: &Path,
+        [old, new]: [Side<'_>; 2],
+        with_binary: bool,
+    ) -> io::Result<Vec<Self>> {
+        let (old_mode, new_mode) = (old.mode(), new.mode());
+        if old_mode
+            .zip(new_mode)
+            .is_some_and(|(old, new)| old >> 12 != new >> 12)
+        {
+            let mut both = Self::between(path, name, [old, Side(old.0, None)], with_binary)?;
+            both.extend(Self::between(
+                path,
+                name,
+                [Side(old.0, None), new],
+                with_binary,
+            )?);
+            return Ok(both);
+        }
+        if old_mode.or(new_mode).is_none() {
+            return Ok(Vec::new());
+        }
+        let texts = texts(path, [old, new])?;
+        let patch = texts
+            .as_ref()
+            .map(|[old, new]| diffy::create_patch(old, new));
+        let mut binary = None;
+        if with_binary
+            && patch.is_none()
+            && let (Some(before), Some(after)) = (old.bytes(path)?, new.bytes(path)?)
+        {
+            binary = Some(binary::patch(
+                old_mode.map(|_| &before[..]),
+                new_mode.map(|_| &after[..]),
+            )?);
+        }
+        Ok(vec![Self {
+            path: if name.starts_with("~") && path.ends_with(name) {
+                format!("./{}", readable(name))
+            } else {
+                readable(name)
+            },
+            old_mode,
+            new_mode,
+            lines: patch.as_ref().map(count),
+            // Skip the two header lines that name the files.
+            hunks: patch.map(|patch| patch.to_string().split_inclusive('\n').skip(2).collect()),
+            name: AnyPath(name.to_owned()),
+            binary,
+        }])
+    }
+
+    /// Returns the hunks one by one.
+    #[must_use]
+    pub fn each_hunk(&self) -> Vec<String> {
+        let mut hunks: Vec<String> = Vec::new();
+        for line in self.hunks.iter().flat_map(|all| all.split_inclusive('\n')) {
+            match hunks.last_mut().filter(|_| !line.starts_with("@@")) {
+                Some(hunk) => hunk.push_str(line),
+                None => hunks.push(line.to_owned()),
+            }
+        }
+        hunks
+    }
+
+    /// Returns the lines of the patch that come before the content.
+    #[must_use]
+    pub fn header(&self) -> String {
+        let modes = match (self.old_mode, self.new_mode) {
+            (None, Some(new)) => format!("new file mode {new:o}\n"),
+            (Some(old), None) => format!("deleted file mode {old:o}\n"),
+            (Some(old), Some(new)) if old != new => format!("old mode {old:o}\nnew mode {new:o}\n"),
+            _ => String::new(),
+        };
+        format!(
+            "diff --git {} {}\n{modes}",
+            self.quoted('a'),
+            self.quoted('b')
+        )
+    }
+
+    /// Returns the patch in git's format. A file whose content it cannot carry gets only a comment.
+    #[must_use]
+    pub fn patch(&self) -> String {
+        let side = |letter, mode: Option<u32>| match mode.map(|_| self.quoted(letter)) {
+            // In git's format, a name that contains spaces is followed by a tab.
+            Some(name) if name.contains(' ') => name + "\t",
+            name => name.unwrap_or_else(|| "/dev/null".to_owned()),
+        };
+        let (old, new, header) = (
+            side('a', self.old_mode),
+            side('b', self.new_mode),
+            self.header(),
+        );
+        match (self.hunks.as_deref(), &self.binary) {
+            (Some(""), _) if self.old_mode == self.new_mode => String::new(),
+            (Some(""), _) => header,
+            (Some(hunks), _) => format!("{header}--- {old}\n+++ {new}\n{hunks}"),
+            (None, Some(binary)) => header + binary,
+            (None, None) => format!(
+                "# Binary files {} and {} differ\n",
+                old.trim_end(),
+                new.trim_end()
+            ),
+        }
+    }
+
+    /// Returns the name on one side of the patch, in C's quotes if it needs them.
+    fn quoted(&self, side: char) -> String {
+        let name = self.name.0.strip_prefix("/").unwrap_or(&self.name.0);
+        let is_special = |c: char| c.is_control() || c == '"' || c == '\\';
+        if let Some(plain) = name.to_str().filter(|text| !text.contains(is_special)) {
+            return format!("{side}/{plain}");
+        }
+        let mut text = format!("\"{side}/");
+        for &byte in name.as_os_str().as_bytes() {
+            match byte.is_ascii() && !is_special(byte.into()) {
+                true => text.push(byte.into()),
+                false => _ = write!(text, "\\{byte:03o}"),
+            }
+        }
+        text + "\""
+    }
 }

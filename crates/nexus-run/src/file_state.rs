@@ -63,7 +63,23 @@ pub(crate) fn modified(metadata: &Metadata) -> i64 {
     metadata.modified().map_or(0, clock::nanos)
 }
 
+/// Returns the time at which a file's inode last changed.
+pub(crate) fn changed(metadata: &Metadata) -> i64 {
+    let seconds = metadata.ctime().saturating_mul(1_000_000_000);
+    seconds.saturating_add(metadata.ctime_nsec())
+}
+
 impl FileState {
+    /// Returns the mode in git's notation, or `None` if git cannot store such an entry.
+    pub(crate) fn git_mode(&self) -> Option<u32> {
+        match self.body {
+            Body::Link(_) => Some(0o120_000),
+            _ if !self.is_file() => None,
+            _ if self.mode & 0o100 == 0 => Some(0o100_644),
+            _ => Some(0o100_755),
+        }
+    }
+
     pub(crate) fn with(&self, body: Body) -> Self {
         Self { body, ..*self }
     }

@@ -136,7 +136,7 @@ fn read_text(file: File) -> io::Result<Option<String>> {
     Ok(nexus_text::as_text(&bytes))
 }
 
-fn have_same_bytes(a: File, b: File) -> io::Result<bool> {
+pub(crate) fn have_same_bytes(a: File, b: File) -> io::Result<bool> {
     let mut pieces = [Vec::new(), Vec::new()];
     loop {
         for (file, piece) in [&a, &b].into_iter().zip(&mut pieces) {

@@ -1,20 +1,48 @@
-//! Recognises git's directories, objects and index, which need special handling when changes are
-//! compared, kept or undone.
+//! Git repositories in a run.
+//!
+//! When a run first changes a repository or its files, it *pins* the repository: it copies the
+//! *state files*, which are `HEAD`, the refs, their logs and the index. Git in the run then works on
+//! these copies, whatever is committed outside. A keep merges the run's state with the real one, as a
+//! fetch would.
+//!
+//! | module | purpose |
+//! | --- | --- |
+//! | `layout` | finds repositories and their checkouts |
+//! | `pinning` | gives a run a consistent view of a repository |
+//! | `scratch` | runs git on temporary copies of the state files |
+//! | `fetching` | plans the keep of a repository |
+//! | `commits`, `ignored` | what a review shows and leaves out |
 
 use std::path::Path;
+
+mod commits;
+pub(crate) mod fetching;
+pub(crate) mod ignored;
+pub(crate) mod layout;
+mod pinning;
+mod scratch;
 
 /// Returns the `.git` directory that contains a path, if any.
 pub(crate) fn directory_of(path: &Path) -> Option<&Path> {
     path.ancestors().find(|above| above.ends_with(".git"))
 }
 
-/// Returns whether a path is a git object. Objects are content-addressed, so an extra one is
-/// harmless.
+/// Returns whether a path is a git object, or a directory of them. Objects are content-addressed, so
+/// an extra one is harmless.
 pub(crate) fn is_object(path: &Path) -> bool {
-    path.ancestors()
-        .skip(1)
-        .any(|above| above.ends_with(".git/objects"))
-        && !path.iter().any(|name| name == "info")
+    let is_git = |above: &Path| above.as_os_str().as_encoded_bytes().ends_with(b".git");
+    let is_store = |above: &Path| above.ends_with("objects") && above.ancestors().any(is_git);
+    let is_name =
+        |name: &str| name == "pack" || name.len() == 2 && u8::from_str_radix(name, 16).is_ok();
+    path.ancestors().take(2).any(|directory| {
+        let name = directory.file_name().and_then(|name| name.to_str());
+        name.is_some_and(is_name) && directory.parent().is_some_and(is_store)
+    })
+}
+
+/// Returns whether a path is one of git's lock files. A run never sees the real ones.
+pub(crate) fn is_lock(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "lock") && directory_of(path).is_some()
 }
 
 pub(crate) fn is_index(path: &Path) -> bool {

@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
+use crate::controls::Controls;
 use crate::failure::Context;
+use crate::network::traffic::Traffic;
 use crate::paths::{self, AnyPath};
 use crate::rules::Rule;
 use crate::stage::{Change, Set};
@@ -31,6 +33,9 @@ pub(crate) enum Record {
     Entered {
         command: String,
         boot: String,
+        /// Whether network rules apply to the command.
+        #[serde(default)]
+        filtered: bool,
     },
     /// The command has ended and its writes are durable. The status is `None` if it could not be
     /// started.
@@ -41,6 +46,27 @@ pub(crate) enum Record {
     Ruled {
         rule: Rule,
         asked: bool,
+    },
+    /// Network rules, secrets and limits for the rest of the run, from flags or from an answer.
+    Controlled {
+        controls: Box<Controls>,
+        asked: bool,
+    },
+    /// Another command is starting while the first one is running.
+    Joined {
+        command: String,
+    },
+    /// The network traffic since the last such record.
+    Connected {
+        traffic: Vec<Traffic>,
+    },
+    /// Something that the summary must mention.
+    Notice {
+        text: String,
+    },
+    /// Entries that hold on to the state of a git repository, or let go of it. They change nothing.
+    Pinned {
+        sets: Vec<Set>,
     },
     Changed {
         by: Process,
@@ -70,6 +96,9 @@ pub(crate) enum Record {
     /// The keep has finished, and these paths are no longer staged.
     Kept {
         paths: Vec<AnyPath>,
+        /// What remains staged of the files that were kept in part.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        rest: Vec<Set>,
     },
     /// An undo of the last keep is about to apply these steps to the real files.
     Undoing {

@@ -17,24 +17,44 @@ use crate::files::real;
 use crate::git;
 use crate::journal::Record;
 use crate::paths::AnyPath;
-use crate::run::Run;
+use crate::rules::settings::Settings;
+use crate::run::{Run, Selection};
 use crate::stage::Change;
 
 mod file_groups;
+mod picking;
 mod plan;
 mod steps;
+mod wishes;
 
-use plan::{PendingChange, Plan};
+use plan::{PendingChange, Plan, Policy};
+use wishes::Wishes;
 
 /// What to do if a path changed both in the run and outside it, and the changes cannot be merged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnConflict {
     /// Change nothing.
+    #[default]
     Stop,
     /// Leave the conflicting paths unchanged and apply the rest.
     Skip,
-    /// Overwrite the changes made outside the run. An undo restores them.
+    /// Overwrite the files that were changed outside the run. An undo restores them.
     Overwrite,
+}
+
+/// How to keep a run.
+#[derive(Debug, Default)]
+pub struct KeepOptions {
+    /// The paths to keep. An empty list means all.
+    pub paths: Vec<PathBuf>,
+    /// What to do about conflicts.
+    pub on_conflict: OnConflict,
+    /// Whether to write conflicting lines between markers instead of treating them as a conflict.
+    pub markers: bool,
+    /// Whether to only put the run's work on a git branch.
+    pub branch: bool,
+    /// Whether to only report what would happen.
+    pub dry_run: bool,
 }
 
 /// A path that was left unchanged because of a conflict.
@@ -43,67 +63,102 @@ pub struct Conflict {
     /// The path, relative to the project or starting with `~`.
     pub path: String,
     /// A description of the conflict.
-    pub reason: &'static str,
+    pub reason: String,
 }
 
 /// The result of a keep or an undo.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Outcome {
-    /// False if conflicts prevented the operation.
+    /// False if conflicts prevented the operation. A dry run reports what would happen.
     pub applied: bool,
     /// The number of files that were written or removed.
     pub files: u64,
     /// The files that were merged line by line with changes made outside the run.
     pub merged: Vec<String>,
+    /// The files that were written with conflict markers.
+    pub marked: Vec<String>,
     /// The directories that were not removed because they contain files that the run did not see.
     pub not_empty: Vec<String>,
     /// The paths that could not be changed.
     pub conflicts: Vec<Conflict>,
+    /// The histories and caches that also changed outside the run, and were left as they are there.
+    pub skipped: Vec<String>,
+    /// The git branches that have work of the run which is not in the working tree.
+    pub branches: Vec<String>,
+    /// What the user has to know about git repositories.
+    pub notes: Vec<String>,
+    /// In a dry run, a summary of what would be written.
+    pub lines: Vec<crate::summary::Line>,
 }
 
 impl Run {
-    /// Writes the changes at or below `paths` to the real files, or all changes if `paths` is
-    /// empty.
+    /// Writes changes to the real files.
     ///
     /// # Errors
     ///
     /// Returns `NotFound` if a path has no changes or the project folder is missing. After any
     /// other error, each file is in either its old or its new state, and calling `keep` again
     /// resumes.
-    pub fn keep(&mut self, paths: &[PathBuf], on_conflict: OnConflict) -> Result<Outcome> {
-        let selection = self.selection(paths)?.widened(file_groups::group_of);
-        let mut pending = Vec::new();
-        let mut leaving = Vec::new();
-        for (path, entry) in self.state.stage.entries() {
-            let change = entry.change_at(path);
-            let makes_directory =
-                is_directory(change.to.as_ref()) && !is_directory(change.from.as_ref());
-            if selection.has(file_groups::group_of(path))
-                || makes_directory && selection.leads_through(&change.path)
-            {
-                leaving.push(change.path.clone());
-                if self
-                    .contents
-                    .matters(&change)
-                    .could_not("compare a file", &change.path)?
-                {
-                    pending.push(PendingChange {
-                        change: without_set_ids(change),
-                        stale: entry.stale,
-                    });
-                }
-            }
+    pub fn keep(&mut self, options: &KeepOptions) -> Result<Outcome> {
+        let selection = self
+            .selection(&options.paths)?
+            .widened(file_groups::group_of);
+        let wishes = self.wishes(&selection, options.branch)?;
+        self.fulfil(wishes, options)
+    }
+
+    /// Keeps what the setting `keep-on-drop` names. Returns `None` if the run has changed none of it.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if the setting is invalid, and the errors of [`keep`](Self::keep).
+    pub fn keep_agent_state(&mut self) -> Result<Option<Outcome>> {
+        let settings = Settings::load(&self.places, &self.state.project)?;
+        let files = self.state.stage.entries().filter(|(path, entry)| {
+            let is_data = entry
+                .now
+                .as_ref()
+                .is_some_and(|it| it.is_file() && it.mode & 0o111 == 0);
+            is_data && settings.keeps_on_drop(path)
+        });
+        let selection = Selection(files.map(|(path, _)| path.clone()).collect());
+        if selection.0.is_empty() || !self.state.unfinished.is_empty() {
+            return Ok(None);
         }
+        let options = KeepOptions {
+            on_conflict: OnConflict::Skip,
+            ..KeepOptions::default()
+        };
+        let wishes = self.wishes(&selection, false)?;
+        self.fulfil(wishes, &options).map(Some)
+    }
+
+    fn fulfil(&mut self, mut wishes: Wishes, options: &KeepOptions) -> Result<Outcome> {
+        let pending = std::mem::take(&mut wishes.pending);
         self.check_project(&pending)?;
-        let plan = self.plan(pending, on_conflict)?;
-        let outcome = self.outcome(&plan, on_conflict);
-        if outcome.applied && !leaving.is_empty() {
-            let left: HashSet<_> = plan.left().collect();
-            leaving.retain(|path| !left.contains(file_groups::group_of(path)));
+        let settings = Settings::load(&self.places, &self.state.project)?;
+        let policy = Policy {
+            overwrite: options.on_conflict == OnConflict::Overwrite,
+            markers: options.markers,
+            settings: Some(&settings),
+        };
+        let mut plan = self.plan(pending, &policy)?;
+        let left: HashSet<PathBuf> = plan.left().map(Path::to_owned).collect();
+        plan.conflicts.append(&mut wishes.conflicts);
+        let mut outcome = self.outcome(&plan, options.on_conflict);
+        if !outcome.applied {
+            return Ok(outcome);
+        }
+        let leaving = wishes.settle(&left, &mut outcome);
+        if options.dry_run {
+            outcome.lines = self.summarize(plan.steps.into_iter())?.lines;
+        } else if !leaving.is_empty() {
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
+            let paths = leaving.into_iter().map(AnyPath).collect();
             self.record_durably(Record::Kept {
-                paths: leaving.into_iter().map(AnyPath).collect(),
+                paths,
+                rest: wishes.rest,
             })?;
         }
         Ok(outcome)
@@ -139,7 +194,7 @@ impl Run {
             git::is_object(path) && is_new(path) && !git::directory_of(path).is_some_and(is_new)
         };
         let steps = keep.steps.values().filter(|step| !stays(&step.path));
-        let plan = self.plan(steps.map(opposite).collect(), on_conflict)?;
+        let plan = self.plan(steps.map(opposite).collect(), &Policy::default())?;
         let outcome = self.outcome(&plan, on_conflict);
         if outcome.applied {
             self.mark("before undoing")?;
@@ -165,7 +220,7 @@ impl Run {
         Err(Error::not_found(message).with("folder", project.display()))
     }
 
-    fn plan(&self, mut pending: Vec<PendingChange>, on_conflict: OnConflict) -> Result<Plan> {
+    fn plan(&self, mut pending: Vec<PendingChange>, policy: &Policy<'_>) -> Result<Plan> {
         // A directory that was created just before a crash may not have its final mode yet.
         let unfinished: HashSet<_> = self
             .state
@@ -183,12 +238,7 @@ impl Run {
             }
         }
         steps::clear_drafts(&self.name, &self.state.unfinished);
-        Plan::new(
-            &self.contents,
-            pending,
-            self.state.looking_since,
-            on_conflict == OnConflict::Overwrite,
-        )
+        Plan::new(&self.contents, pending, self.state.looking_since, policy)
     }
 
     fn outcome(&self, plan: &Plan, on_conflict: OnConflict) -> Outcome {
@@ -199,20 +249,27 @@ impl Run {
                 .chain(&step.to)
                 .any(|thing| !thing.is_directory())
         });
+        let conflict = |(path, reason): &(PathBuf, String)| Conflict {
+            path: self.shown(path),
+            reason: reason.clone(),
+        };
+        let conflicts = plan.conflicts.iter().map(conflict).collect();
+        if !applied {
+            return Outcome {
+                conflicts,
+                ..Outcome::default()
+            };
+        }
         let shown = |paths: &[PathBuf]| paths.iter().map(|path| self.shown(path)).collect();
         Outcome {
             applied,
-            files: if applied { files.count() as u64 } else { 0 },
+            files: files.count() as u64,
             merged: shown(&plan.merged),
+            marked: shown(&plan.marked),
             not_empty: shown(&plan.not_empty),
-            conflicts: plan
-                .conflicts
-                .iter()
-                .map(|&(ref path, reason)| Conflict {
-                    path: self.shown(path),
-                    reason,
-                })
-                .collect(),
+            skipped: shown(&plan.skipped),
+            conflicts,
+            ..Outcome::default()
         }
     }
 
@@ -245,13 +302,4 @@ impl Run {
         steps::take(&self.name, &self.contents, steps)
             .inspect_err(|_| steps::clear_drafts(&self.name, steps))
     }
-}
-
-/// Clears the set-id bits, so that a file created by a command cannot run with the privileges of
-/// the user who keeps it.
-fn without_set_ids(mut change: Change) -> Change {
-    if let Some(file) = change.to.as_mut().filter(|to| to.is_file()) {
-        file.mode &= 0o1777;
-    }
-    change
 }

@@ -16,13 +16,15 @@
 //! | `view` | the filesystem that the command sees |
 //! | `terminal` | the command's pseudo-terminal, and permission prompts |
 //! | `requests`, `control` | requests to a run, also while a command is running in it |
-//! | `summary`, `diff`, `log` | reports of the changes |
+//! | `network`, `controls` | rules for hosts, secrets and published ports; these and the limits as flags |
+//! | `summary`, `review`, `diff`, `log` | reports of the changes |
 //! | `keep` | writing changes to the real files, and undoing that |
-//! | `git` | special handling of git repositories |
+//! | `git` | a consistent view of git repositories, and merging them |
 #![deny(missing_docs)]
 
 mod clock;
 mod control;
+mod controls;
 mod diff;
 mod failure;
 mod file_state;
@@ -31,8 +33,10 @@ mod git;
 mod journal;
 mod keep;
 mod log;
+mod network;
 mod paths;
 mod requests;
+mod review;
 mod rules;
 mod run;
 mod runs;
@@ -43,12 +47,18 @@ mod summary;
 mod terminal;
 mod view;
 
+pub use controls::{Controls, Limits};
 pub use diff::FileDiff;
 pub use journal::{Fork, Process};
-pub use keep::{Conflict, OnConflict, Outcome};
+pub use keep::{Conflict, KeepOptions, OnConflict, Outcome};
 pub use log::Event;
+pub use network::publishing::Published;
+pub use network::rules::{HostPattern, HostRule, NetworkMode, Permission};
+pub use network::secrets::Secret;
+pub use network::traffic::Traffic;
 pub use paths::{AnyPath, Places};
 pub use requests::{Reply, Request};
+pub use review::{DiffOptions, Omitted, Review};
 pub use rules::{Access, Rule};
 pub use run::{Point, Run};
 pub use runs::{Listed, Runs, State};

@@ -4,6 +4,7 @@ use nexus_kernel::Result;
 use serde::Serialize;
 
 use crate::journal::{self, Process, Record};
+use crate::network::traffic::Traffic;
 use crate::run::Run;
 
 /// One event in the history of a run.
@@ -19,6 +20,9 @@ pub struct Event {
     pub to: Option<String>,
     /// The process in the run that caused the event, if any.
     pub process: Option<Process>,
+    /// For an event of the network, the connections and bytes since the last event of that host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<Traffic>,
 }
 
 impl Run {
@@ -30,49 +34,80 @@ impl Run {
     pub fn log(&self, mut each: impl FnMut(Event) -> Result<()>) -> Result<()> {
         let (mut points, mut told) = (0, Ok(()));
         journal::read(self.journal().path(), |(time, record)| {
-            let plain = |kind: &str, subject| Event {
-                time,
-                kind: kind.to_owned(),
-                subject,
-                to: None,
-                process: None,
-            };
-            let event = match record {
-                Record::Begun { .. } | Record::Kept { .. } | Record::Undone => return true,
-                Record::Entered { command, .. } => plain("start", command),
-                Record::Left { status } => plain(
-                    "end",
-                    status.map_or_else(
-                        || "not started".to_owned(),
-                        |status| format!("status {status}"),
-                    ),
-                ),
-                Record::Ruled { rule, asked } => {
-                    let kind = if asked { "answer" } else { "rule" };
-                    plain(kind, format!("{} {}", rule.access, self.shown(&rule.path)))
-                }
-                Record::Changed {
-                    by, did, path, to, ..
-                } => Event {
-                    to: to.map(|to| self.shown(&to.0)),
-                    process: Some(by),
-                    ..plain(&format!("{did:?}").to_lowercase(), self.shown(&path))
-                },
-                Record::Refused { by, path } => Event {
-                    process: Some(by),
-                    ..plain("refused", self.shown(&path))
-                },
-                Record::Point { label } => {
-                    points += 1;
-                    plain("point", format!("{points}: {label}"))
-                }
-                Record::WentBack { point, .. } => plain("back", format!("to point {point}")),
-                Record::Keeping { steps } => plain("keep", format!("{} paths", steps.len())),
-                Record::Undoing { steps } => plain("undo", format!("{} paths", steps.len())),
-            };
-            told = each(event);
+            told = self
+                .events(time, record, &mut points)
+                .into_iter()
+                .try_for_each(&mut each);
             told.is_ok()
         })?;
         told
+    }
+
+    fn events(&self, time: i64, record: Record, points: &mut usize) -> Vec<Event> {
+        let plain = |kind: &str, subject| Event {
+            time,
+            kind: kind.to_owned(),
+            subject,
+            to: None,
+            process: None,
+            traffic: None,
+        };
+        let origin = |asked| if asked { "answer" } else { "rule" };
+        let event = match record {
+            Record::Begun { .. } | Record::Kept { .. } | Record::Undone | Record::Pinned { .. } => {
+                return Vec::new();
+            }
+            Record::Entered { command, .. } => plain("start", command),
+            Record::Joined { command } => plain("join", command),
+            Record::Left {
+                status: Some(status),
+            } => plain("end", format!("status {status}")),
+            Record::Left { status: None } => plain("end", "not started".to_owned()),
+            Record::Ruled { rule, asked } => plain(
+                origin(asked),
+                format!("{} {}", rule.access, self.shown(&rule.path)),
+            ),
+            Record::Controlled { controls, asked } => {
+                return controls
+                    .described()
+                    .into_iter()
+                    .map(|text| plain(origin(asked), text))
+                    .collect();
+            }
+            Record::Connected { traffic } => {
+                let event = |traffic: Traffic| Event {
+                    traffic: Some(traffic.clone()),
+                    ..plain(
+                        if traffic.refused.is_some() {
+                            "refused"
+                        } else {
+                            "connect"
+                        },
+                        traffic.host,
+                    )
+                };
+                return traffic.into_iter().map(event).collect();
+            }
+            Record::Notice { text } => plain("notice", text),
+            Record::Changed {
+                by, did, path, to, ..
+            } => Event {
+                to: to.map(|to| self.shown(&to.0)),
+                process: Some(by),
+                ..plain(&format!("{did:?}").to_lowercase(), self.shown(&path))
+            },
+            Record::Refused { by, path } => Event {
+                process: Some(by),
+                ..plain("refused", self.shown(&path))
+            },
+            Record::Point { label } => {
+                *points += 1;
+                plain("point", format!("{points}: {label}"))
+            }
+            Record::WentBack { point, .. } => plain("back", format!("to point {point}")),
+            Record::Keeping { steps } => plain("keep", format!("{} paths", steps.len())),
+            Record::Undoing { steps } => plain("undo", format!("{} paths", steps.len())),
+        };
+        vec![event]
     }
 }

@@ -5,9 +5,8 @@ use nexus_kernel::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::control;
-use crate::diff::FileDiff;
 use crate::journal::Record;
-use crate::paths::AnyPath;
+use crate::review::{DiffOptions, Review};
 use crate::run::{Point, Run};
 use crate::stage::Set;
 use crate::summary::Summary;
@@ -20,8 +19,8 @@ const LABEL_MAX: usize = 200;
 pub enum Request {
     /// Returns a summary of all staged changes.
     Summary,
-    /// Returns the diffs of these paths, or of all paths if the list is empty.
-    Diff(Vec<AnyPath>),
+    /// Returns the diffs of the changes.
+    Diff(DiffOptions),
     /// Returns the run's points.
     Points,
     /// Creates a point with this label, and returns the changes since the previous point.
@@ -35,8 +34,8 @@ pub enum Request {
 pub enum Reply {
     /// A summary of changes.
     Summary(Summary),
-    /// The diff of each changed path.
-    Diff(Vec<FileDiff>),
+    /// The diffs of the changes.
+    Diff(Review),
     /// The run's points, oldest first.
     Points(Vec<Point>),
 }
@@ -75,10 +74,7 @@ impl Request {
     pub(crate) fn answer(&self, by: &mut impl RequestHandler) -> Result<Reply> {
         Ok(match self {
             Self::Summary => Reply::Summary(by.run().summary()?),
-            Self::Diff(paths) => {
-                let paths: Vec<_> = paths.iter().map(|path| path.0.clone()).collect();
-                Reply::Diff(by.run().diff(&paths)?)
-            }
+            Self::Diff(options) => Reply::Diff(by.run().review(options)?),
             Self::Points => Reply::Points(by.run().state.points.clone()),
             Self::Mark(label) => Reply::Summary(mark(by, label)?),
             &Self::Back(point) => {

@@ -13,11 +13,13 @@ use serde::{Deserialize, Serialize};
 use crate::paths::{self, parent, resolved};
 
 mod aliases;
+mod links;
 mod mounts;
+pub(crate) mod settings;
 mod sources;
 mod windows;
 
-pub(crate) use sources::{load, remember};
+pub(crate) use sources::{load, remember, remember_host};
 use windows::IgnoredCase;
 
 /// What a command may do with a path.

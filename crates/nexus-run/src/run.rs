@@ -8,11 +8,14 @@ use nexus_kernel::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::clock;
+use crate::controls::Controls;
 use crate::failure::Context;
 use crate::file_state::FileState;
 use crate::files::contents::Contents;
+use crate::git::layout::Pin;
 use crate::journal::{self, FORMAT, Fork, Journal, Line, Record};
-use crate::paths::Places;
+use crate::network::traffic::{self, Traffic};
+use crate::paths::{AnyPath, Places};
 use crate::rules::Rule;
 use crate::stage::{Change, Entry, Set, Stage};
 
@@ -56,7 +59,15 @@ pub(crate) struct State {
     /// Whether the machine stopped while a command was running.
     lost_power: bool,
     pub(crate) rules: Vec<Rule>,
+    pub(crate) controls: Controls,
     pub(crate) refused: Vec<PathBuf>,
+    /// What happened during all commands, and since the last one started.
+    pub(crate) in_all: Happened,
+    pub(crate) in_last: Happened,
+    /// The command that started last.
+    pub(crate) last_command: String,
+    /// The time of the last change or connection, and a description of it.
+    pub(crate) last_activity: Option<(i64, Activity)>,
     pub(crate) stage: Stage,
     pub(crate) points: Vec<Point>,
     /// The keeps that can be undone, oldest first.
@@ -65,6 +76,20 @@ pub(crate) struct State {
     pub(crate) unfinished: Vec<Change>,
     /// The time since which changes to the real files may have gone unnoticed by the run.
     pub(crate) looking_since: i64,
+}
+
+/// What a summary reports besides changes.
+#[derive(Default)]
+pub(crate) struct Happened {
+    /// Whether a command ran without network rules.
+    pub(crate) is_open: bool,
+    pub(crate) traffic: Vec<Traffic>,
+    pub(crate) notices: Vec<String>,
+}
+
+pub(crate) enum Activity {
+    Changed(String, PathBuf),
+    Connected(String),
 }
 
 /// The steps that a keep applied, or was about to apply.
@@ -78,6 +103,10 @@ pub(crate) struct Keep {
 }
 
 impl Keep {
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.released.is_none()
+    }
+
     /// Adds a step. A repeated step may start from an intermediate state, with the old entry
     /// removed or the directory created, so it retains the first attempt's original state.
     fn add(&mut self, mut step: Change) {
@@ -100,13 +129,18 @@ impl State {
                 (self.format, self.project, self.fork) = (format, project, fork);
                 (self.begun, self.looking_since) = (at, at);
             }
-            Record::Entered { command, boot } => {
-                self.commands += 1;
-                if self.commands == 1 {
-                    self.command = command;
-                }
-                self.lost_power |= self.entered.as_ref().is_some_and(|last| *last != boot);
-                self.entered = Some(boot);
+            Record::Entered {
+                command,
+                boot,
+                filtered,
+            } => self.enter(command, boot, filtered),
+            Record::Joined { command } => self.last_command = command,
+            Record::Controlled { controls, .. } => self.controls.extend(*controls),
+            Record::Connected { traffic } => self.add_traffic(&traffic, at),
+            Record::Notice { text } => {
+                self.in_all.notices.retain(|earlier| *earlier != text);
+                self.in_all.notices.push(text.clone());
+                self.in_last.notices.push(text);
             }
             Record::Left { status } => {
                 self.entered = None;
@@ -114,7 +148,11 @@ impl State {
             }
             Record::Ruled { rule, .. } => self.rules.push(rule),
             Record::Refused { path, .. } => self.refused.push(path),
-            Record::Changed { sets, .. } | Record::WentBack { sets, .. } => {
+            Record::Changed { by, path, sets, .. } => {
+                self.last_activity = Some((at, Activity::Changed(by.name, path)));
+                sets.into_iter().for_each(|set| self.stage.set(set, at));
+            }
+            Record::Pinned { sets } | Record::WentBack { sets, .. } => {
                 sets.into_iter().for_each(|set| self.stage.set(set, at));
             }
             Record::Point { label } => {
@@ -134,15 +172,38 @@ impl State {
                 self.keeps.push(keep);
                 self.unfinished = steps;
             }
-            Record::Kept { paths } => self.release(paths.into_iter().map(|path| path.0), at),
+            Record::Kept { paths, rest } => self.release(paths, rest, at),
             Record::Undoing { steps } => self.unfinished = steps,
             Record::Undone => self.restage_last_keep(at),
         }
     }
 
-    fn release(&mut self, paths: impl Iterator<Item = PathBuf>, at: i64) {
+    fn enter(&mut self, command: String, boot: String, is_filtered: bool) {
+        self.commands += 1;
+        if self.commands == 1 {
+            self.command.clone_from(&command);
+        }
+        self.lost_power |= self.entered.as_ref().is_some_and(|last| *last != boot);
+        (self.entered, self.last_command) = (Some(boot), command);
+        self.in_all.is_open |= !is_filtered;
+        self.in_last = Happened {
+            is_open: !is_filtered,
+            ..Happened::default()
+        };
+    }
+
+    fn add_traffic(&mut self, more: &[Traffic], at: i64) {
+        for happened in [&mut self.in_all, &mut self.in_last] {
+            traffic::add(&mut happened.traffic, more);
+        }
+        if let Some(reached) = more.iter().rfind(|it| it.refused.is_none()) {
+            self.last_activity = Some((at, Activity::Connected(reached.host.clone())));
+        }
+    }
+
+    fn release(&mut self, paths: Vec<AnyPath>, rest: Vec<Set>, at: i64) {
         let mut released = Vec::new();
-        for path in paths {
+        for AnyPath(path) in paths {
             released.extend(
                 self.stage
                     .get(&path)
@@ -150,6 +211,7 @@ impl State {
             );
             self.stage.set(Set(path, None), at);
         }
+        rest.into_iter().for_each(|set| self.stage.set(set, at));
         if let Some(keep) = self.keeps.last_mut() {
             keep.released = Some(released);
         }
@@ -162,19 +224,23 @@ impl State {
             steps, released, ..
         } = self.keeps.pop().unwrap_or_default();
         for (path, mut entry) in released.into_iter().flatten() {
+            // The state that a repository was pinned in stays the base of its next keep.
+            let is_pinned =
+                entry.pin.is_some() || entry.is_untouched() || self.stage.is_pinned(&path);
             // The undo wrote a new real file with a new stamp, so identify it by the copy that the
             // keep saved.
             let stamp = |thing: &Option<FileState>| thing.as_ref()?.stamp();
             if let Some(step) = steps
                 .get(&path)
                 .filter(|step| stamp(&step.from) == stamp(&entry.before))
+                .filter(|_| !is_pinned)
             {
                 entry.before = step.from.clone();
             }
             if let Some(later) = self.stage.get(&path) {
                 entry.now = later.now.clone();
             }
-            self.stage.set(Set::new(&path, entry), at);
+            self.stage.set(Set(path, Some(entry)), at);
         }
         self.settle(at);
     }
@@ -191,7 +257,7 @@ impl Run {
         let folder = places.runs.join(name);
         let (mut state, mut contents) = (State::default(), Contents::new(folder.join(CONTENTS)));
         journal.replay(|line| {
-            if let Record::Changed { sets, .. } = &line.1 {
+            if let Record::Changed { sets, .. } | Record::Pinned { sets } = &line.1 {
                 let staged = sets
                     .iter()
                     .filter_map(|set| set.1.as_ref()?.now.as_ref()?.content());
@@ -264,6 +330,10 @@ impl Run {
             .could_not("write the run's journal", self.journal.path())
     }
 
+    pub(crate) fn notice(&mut self, text: String) -> io::Result<()> {
+        self.append(Record::Notice { text })
+    }
+
     pub(crate) fn record_durably(&mut self, record: Record) -> Result<()> {
         self.record(record)?;
         self.journal
@@ -321,12 +391,9 @@ impl Run {
         let mut tops = Vec::new();
         for typed in typed {
             let top = self.places.whole(&self.state.project, typed);
-            if !self
-                .state
-                .stage
-                .entries()
-                .any(|(path, _)| path.starts_with(&top))
-            {
+            let is_in = |pin: &Pin| pin.checkouts.iter().any(|it| it.work_tree == top);
+            let stage = &self.state.stage;
+            if stage.below(&top).next().is_none() && !stage.pins().any(|(_, pin)| is_in(pin)) {
                 let message = "the run has no changes at this path; give a path as `nexus run show` \
                      prints it";
                 return Err(Error::not_found(message).with("path", typed.display()));
@@ -338,7 +405,7 @@ impl Run {
 }
 
 /// A set of subtrees. An empty selection matches every path.
-pub(crate) struct Selection(Vec<PathBuf>);
+pub(crate) struct Selection(pub(crate) Vec<PathBuf>);
 
 impl Selection {
     pub(crate) fn has(&self, path: &Path) -> bool {

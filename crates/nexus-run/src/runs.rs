@@ -13,7 +13,7 @@ use crate::failure::Context;
 use crate::journal::{self, FORMAT, Fork, Journal, Record};
 use crate::paths::{Places, readable};
 use crate::requests::{Reply, Request};
-use crate::run::{CONTENTS, JOURNAL, Run};
+use crate::run::{Activity, CONTENTS, JOURNAL, Run};
 use crate::{clock, control};
 
 const WORDS: [&str; 24] = [
@@ -42,6 +42,12 @@ pub struct Listed {
     pub begun: i64,
     /// The number of changed files that have not been kept.
     pub files: u64,
+    /// The command that started last.
+    pub last_command: String,
+    /// The last change or connection, such as `node changed src/a.js`.
+    pub last_activity: Option<String>,
+    /// The time of that activity, in nanoseconds since the Unix epoch.
+    pub active: Option<i64>,
 }
 
 /// The status of a run.
@@ -214,6 +220,16 @@ impl Runs {
         }
     }
 
+    /// Returns whether a command is running in a run.
+    #[must_use]
+    pub fn is_running(&self, name: &str) -> bool {
+        self.has(name) && control::connect(&self.folder(name)).is_ok()
+    }
+
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
+        self.places.runs.join(name)
+    }
+
     /// Lists the runs, oldest first.
     ///
     /// # Errors
@@ -235,6 +251,9 @@ impl Runs {
                     command: error.to_string(),
                     begun: 0,
                     files: 0,
+                    last_command: String::new(),
+                    last_activity: None,
+                    active: None,
                 })
             })
             .collect();
@@ -244,7 +263,7 @@ impl Runs {
 
     fn describe(&self, name: &str) -> Result<Listed> {
         let run = self.look(name)?;
-        let is_running = control::connect(&run.folder).is_ok();
+        let is_running = self.is_running(name);
         let (files, state) = (run.summary().map(|summary| summary.files), &run.state);
         // A running command may remove files while they are being counted.
         let files = if is_running {
@@ -268,6 +287,17 @@ impl Runs {
             command: state.command.clone(),
             begun: state.begun,
             files,
+            last_command: state.last_command.clone(),
+            last_activity: state
+                .last_activity
+                .as_ref()
+                .map(|(_, activity)| match activity {
+                    Activity::Changed(program, path) => {
+                        format!("{program} changed {}", run.shown(path))
+                    }
+                    Activity::Connected(host) => format!("talked to {host}"),
+                }),
+            active: state.last_activity.as_ref().map(|(time, _)| *time),
         })
     }
 

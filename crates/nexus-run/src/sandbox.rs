@@ -1,11 +1,11 @@
 //! Starts a command in new user, mount, PID and IPC namespaces, with the view as its root
-//! directory.
+//! directory. Under network rules, the sandbox has a network namespace too.
 //!
 //! Three processes take part. This process stays outside and serves the view. It executes its own
 //! program again as the *launcher*, which is single-threaded and can therefore enter a new user
 //! namespace, where it mounts the view. The launcher's child is *process 1* of the sandbox: it
-//! assembles the mounts, drops its capabilities and starts the command. Process 1 exits when the
-//! command does or when the channel to the outside closes. The kernel then kills the remaining
+//! assembles the mounts, drops its capabilities and starts the command. Process 1 exits when that
+//! command and all that joined it have, or when the channel to the outside closes. The kernel then kills the remaining
 //! processes and removes the mounts.
 
 use std::ffi::OsString;
@@ -13,21 +13,29 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command};
 
 use nexus_kernel::{Error, Result};
 
 use crate::failure::Context;
+use crate::paths::AnyPath;
 
-mod channel;
+pub(crate) mod cgroup;
+pub(crate) mod channel;
+mod commands;
 mod inside;
 pub(crate) mod layout;
 mod mounts;
+mod netlink;
+pub(crate) mod network;
 
-use channel::{Channel, Message};
+use cgroup::Cgroups;
+use channel::{Channel, Joining, Message};
 pub use inside::become_sandbox;
 use layout::Layout;
 pub(crate) use mounts::PROGRAM_INSIDE;
+use network::Sockets;
 
 /// The program name (`argv[0]`) under which the launcher is started.
 const LAUNCHER: &str = "nexus-run-sandbox";
@@ -37,41 +45,45 @@ pub(crate) struct Sandbox {
     channel: Channel,
 }
 
-/// Forwards signals to all processes in a sandbox.
-pub(crate) struct Signaller(Channel);
+/// Sends signals and further commands to a sandbox.
+pub(crate) struct Handle(Channel);
 
 impl Sandbox {
-    /// Creates the namespaces and mounts the view. Returns the FUSE device; the command starts once
-    /// that device is being served.
+    /// Creates the namespaces and mounts the view. Returns the FUSE device and the sockets of the
+    /// network. The command starts once that device is being served.
     pub(crate) fn make(
         layout: Layout,
         command: &[OsString],
-        environment: Vec<(&str, OsString)>,
+        environment: Vec<(OsString, OsString)>,
         streams: [OwnedFd; 3],
-    ) -> Result<(Self, OwnedFd)> {
+        cgroups: &Cgroups,
+    ) -> Result<(Self, OwnedFd, Option<Sockets>)> {
         let (channel, theirs) = Channel::pair().could_not("start the sandbox", LAUNCHER)?;
-        // Withhold the API key, with which a command could change a node's files directly.
         let launcher = Command::new("/proc/self/exe")
             .arg0(LAUNCHER)
             .args(command)
+            .env_clear()
             .envs(environment)
-            .env_remove("NEXUS_API_KEY")
             .stdin(theirs)
             .spawn();
         let sandbox = Self {
             launcher: launcher.could_not("start the sandbox", "/proc/self/exe")?,
             channel,
         };
+        cgroups
+            .add(sandbox.launcher.id())
+            .could_not("enforce the limits with a cgroup", "/sys/fs/cgroup")?;
         sandbox.send(
-            &Message::Layout(layout),
+            &Message::Layout(Box::new(layout)),
             &streams.each_ref().map(AsFd::as_fd),
         )?;
         sandbox.receive()?;
         map_owners(sandbox.launcher.id())
             .map_err(|error| Error::unavailable(inside::forbidden(&error)))?;
         sandbox.send(&Message::Done, &[])?;
-        let device = sandbox.receive()?.pop().ok_or_else(ended_early)?;
-        Ok((sandbox, device))
+        let mut files = sandbox.receive()?.into_iter();
+        let device = files.next().ok_or_else(ended_early)?;
+        Ok((sandbox, device, Sockets::received(files)))
     }
 
     fn send(&self, message: &Message, files: &[std::os::fd::BorrowedFd<'_>]) -> Result<()> {
@@ -82,28 +94,28 @@ impl Sandbox {
 
     /// Waits until the sandbox has completed its next step.
     fn receive(&self) -> Result<Vec<OwnedFd>> {
-        match self
+        let received = self
             .channel
             .receive()
-            .could_not("communicate with the sandbox", LAUNCHER)?
-        {
-            Some((Message::Done, files)) => Ok(files),
-            Some((Message::Failed(why), _)) => Err(Error::unavailable(why)),
-            Some((Message::NoProgram(why), _)) => Err(Error::not_found(why)),
-            _ => Err(ended_early()),
-        }
+            .could_not("communicate with the sandbox", LAUNCHER)?;
+        let (message, files) = received.ok_or_else(ended_early)?;
+        message.checked().map(|_| files)
     }
 
-    pub(crate) fn signaller(&self) -> Result<Signaller> {
+    pub(crate) fn handle(&self) -> Result<Handle> {
         self.channel
             .try_clone()
-            .map(Signaller)
+            .map(Handle)
             .could_not("communicate with the sandbox", LAUNCHER)
     }
 
     /// Waits for the command and returns its exit status, as a shell would report it.
-    pub(crate) fn wait(mut self) -> Result<u8> {
+    /// `on_waiting` is called if the command has ended and others are still running.
+    pub(crate) fn wait(mut self, on_waiting: impl Fn()) -> Result<u8> {
         self.receive()?;
+        while let Ok(Some((Message::Waiting, _))) = self.channel.receive() {
+            on_waiting();
+        }
         let status = self
             .launcher
             .wait()
@@ -119,10 +131,31 @@ impl Drop for Sandbox {
     }
 }
 
-impl Signaller {
-    pub(crate) fn send(&self, signal: i32) {
+impl Handle {
+    pub(crate) fn signal(&self, signal: i32) {
         // Sending fails if all processes have exited.
         let _ = self.0.send(&Message::Signal(signal), &[]);
+    }
+
+    /// Starts another command. `files` are its standard streams and the channel for its results.
+    pub(crate) fn join(&self, joining: Joining, files: &[OwnedFd]) -> io::Result<()> {
+        self.0.send(
+            &Message::Join(joining),
+            &Vec::from_iter(files.iter().map(AsFd::as_fd)),
+        )
+    }
+
+    /// Asks process 1 to read a directory.
+    pub(crate) fn prefetch(&self, directory: &Path) {
+        // Sending fails if all processes have exited.
+        let _ = self
+            .0
+            .send(&Message::Prefetch(AnyPath(directory.to_owned())), &[]);
+    }
+
+    /// Kills all processes, even if they do not respond.
+    pub(crate) fn close(&self) {
+        self.0.close();
     }
 }
 

@@ -2,39 +2,38 @@
 //! exits.
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, IsTerminal, stderr, stdin, stdout};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::FileTypeExt;
-use std::os::unix::net::UnixListener;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fuser::{Notifier, SessionACL};
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
-use rustix::event::{PollFd, PollFlags, poll};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
-use signal_hook::iterator::Signals;
+use signal_hook::consts::SIGINT;
 
+use crate::clock;
+use crate::controls::Controls;
 use crate::failure::Context;
 use crate::files::real;
 use crate::journal::Record;
-use crate::paths::{AnyPath, Places, parent, resolved};
-use crate::requests::Request;
+use crate::network::Network;
+use crate::network::rules::HostRule;
+use crate::paths::{AnyPath, Places, resolved};
+use crate::rules::settings::{self, Settings};
 use crate::rules::{self, Access, Rule, Rules};
 use crate::run::Run;
+use crate::sandbox::cgroup::Cgroups;
 use crate::sandbox::layout::Layout;
-use crate::sandbox::{PROGRAM_INSIDE, Sandbox};
 use crate::summary::Summary;
-use crate::terminal::{self, Slave, Terminal};
-use crate::view::watcher::{self, Watches};
-use crate::view::{View, ViewFilesystem};
-use crate::{RUN_VARIABLE, clock, control};
+use crate::terminal::Terminal;
+use crate::view::View;
+use crate::view::watcher::Watches;
 
-/// The number of threads that serve FUSE requests. Each pending prompt occupies one.
-const THREADS: usize = 4;
+mod joining;
+mod process;
+mod services;
+
+use services::CommandServices;
 
 /// A command to execute in a run, with its options.
 pub struct Session {
@@ -42,6 +41,8 @@ pub struct Session {
     pub command: Vec<OsString>,
     /// Rules that apply for the rest of the run and override the rule files.
     pub rules: Vec<Rule>,
+    /// The network rules and limits that apply for the rest of the run.
+    pub controls: Controls,
     /// How long a prompt waits for the user's answer.
     pub patience: Duration,
     /// A folder that is shown instead of the project and is written directly, without staging.
@@ -59,8 +60,6 @@ pub struct Ended {
     /// The run, which is still locked.
     pub run: Run,
 }
-
-type Shared = Arc<Mutex<Option<View>>>;
 
 /// Terminates this process with `SIGINT` if `status` shows that Ctrl-C ended the command. A shell
 /// leaves a loop only if the signal killed its command; the exit status alone is not enough.
@@ -90,6 +89,23 @@ impl Rule {
     }
 }
 
+impl HostRule {
+    /// Returns the rules for hosts that would apply to a new run in this folder with these flags. The
+    /// last one is for all other hosts.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if a rule or rule file is invalid, or the variable of a secret is not set.
+    pub fn all(places: &Places, here: &Path, flags: &Controls) -> Result<Vec<Self>> {
+        let (rules, secrets) = settings::network(places, places.project_of(here), flags)?;
+        let written = rules.written();
+        if rules.restrict() || !secrets.is_empty() {
+            Network::new(rules, &secrets, &[])?;
+        }
+        Ok(written)
+    }
+}
+
 /// Converts the paths of rules given as flags to absolute paths.
 fn whole(places: &Places, directory: &Path, rules: &[Rule]) -> Result<Vec<Rule>> {
     let whole = |rule: &Rule| {
@@ -115,45 +131,40 @@ impl Session {
     /// not exist, and `InvalidArgument` if a rule or rule file is invalid.
     pub fn run(self, mut run: Run) -> Result<Ended> {
         let project = run.state.project.clone();
-        let here = std::env::current_dir().map_or_else(|_| project.clone(), |here| resolved(&here));
-        let rules = self.rules_for(&mut run, &here)?;
-        let directory = if here.starts_with(&project) {
-            &here
-        } else {
-            &project
-        };
+        let here = directory_in(&project);
+        let rules = self.rules_for(&mut run, &current_directory(&project))?;
         let passage = self
             .passage
             .as_deref()
             .map(|passage| (project.as_path(), passage));
-        let layout = Layout::new(&run.folder, &rules, directory, passage)?;
-        let words: Vec<_> = self
-            .command
-            .iter()
-            .map(|word| word.to_string_lossy())
-            .collect();
-        let command = words.join(" ");
+        let mut layout = Layout::new(&run.folder, &rules, &here, passage)?;
+        let (network, cgroups) = self.apply_controls(&mut run, &mut layout)?;
+        let command = label(&self.command);
         // Changes left by an interrupted command get their own point, so that they are not
         // attributed to this command.
         run.mark("interrupted")?;
+        run.follow_repositories()?;
         let since = run.state.points.len();
         let first_content = if run.state.entered.is_some() {
             0
         } else {
             run.contents.next()
         };
-        run.record_durably(Record::Entered {
-            command: command.clone(),
-            boot: clock::boot(),
-        })?;
+        run.enter(&command, &layout)?;
 
-        let (listener, watches) = (control::listen(&run.folder)?, Watches::new());
+        let (name, folder, time_max) = (
+            run.name.clone(),
+            run.folder.clone(),
+            run.state.controls.limits.time,
+        );
+        let watches = Watches::new();
         let news = watches
             .signal()
             .could_not("watch the real files", &project)?;
-        let name = run.name.clone();
-        let view = Arc::new(Mutex::new(Some(View::new(run, rules, watches))));
-        let started = Instant::now();
+        let mut view = View::new(run, rules, watches);
+        view.hide_outside_commits()
+            .could_not("write the run's journal", &folder)?;
+        let (view, started) = (Arc::new(Mutex::new(Some(view))), Instant::now());
         let terminal = Terminal::open(self.patience)
             .could_not("create a terminal for the command", "/dev/ptmx")?;
         let (terminal, slave) = terminal
@@ -162,32 +173,67 @@ impl Session {
         let serving = CommandServices {
             view: &view,
             terminal: terminal.as_ref(),
-            listener,
+            network: network.as_ref(),
+            cgroups: &cgroups,
+            name: &name,
+            folder: &folder,
             news,
+            time_max,
         };
-        let status = serving.serve(layout, &self.command, &name, slave);
+        let status = serving.serve(layout, &self.command, slave);
         terminal.inspect(|terminal| terminal.restore());
         let took = started.elapsed();
 
-        let mut run = view
-            .lock()
-            .take()
-            .map(|view| view.run)
-            .ok_or_else(|| Error::unavailable("the run's filesystem stopped unexpectedly"))?;
-        let summary = run.summary_since(since)?;
-        run.mark(&command)?;
-        run.contents
-            .flush_from(first_content)
-            .could_not("flush the run", run.contents.folder())?;
-        run.record_durably(Record::Left {
-            status: status.as_ref().ok().copied(),
-        })?;
+        let run = view.lock().take().map(|view| view.run);
+        let mut run =
+            run.ok_or_else(|| Error::unavailable("the run's filesystem stopped unexpectedly"))?;
+        let summary = run.leave(
+            &command,
+            since,
+            first_content,
+            status.as_ref().ok().copied(),
+        )?;
         Ok(Ended {
             status: status?,
             took,
             summary,
             run,
         })
+    }
+
+    /// Sets up the network and the limits, and records the flags for them once they are known to work.
+    fn apply_controls(
+        &self,
+        run: &mut Run,
+        layout: &mut Layout,
+    ) -> Result<(Option<Network>, Cgroups)> {
+        let mut controls = run.state.controls.clone();
+        controls.extend(self.controls.clone());
+        Settings::load(&run.places, &run.state.project)?;
+        let (rules, secrets) = settings::network(&run.places, &run.state.project, &controls)?;
+        let is_filtered = rules.restrict() || !secrets.is_empty() || !controls.published.is_empty();
+        let network = is_filtered
+            .then(|| Network::new(rules, &secrets, &controls.published))
+            .transpose()?;
+        if let Some(network) = &network {
+            let (inside, files) = network.layout(&run.folder)?;
+            layout.network = Some(inside);
+            layout.files = files
+                .into_iter()
+                .map(|(place, file)| (AnyPath(place), AnyPath(file)))
+                .collect();
+        }
+        let (cgroups, limits) = Cgroups::create(&controls.limits)?;
+        layout.limits = limits;
+        let limited = run.contents.limit(controls.limits.staged);
+        limited.could_not("measure the staged files", run.contents.folder())?;
+        if controls != run.state.controls {
+            run.record(Record::Controlled {
+                controls: Box::new(self.controls.clone()),
+                asked: false,
+            })?;
+        }
+        Ok((network, cgroups))
     }
 
     fn rules_for(&self, run: &mut Run, here: &Path) -> Result<Rules> {
@@ -247,7 +293,64 @@ impl Session {
     }
 }
 
+fn current_directory(project: &Path) -> PathBuf {
+    std::env::current_dir().map_or_else(|_| project.to_owned(), |here| resolved(&here))
+}
+
+/// Returns the directory in which a command starts: the current one if it is in the project.
+fn directory_in(project: &Path) -> PathBuf {
+    Some(current_directory(project))
+        .filter(|here| here.starts_with(project))
+        .unwrap_or_else(|| project.to_owned())
+}
+
+fn label(command: &[impl AsRef<std::ffi::OsStr>]) -> String {
+    Vec::from_iter(command.iter().map(|word| word.as_ref().to_string_lossy())).join(" ")
+}
+
 impl Run {
+    fn enter(&mut self, command: &str, layout: &Layout) -> Result<()> {
+        let (boot, filtered) = (clock::boot(), layout.network.is_some());
+        self.record_durably(Record::Entered {
+            command: command.to_owned(),
+            boot,
+            filtered,
+        })?;
+        if layout.limits.memory.is_some() {
+            let text =
+                "no cgroup is available, so the limit of memory applies to each process alone";
+            self.record(Record::Notice {
+                text: text.to_owned(),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Makes the changes of the command that has just ended durable, and summarises them.
+    fn leave(
+        &mut self,
+        command: &str,
+        since: usize,
+        first_content: u64,
+        status: Option<u8>,
+    ) -> Result<Summary> {
+        if self.contents.is_full() {
+            let text = "a write failed because the run reached its limit of staged bytes";
+            self.record(Record::Notice {
+                text: text.to_owned(),
+            })?;
+        }
+        let summary = self.summary_since(since)?.with(&self.state.in_last);
+        self.mark(command)?;
+        let flushed = self
+            .contents
+            .limit(None)
+            .and_then(|()| self.contents.flush_from(first_content));
+        flushed.could_not("flush the run", self.contents.folder())?;
+        self.record_durably(Record::Left { status })?;
+        Ok(summary)
+    }
+
     /// Summarises the changes of the last command, which started after this point.
     fn summary_since(&self, point: usize) -> Result<Summary> {
         let stage = &self.state.stage;
@@ -266,162 +369,4 @@ impl Run {
         summary.point += usize::from(stage.has_moved_since_point());
         Ok(summary)
     }
-}
-
-/// The services that run alongside a command.
-struct CommandServices<'a> {
-    view: &'a Shared,
-    terminal: Option<&'a Arc<Terminal>>,
-    listener: UnixListener,
-    news: Option<OwnedFd>,
-}
-
-impl CommandServices<'_> {
-    fn serve(
-        &self,
-        mut layout: Layout,
-        command: &[OsString],
-        run: &str,
-        slave: Option<Slave>,
-    ) -> Result<u8> {
-        let start = "start the command";
-        let mut signals =
-            Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH]).could_not(start, run)?;
-        let served = ViewFilesystem {
-            view: Arc::clone(self.view),
-            terminal: Mutex::new(self.terminal.cloned()),
-            checks_opens: layout.checks_opens,
-        };
-        layout.terminal = slave.as_ref().map(|slave| AnyPath(slave.path.clone()));
-        let environment = environment(run, slave.is_some());
-        let (sandbox, device) = Sandbox::make(
-            layout,
-            command,
-            environment,
-            streams(slave).could_not(start, run)?,
-        )?;
-        let mut config = fuser::Config::default();
-        config.n_threads = Some(THREADS);
-        let kernel = fuser::Session::from_fd(served, device, SessionACL::All, config)
-            .and_then(fuser::Session::spawn);
-        let kernel = kernel
-            .could_not("serve the run's filesystem", "/dev/fuse")?
-            .notifier();
-        let (signaller, last_signal) = (sandbox.signaller()?, signals.handle());
-        let (ended, ending) = io::pipe().could_not(start, run)?;
-        let (ended, kernel) = (ended.as_fd(), &kernel);
-        std::thread::scope(|scope| {
-            scope.spawn(|| {
-                for signal in &mut signals {
-                    match signal {
-                        SIGWINCH => self
-                            .terminal
-                            .into_iter()
-                            .for_each(|terminal| terminal.resize()),
-                        signal => signaller.send(signal),
-                    }
-                }
-            });
-            scope.spawn(move || {
-                whenever_readable(self.listener.as_fd(), ended, || self.answer(kernel));
-            });
-            if let Some(news) = self.news.as_ref().map(AsFd::as_fd) {
-                scope.spawn(move || {
-                    whenever_readable(news, ended, || {
-                        self.with_view(kernel, |view| view.read_events(news))
-                            .is_some()
-                    });
-                });
-            }
-            if let Some(terminal) = self.terminal {
-                scope.spawn(move || {
-                    whenever_readable(stdin().as_fd(), ended, || terminal.relay_input());
-                });
-                scope.spawn(|| terminal.relay_output());
-            }
-            let status = sandbox.wait();
-            drop(ending);
-            last_signal.close();
-            status
-        })
-    }
-
-    /// Runs `work` on the view, and invalidates the affected kernel caches before returning.
-    fn with_view<T>(&self, kernel: &Notifier, work: impl FnOnce(&mut View) -> T) -> Option<T> {
-        let (done, outdated) = self
-            .view
-            .lock()
-            .as_mut()
-            .map(|view| (work(view), view.take_outdated()))?;
-        watcher::tell(kernel, outdated);
-        Some(done)
-    }
-
-    fn answer(&self, kernel: &Notifier) -> bool {
-        // The client reports any failure of its connection.
-        let _ = self.listener.accept().and_then(|(stream, _)| {
-            control::answer(stream, |request: Request| {
-                let reply = self.with_view(kernel, |view| request.answer(view));
-                reply.unwrap_or_else(|| {
-                    Err(Error::unavailable("the command has just ended; try again"))
-                })
-            })
-        });
-        true
-    }
-}
-
-/// Calls `read` whenever `file` is readable, until `read` returns false or `ended` is closed.
-fn whenever_readable(file: BorrowedFd<'_>, ended: BorrowedFd<'_>, mut read: impl FnMut() -> bool) {
-    loop {
-        let mut both = [file, ended].map(|file| PollFd::from_borrowed_fd(file, PollFlags::IN));
-        let polled = rustix::io::retry_on_intr(|| poll(&mut both, None));
-        if polled.is_err() || !both[1].revents().is_empty() || !read() {
-            return;
-        }
-    }
-}
-
-fn environment(run: &str, has_terminal: bool) -> Vec<(&'static str, OsString)> {
-    let mut path =
-        std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
-    path.push(":");
-    path.push(parent(Path::new(PROGRAM_INSIDE)));
-    let mut variables = vec![(RUN_VARIABLE, run.into()), ("PATH", path)];
-    variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR", "/tmp".into())));
-    if has_terminal {
-        // Bash runs this before each prompt, which creates a point after every command.
-        let point = format!(
-            r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; {PROGRAM_INSIDE} run point -- "$typed"; }}"#
-        );
-        variables.push(("PROMPT_COMMAND", point.into()));
-    }
-    variables
-}
-
-/// Returns the command's standard input, output and error.
-fn streams(slave: Option<Slave>) -> io::Result<[OwnedFd; 3]> {
-    let errors = stderr().as_fd().try_clone_to_owned()?;
-    if let Some(Slave { file, .. }) = slave {
-        let errors = if errors.is_terminal() {
-            file.try_clone()?
-        } else {
-            errors
-        };
-        return Ok([file.try_clone()?, file, errors]);
-    }
-    let mut input = File::from(stdin().as_fd().try_clone_to_owned()?);
-    let kind = input.metadata()?.file_type();
-    let input = if input.is_terminal() && !terminal::is_in_foreground() {
-        File::open("/dev/null")?.into()
-    } else if kind.is_file() || kind.is_dir() || kind.is_block_device() {
-        // Use a pipe, because the command could reopen the real file for writing through
-        // `/proc/self/fd`.
-        let (piped, mut pipe) = io::pipe()?;
-        std::thread::spawn(move || io::copy(&mut input, &mut pipe));
-        piped.into()
-    } else {
-        input.into()
-    };
-    Ok([input, stdout().as_fd().try_clone_to_owned()?, errors])
 }

@@ -1,15 +1,16 @@
 //! The stage: the changes of a run, as a map from paths to entries. A path without an entry shows
 //! the real file.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsStr;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::file_state::{Content, FileState};
-use crate::paths::{self, parent};
+use crate::file_state::{Content, FileState, is_directory};
+use crate::git::layout::{Pin, is_state};
+use crate::paths::{self, parent, subtree};
 
 /// A changed path. `None` means that nothing exists at the path.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -21,9 +22,29 @@ pub(crate) struct Entry {
     /// change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stale: bool,
+    /// Present if the path is a git repository that the run has pinned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pin: Option<Box<Pin>>,
 }
 
 impl Entry {
+    pub(crate) fn new(before: Option<FileState>, now: Option<FileState>) -> Self {
+        Self {
+            before,
+            now,
+            stale: false,
+            pin: None,
+        }
+    }
+
+    /// Returns whether the entry only holds on to the state that the run found.
+    pub(crate) fn is_untouched(&self) -> bool {
+        let content = |state: &Option<FileState>| state.as_ref()?.content();
+        let mode = |state: &Option<FileState>| state.as_ref().map(|it| (it.mode, it.uid, it.gid));
+        let is_copy = content(&self.now).is_some() && content(&self.before) == content(&self.now);
+        self.before == self.now || is_copy && mode(&self.before) == mode(&self.now)
+    }
+
     pub(crate) fn change_at(&self, path: &Path) -> Change {
         Change {
             path: path.to_owned(),
@@ -57,9 +78,21 @@ pub(crate) struct Change {
     pub(crate) to: Option<FileState>,
 }
 
+impl Change {
+    pub(crate) fn creation(path: &Path, to: FileState) -> Self {
+        Self {
+            path: path.to_owned(),
+            from: None,
+            to: Some(to),
+        }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Stage {
     entries: BTreeMap<PathBuf, Entry>,
+    /// The paths of the entries that have a pin.
+    pinned: BTreeSet<PathBuf>,
     names: HashMap<Content, Vec<PathBuf>>,
     /// When an entry was last added to or removed from each directory.
     touched: HashMap<PathBuf, i64>,
@@ -74,6 +107,30 @@ impl Stage {
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&PathBuf, &Entry)> {
         self.entries.iter()
+    }
+
+    /// Returns the entries at and below a path.
+    pub(crate) fn below<'a>(
+        &'a self,
+        top: &'a Path,
+    ) -> impl Iterator<Item = (&'a PathBuf, &'a Entry)> {
+        subtree(&self.entries, top)
+    }
+
+    /// Returns the pinned repositories that the run has not removed, outermost first.
+    pub(crate) fn pins(&self) -> impl Iterator<Item = (&Path, &Pin)> {
+        self.pinned.iter().filter_map(|path| {
+            let entry = self
+                .get(path)
+                .filter(|entry| is_directory(entry.now.as_ref()))?;
+            Some((path.as_path(), entry.pin.as_deref()?))
+        })
+    }
+
+    /// Returns whether a path is a state file of a pinned repository, which never shows the real file.
+    pub(crate) fn is_pinned(&self, path: &Path) -> bool {
+        let mut repositories = self.pinned.iter();
+        repositories.any(|top| path.strip_prefix(top).is_ok_and(is_state))
     }
 
     /// Returns the entries directly in a directory, with their names.
@@ -115,6 +172,10 @@ impl Stage {
             entry.as_ref().map(|e| e.now.is_some()),
         );
         let came_with_real = entry.as_ref().is_some_and(|entry| entry.before.is_some());
+        match entry.as_ref().is_some_and(|entry| entry.pin.is_some()) {
+            true => self.pinned.insert(path.clone()),
+            false => self.pinned.remove(&path),
+        };
         let old = match entry {
             Some(entry) => self.entries.insert(path.clone(), entry),
             None => self.entries.remove(&path),
@@ -167,7 +228,12 @@ impl Stage {
     }
 
     pub(crate) fn has_moved_since_point(&self) -> bool {
-        self.changes_since_point().next().is_some()
+        let is_only_pinned = |path: &Path, then: &Option<Entry>| {
+            then.iter().chain(self.get(path)).all(Entry::is_untouched)
+        };
+        self.at_point
+            .iter()
+            .any(|(path, then)| !is_only_pinned(path, then))
     }
 
     pub(crate) fn mark_point(&mut self) {
@@ -182,7 +248,7 @@ impl Stage {
             .filter(|(path, entry)| self.get(path) != Some(entry));
         let gone = gone.map(|(path, _)| Set(path.clone(), None));
         let mut sets: Vec<_> = gone
-            .chain(differ.map(|(path, entry)| Set::new(path, entry.clone())))
+            .chain(differ.map(|(path, entry)| Set(path.clone(), Some(entry.clone()))))
             .collect();
         sets.sort_by(|a, b| a.0.cmp(&b.0));
         sets

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use nexus_kernel::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::diff::compare;
+use crate::diff::count_lines;
 use crate::failure::Context;
 use crate::file_state::{Body, FileState, is_directory};
+use crate::network::traffic::Traffic;
 use crate::paths::readable;
-use crate::run::Run;
+use crate::run::{Happened, Run};
 use crate::stage::Change;
 
 /// A directory that needs more lines than its limit is collapsed to one line for each kind of
@@ -40,6 +41,23 @@ pub struct Summary {
     /// Whether the machine stopped while a command was running, so that files may lack their last
     /// writes.
     pub may_be_torn: bool,
+    /// Whether a command ran without network rules. Its traffic is unknown.
+    pub network_is_open: bool,
+    /// The hosts that were reached or refused under network rules.
+    pub hosts: Vec<Traffic>,
+    /// Remarks, such as that a limit was reached.
+    pub notices: Vec<String>,
+}
+
+impl Summary {
+    pub(crate) fn with(self, happened: &Happened) -> Self {
+        Self {
+            network_is_open: happened.is_open,
+            hosts: happened.traffic.clone(),
+            notices: happened.notices.clone(),
+            ..self
+        }
+    }
 }
 
 /// The kind of change to a path.
@@ -126,7 +144,9 @@ impl Run {
     ///
     /// Fails if the contents of a changed file cannot be read.
     pub fn summary(&self) -> Result<Summary> {
-        self.summarize(self.state.stage.changes())
+        Ok(self
+            .summarize(self.state.stage.changes())?
+            .with(&self.state.in_all))
     }
 
     pub(crate) fn effective_changes(
@@ -170,6 +190,7 @@ impl Run {
                 .map(|path| self.shown(path))
                 .collect(),
             may_be_torn: self.may_be_torn(),
+            ..Summary::default()
         })
     }
 
@@ -236,7 +257,7 @@ impl Run {
         if let [only] = group.changes[..] {
             remark = only.remark();
             if only.to.as_ref().is_some_and(FileState::is_file) {
-                lines = compare(&self.contents, only)?.map(|patch| (patch.added, patch.removed));
+                lines = count_lines(&self.contents, only)?;
             }
         }
         Ok(Line {

@@ -17,6 +17,7 @@ use fuser::{Errno, FileAttr};
 
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::real;
+use crate::git;
 use crate::journal::Record;
 use crate::paths::parent;
 use crate::requests::RequestHandler;
@@ -30,6 +31,8 @@ mod changing;
 mod filesystem;
 mod listing;
 mod nodes;
+mod prefetching;
+mod repositories;
 pub(crate) mod watcher;
 
 pub(crate) use filesystem::ViewFilesystem;
@@ -37,6 +40,7 @@ pub(crate) use filesystem::ViewFilesystem;
 use attributes::Owners;
 use callers::Callers;
 use nodes::{Ino, Nodes};
+use repositories::Repositories;
 use watcher::{Outdated, Watches};
 
 /// How long the kernel may cache entries of watched directories, and of unwatched ones.
@@ -58,6 +62,8 @@ pub(crate) struct View {
     watches: Watches,
     owners: Owners,
     callers: Callers,
+    repositories: Repositories,
+    lookups: prefetching::Lookups,
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
     /// A cache of recently used open files.
@@ -131,6 +137,8 @@ impl View {
             watches,
             owners: Owners::of_process(),
             callers: Callers::default(),
+            repositories: Repositories::default(),
+            lookups: prefetching::Lookups::default(),
             fresh: HashSet::new(),
             open: HashMap::new(),
             listings: HashMap::new(),
@@ -149,7 +157,8 @@ impl View {
     fn permit(&mut self, path: &Path, need: RequiredAccess) -> Done<()> {
         let Verdict { access, from } = self.verdict(path);
         let errno = match (access, need) {
-            (Access::Allow, _) | (Access::ReadOnly, RequiredAccess::Read) => return Ok(()),
+            (Access::Allow, RequiredAccess::Change) => return Ok(self.pin_repository_of(path)?),
+            (Access::Allow | Access::ReadOnly, RequiredAccess::Read) => return Ok(()),
             // The directory can be listed, and shows only its visible entries.
             (Access::Hidden, RequiredAccess::Read) if self.rules.shows_below(path) => return Ok(()),
             (Access::Ask, _) => {
@@ -180,8 +189,13 @@ impl View {
             && !NEVER_SHOWN.iter().any(|never| directory.starts_with(never))
     }
 
+    /// Returns whether a real file is one that git in the run must not see.
+    fn is_git_state_outside(&self, path: &Path) -> bool {
+        git::is_lock(path) || self.run.state.stage.is_pinned(path)
+    }
+
     fn real(&self, path: &Path) -> io::Result<Option<Metadata>> {
-        match self.shows_real(parent(path)) {
+        match self.shows_real(parent(path)) && !self.is_git_state_outside(path) {
             true => real::metadata(path),
             false => Ok(None),
         }
@@ -254,6 +268,7 @@ impl View {
         };
         self.open.remove(&ino);
         self.listings.remove(&ino);
+        self.lookups.0.remove(&ino);
         self.watches.remove(ino);
         if let Some(Body::Staged(content)) = node.orphan.map(|thing| thing.body)
             && self.fresh.remove(&content)
@@ -331,11 +346,31 @@ impl View {
         } else {
             Vec::new()
         };
-        names.retain(|name| !staged.contains_key(name.as_os_str()));
+        names.retain(|name| {
+            !staged.contains_key(name.as_os_str())
+                && !self.is_git_state_outside(&directory.join(name))
+        });
         let made = staged.iter().filter(|(_, entry)| entry.now.is_some());
         names.extend(made.map(|(name, _)| name.to_os_string()));
         names.retain(|name| !self.is_hidden(&directory.join(name)));
         Ok(names)
+    }
+
+    /// Detaches the affected inodes from their paths. Open files keep their old content, and each
+    /// path resolves to a new inode.
+    fn detach(&mut self, sets: &[Set]) {
+        for Set(path, entry) in sets {
+            let old = self.state_at(path).ok().flatten();
+            let will_be_directory = match entry {
+                Some(entry) => is_directory(entry.now.as_ref()),
+                None => real::is_directory(path),
+            };
+            let stays = will_be_directory && is_directory(old.as_ref());
+            self.outdate(path, !stays);
+            if let Some(old) = old.filter(|_| !stays) {
+                self.nodes.unname(path, old);
+            }
+        }
     }
 
     /// Returns the files that must be flushed to make an inode durable in the run.
@@ -364,21 +399,9 @@ impl RequestHandler for View {
         &mut self.run
     }
 
-    /// Detaches the affected inodes from their paths. Open files keep their old content, and each
-    /// path resolves to a new inode.
     fn will_set(&mut self, sets: &[Set]) {
-        for Set(path, entry) in sets {
-            let old = self.state_at(path).ok().flatten();
-            let will_be_directory = match entry {
-                Some(entry) => is_directory(entry.now.as_ref()),
-                None => real::is_directory(path),
-            };
-            let stays = will_be_directory && is_directory(old.as_ref());
-            self.outdate(path, !stays);
-            if let Some(old) = old.filter(|_| !stays) {
-                self.nodes.unname(path, old);
-            }
-        }
+        self.repositories = Repositories::default();
+        self.detach(sets);
     }
 
     fn freeze(&mut self) {

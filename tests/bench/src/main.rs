@@ -59,7 +59,7 @@ struct Args {
     #[arg(long, default_value_t = 1024)]
     stream_mib: usize,
     /// Only these rows of the group `mount`: create, fsync, stat, read, medium, list, git, copy,
-    /// stream, build, remote. Or of the group `run`: small, unchanged, keep, build, large. Or of the group
+    /// stream, build, remote. Or of the group `run`: small, unchanged, npm, network, keep, build, large. Or of the group
     /// `knowledge`: index, recall, writers, locomo.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,

@@ -12,6 +12,7 @@ use crate::mount::subjects::{Running, Subjects};
 use crate::report::{Report, time};
 use crate::zone::{folder, path};
 
+mod online;
 mod shell;
 
 use shell::Shell;
@@ -35,11 +36,22 @@ pub(crate) fn run(report: &mut Report, node: &Path, files: usize, rows: &[String
         top: top.path().canonicalize()?,
     };
     fs::create_dir(bench.top.join("home"))?;
-    let all = ["small", "unchanged", "keep", "build", "large"].map(String::from);
+    let all = [
+        "small",
+        "unchanged",
+        "npm",
+        "network",
+        "keep",
+        "build",
+        "large",
+    ]
+    .map(String::from);
     for row in if rows.is_empty() { &all } else { rows } {
         match row.as_str() {
             "small" => bench.small_changes(node)?,
             "unchanged" => bench.unchanged()?,
+            "npm" => bench.npm()?,
+            "network" => bench.network()?,
             "keep" => bench.keep()?,
             "build" => bench.build()?,
             "large" => bench.large(files)?,
@@ -236,15 +248,15 @@ impl Bench<'_> {
         // The index of the copy has the inodes of the original.
         shells[2].time("git status")?;
         rustix::fs::sync();
-        for (what, script) in [
-            ("git status", "git status"),
-            ("grep -r", "! grep -r needle d"),
+        for (what, script, limit) in [
+            ("git status", "git status", 5.0),
+            ("grep -r", "! grep -r needle d", 2.0),
         ] {
             let first = in_turns(&mut shells, 1, "true", script)?;
             self.beside_disk(
                 &format!("{what} on 50,000 unchanged files, the first time"),
                 first,
-                None,
+                Some(limit),
             );
             self.beside_disk(
                 "the same again",
@@ -252,6 +264,23 @@ impl Bench<'_> {
                 Some(1.3),
             );
         }
+        let [first, overlay, disk] = shells;
+        let mut shells = [self.in_run(&project, "unchanged")?, overlay, disk];
+        let times = in_turns(&mut shells, 1, "true", "git status")?;
+        self.beside_disk(
+            "git status in a later exec, while the run is live",
+            times,
+            Some(1.3),
+        );
+        let [joined, overlay, disk] = shells;
+        drop((joined, first));
+        let mut shells = [self.in_run(&project, "unchanged")?, overlay, disk];
+        let times = in_turns(&mut shells, 1, "true", "git status")?;
+        self.beside_disk(
+            "git status in a later exec, after the run has ended",
+            times,
+            Some(1.3),
+        );
         Ok(())
     }
 

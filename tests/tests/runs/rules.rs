@@ -70,7 +70,7 @@ fn the_home_folder_and_variables_are_expanded_in_rules() {
 }
 
 /// Starts its arguments on a terminal; gives each question the next of the answers in `$ANSWERS`.
-const AT_A_TERMINAL: &str = r#"cat > $DESK/person.py <<'END'
+pub(super) const AT_A_TERMINAL: &str = r#"cat > $DESK/person.py <<'END'
 import os, pty, sys
 answers, said, asked = os.environ["ANSWERS"].split(), b"", 0
 pid, terminal = pty.fork()

@@ -31,7 +31,8 @@ fn git_clones_commits_and_rebases_over_a_dirty_tree() {
         git checkout -q main; mkdir d; git mv a d/a; git commit -qm moved; git rebase -q main side
         cd ..; git pull -q clone side; git repack -qad",
         r#"git fsck --strict; git -C clone fsck; same "$(git status --short | xargs)" "?? clone/ ?? mine""#,
-        "-x index",
+        // A keep removes no objects, so those that were packed are still there.
+        "-x index -x objects",
     );
 }
 

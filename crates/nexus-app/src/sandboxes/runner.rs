@@ -7,6 +7,7 @@
 //!   config/ data/    the rules and the run, which it does not see
 //! ```
 
+use std::ffi::OsString;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::process::ExitStatusExt;
@@ -30,6 +31,19 @@ const BEGIN_WITHIN: Duration = Duration::from_secs(60);
 /// The grace period between SIGTERM and SIGKILL.
 const GRACE: &str = "--kill-after=3";
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+/// The node's variables that `nexus run` needs to reach hosts under network rules.
+const NETWORK_VARIABLES: [&str; 10] = [
+    "http_proxy",
+    "https_proxy",
+    "all_proxy",
+    "no_proxy",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "ALL_PROXY",
+    "NO_PROXY",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+];
 /// The exit status that `timeout` uses for a program that timed out.
 const TIMED_OUT: i32 = 124;
 
@@ -41,6 +55,8 @@ pub struct Runner {
     pub hidden: Vec<PathBuf>,
     /// The fingerprint of the node's TLS certificate, if it has one.
     pub fingerprint: Option<String>,
+    /// The flags of `nexus run` that every sandbox gets.
+    flags: Vec<String>,
     program: PathBuf,
     folder: PathBuf,
     url: String,
@@ -53,6 +69,7 @@ impl Runner {
         let runner = Self {
             hidden: Vec::new(),
             fingerprint: None,
+            flags: Vec::new(),
             program,
             folder,
             url,
@@ -64,6 +81,54 @@ impl Runner {
             }
         }
         runner
+    }
+
+    /// Gives every sandbox these flags of `nexus run`, each written as `--NAME=VALUE`. The value of a
+    /// `--secret` comes from this process's environment.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` if `nexus run` refuses the flags.
+    pub async fn restrict(&mut self, flags: Vec<String>) -> Result<()> {
+        self.flags = flags;
+        if self.flags.is_empty() {
+            return Ok(());
+        }
+        let mut command = Command::new(&self.program);
+        command
+            .args(["run", "rules"])
+            .args(&self.flags)
+            .current_dir("/")
+            .env_clear();
+        // The rules of the user that the node runs as do not apply to sandboxes.
+        command.envs(self.variables()).env("HOME", "/dev/null");
+        let checked = command
+            .output()
+            .await
+            .map_err(|error| failed("cannot run `nexus`", error))?;
+        match checked.status.success() {
+            true => Ok(()),
+            false => Err(Error::invalid(
+                "a setting of `sandboxes` for hosts, secrets or limits is not valid",
+            )
+            .with("cause", String::from_utf8_lossy(&checked.stderr).trim())),
+        }
+    }
+
+    /// Returns the node's variables that `nexus run` needs for the flags. It keeps them from the program.
+    fn variables(&self) -> impl Iterator<Item = (&str, OsString)> {
+        let secrets = self
+            .flags
+            .iter()
+            .filter_map(|flag| Some(flag.strip_prefix("--secret=")?.split_once('@')?.0));
+        let is_filtered = self.flags.iter().any(|flag| {
+            let is_open = self.flags.iter().any(|flag| flag == "--net=open");
+            flag.starts_with("--secret=")
+                || flag.starts_with("--deny-host=")
+                || flag.starts_with("--allow-host=") && !is_open
+        });
+        let names = secrets.chain(NETWORK_VARIABLES.into_iter().filter(move |_| is_filtered));
+        names.filter_map(|name| Some((name, std::env::var_os(name)?)))
     }
 
     pub(super) async fn begin(&self, sandbox: &Sandbox, bearer: &Bearer) -> Result<()> {
@@ -78,7 +143,7 @@ impl Runner {
         for path in self.hidden.iter().chain([&self.folder]) {
             command.arg("--hidden").arg(path);
         }
-        command.args(["--", "true"]);
+        command.args(&self.flags).args(["--", "true"]);
         let ran = finish(&mut command, sandbox, "", BEGIN_WITHIN).await?;
         let message = "cannot create the sandbox; it needs a directory that the key may write to, \
              and FUSE and user namespaces on the node's machine";
@@ -110,6 +175,7 @@ impl Runner {
             .arg(&self.program)
             .current_dir(folder.join("project"))
             .env_clear()
+            .envs(self.variables())
             .envs([("PATH", PATH), ("LANG", "C.UTF-8")])
             .env("HOME", folder.join("home"))
             .env("XDG_CONFIG_HOME", folder.join("config"))

@@ -3,21 +3,26 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use nexus_client::{Error, Result};
-use nexus_run::{Access, AnyPath, OnConflict, Places, RUN_VARIABLE, Reply, Request, Rule, Runs};
+use nexus_run::{HostRule, Places, RUN_VARIABLE, Reply, Request, Rule, Runs};
 
 use crate::app::App;
 use crate::exit::Exit;
 use crate::location::RemotePath;
-use crate::points;
 
 mod enter;
+mod flags;
 mod hook;
+mod keeping;
 mod on_node;
+mod reviewing;
 mod show;
+
+use flags::Flags;
+use keeping::{Discard, Keep};
+use reviewing::Review;
 
 #[derive(Args, Debug)]
 #[command(
@@ -27,15 +32,19 @@ mod show;
     after_help = "\
 The command sees this folder and your home folder, except for the secrets in your home folder. It
 can change both, but its changes are staged in the run and reach the real files only when you keep
-them. The rest of the machine is read-only, and the command gets a private /tmp. Network access is
-not restricted. The exit status is that of the command.
+them. The rest of the machine is read-only, and the command gets a private /tmp. The network is open
+unless you give rules for it, and what was sent cannot be undone. The exit status is that of the
+command.
 
 Examples:
   nexus run -- claude                        Run an agent on this folder
   nexus run -- npm install                   Run any other command
   nexus run --deny .env --ask ~/notes -- bash
+  nexus run --allow-host @models,@packages --secret ANTHROPIC_API_KEY@api.anthropic.com -- claude
+  nexus run shell amber-3                    Look around in a run, even while it is working
   nexus run diff amber-3                     Review the changes of the run amber-3
   nexus run keep amber-3 src README.md       Keep some of the changes
+  nexus run keep amber-3 --branch            Put its work on the git branch nexus/amber-3
   nexus run drop amber-3                     Discard the rest
   nexus run --on nx:/project -- make         Work in a fork of a directory on a node"
 )]
@@ -50,63 +59,15 @@ pub struct RunCommand {
     #[arg(long, value_name = "nx:PATH")]
     on: Option<RemotePath>,
     #[command(flatten)]
-    flags: Flags,
+    flags: Box<Flags>,
     /// The program and its arguments
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 
-/// The access rules. Each may be given more than once, and applies for the rest of the run.
-#[derive(Args, Debug)]
-#[command(
-    next_help_heading = "Rules (each covers a path and everything below it; the most specific rule applies)"
-)]
-struct Flags {
-    /// Allow changes to the path; they are staged in the run
-    #[arg(long, value_name = "PATH")]
-    allow: Vec<PathBuf>,
-    /// Allow reading the path, but not changing it
-    #[arg(long, value_name = "PATH")]
-    read_only: Vec<PathBuf>,
-    /// Prompt on the terminal before the path is read or changed
-    #[arg(long, value_name = "PATH")]
-    ask: Vec<PathBuf>,
-    /// Leave the path visible, but deny opening it
-    #[arg(long, value_name = "PATH")]
-    deny: Vec<PathBuf>,
-    /// Hide the path; a pattern such as '**/*.pem' hides matching names at any depth
-    #[arg(long, alias = "hide", value_name = "PATH")]
-    hidden: Vec<PathBuf>,
-    /// How long a prompt waits for an answer before access is denied
-    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = points::length)]
-    ask_timeout: Duration,
-    /// Do not print a summary when the command exits
-    #[arg(short, long, help_heading = None::<&str>)]
-    quiet: bool,
-}
-
-impl Flags {
-    fn rules(&self) -> Vec<Rule> {
-        let lists = [
-            (Access::Allow, &self.allow),
-            (Access::ReadOnly, &self.read_only),
-            (Access::Ask, &self.ask),
-            (Access::Deny, &self.deny),
-            (Access::Hidden, &self.hidden),
-        ];
-        let rules = lists.into_iter().flat_map(|(access, paths)| {
-            paths.iter().map(move |path| Rule {
-                access,
-                path: path.clone(),
-            })
-        });
-        rules.collect()
-    }
-}
-
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List runs
+    /// List runs, and what each is doing
     #[command(alias = "ls")]
     List,
     /// Show a summary of the changes in a run, by directory
@@ -115,26 +76,22 @@ enum Action {
         /// The run [default: the current run when inside one, otherwise the newest]
         name: Option<String>,
     },
-    /// Show the changes in a run line by line
+    /// Show the changes in a run line by line, as a patch
     Diff {
         name: Option<String>,
-        /// The paths to show, as the summary lists them [default: all]
-        #[arg(value_name = "PATH")]
-        changed: Vec<PathBuf>,
+        #[command(flatten)]
+        review: Review,
     },
-    /// Apply a run's changes to the real files, merging them with any edits made since
-    Keep {
+    /// Show how the files of two runs differ
+    Compare {
         name: String,
-        /// The paths to keep, as the summary lists them; `.` is the project [default: all]
-        #[arg(value_name = "PATH")]
-        changed: Vec<PathBuf>,
-        /// Leave files with merge conflicts unchanged, and keep the other changes
-        #[arg(long, conflicts_with = "force")]
-        skip_conflicts: bool,
-        /// On a merge conflict, use the run's version of the file; `nexus run undo` restores yours
-        #[arg(long)]
-        force: bool,
+        other: String,
+        #[command(flatten)]
+        review: Review,
     },
+    /// Apply a run's changes to the real files, merging them with any edits and commits made since
+    #[command(visible_alias = "apply")]
+    Keep(Keep),
     /// Revert the most recent keep of a run
     Undo {
         name: String,
@@ -144,26 +101,20 @@ enum Action {
     },
     /// Delete runs and discard the changes that were not kept
     #[command(alias = "rm")]
-    Drop {
-        #[arg(required = true, value_name = "NAME")]
-        names: Vec<String>,
-        /// Also delete a run whose keep was interrupted; the real files are left as they are
-        #[arg(long)]
-        force: bool,
-    },
-    /// List every change in a run in order, with the process that made it
+    Drop(Discard),
+    /// List every change and connection of a run in order, with the process that made each change
     Log { name: String },
-    /// Open your shell inside an existing run
+    /// Open your shell inside an existing run, even while a command is running in it
     Shell {
         name: String,
         #[command(flatten)]
-        flags: Flags,
+        flags: Box<Flags>,
     },
     /// Run a command in a named run, creating the run if needed, and show what the command changed
     Exec {
         name: String,
         #[command(flatten)]
-        flags: Flags,
+        flags: Box<Flags>,
         /// The program and its arguments
         #[arg(trailing_var_arg = true, required = true, value_name = "COMMAND")]
         command: Vec<OsString>,
@@ -182,10 +133,10 @@ enum Action {
         #[arg(long)]
         hook: bool,
     },
-    /// Show the access rules that apply in this folder
+    /// Show the rules for paths and hosts that apply in this folder
     Rules {
         #[command(flatten)]
-        flags: Flags,
+        flags: Box<Flags>,
     },
 }
 
@@ -218,8 +169,7 @@ impl RunCommand {
     }
 
     async fn dispatch(self, app: &mut App) -> Result<()> {
-        let has_options =
-            self.name.is_some() || self.on.is_some() || !self.flags.rules().is_empty();
+        let has_options = self.name.is_some() || self.on.is_some() || self.flags.restrict()?;
         match (self.action, own_run()) {
             (Some(_), _) if has_options => Err(Error::invalid(
                 "write the options after the action; to run a program that has the name \
@@ -247,25 +197,29 @@ impl RunCommand {
 impl Action {
     /// Returns the run's name and the request for an action that works the same inside and outside
     /// a run.
-    fn request(&self) -> Option<(Option<&str>, Request)> {
+    fn request(&self, app: &App) -> Option<(Option<&str>, Request)> {
         Some(match self {
             Self::Show { name } => (name.as_deref(), Request::Summary),
-            Self::Diff { name, changed } => (
-                name.as_deref(),
-                Request::Diff(changed.iter().cloned().map(AnyPath).collect()),
-            ),
+            Self::Diff { name, review } => (name.as_deref(), Request::Diff(review.options(app))),
             Self::Points { name } => (name.as_deref(), Request::Points),
             Self::Back { name, point } => (Some(name), Request::Back(*point)),
             _ => return None,
         })
     }
 
+    fn show(&self, app: &mut App, reply: &Reply) -> Result<()> {
+        match (self, reply) {
+            (Self::Diff { review, .. }, Reply::Diff(found)) => review.show(app, found),
+            _ => show::reply(app, reply),
+        }
+    }
+
     fn inside(self, app: &mut App, own: &str) -> Result<()> {
         if let Some((_, request)) = self
-            .request()
+            .request(app)
             .filter(|(name, _)| name.is_none_or(|name| name == own))
         {
-            return show::reply(app, &request.ask_own_run()?);
+            return self.show(app, &request.ask_own_run()?);
         }
         match self {
             Self::Point { label, .. } => match Request::Mark(label).ask_own_run()? {
@@ -276,9 +230,7 @@ impl Action {
                 name,
                 flags,
                 command,
-            } if name == own && flags.rules().is_empty() => {
-                enter::exec_inside(app, &flags, &command)
-            }
+            } if name == own && !flags.restrict()? => enter::exec_inside(app, &flags, &command),
             _ => Err(Error::invalid(
                 "inside a run, only show, diff, points, point, back and exec are \
                  available, for the current run and without new rules; exit the run for \
@@ -291,11 +243,22 @@ impl Action {
     async fn outside(self, app: &mut App) -> Result<()> {
         let places = Places::of_user()?;
         let runs = Runs::new(places.clone());
-        if let Some((name, request)) = self.request() {
+        if let Some((name, request)) = self.request(app) {
             let name = &name.map_or_else(|| newest(&runs), |name| Ok(name.to_owned()))?;
             return match runs.fork(name)? {
-                Some(fork) => on_node::ask(app, &runs, name, &fork, request).await,
-                None => show::reply(app, &runs.ask(name, &request)?),
+                Some(fork) => {
+                    let reply = on_node::ask(
+                        app,
+                        &runs,
+                        name,
+                        &fork,
+                        request,
+                        matches!(&self, Self::Diff { review, .. } if review.stat),
+                    )
+                    .await?;
+                    reply.map_or(Ok(()), |reply| self.show(app, &reply))
+                }
+                None => self.show(app, &runs.ask(name, &request)?),
             };
         }
         match self {
@@ -305,19 +268,17 @@ impl Action {
                 run.fork().inspect(|_| on_node::point_to_log(&name));
                 run.log(|event| show::event(app, &event))
             }
-            Self::Keep {
+            Self::Compare {
                 name,
-                changed,
-                skip_conflicts,
-                force,
+                other,
+                review,
             } => {
-                let on_conflict = match (skip_conflicts, force) {
-                    (true, _) => OnConflict::Skip,
-                    (_, true) => OnConflict::Overwrite,
-                    _ => OnConflict::Stop,
-                };
-                keep(app, &runs, &name, &changed, on_conflict).await
+                let found = runs
+                    .look(&name)?
+                    .compare(&runs.look(&other)?, &review.options(app))?;
+                review.show(app, &found)
             }
+            Self::Keep(keep) => keep.run(app, &runs).await,
             Self::Undo {
                 name,
                 skip_conflicts,
@@ -327,17 +288,10 @@ impl Action {
                 let outcome = run.undo(skip_conflicts)?;
                 show::outcome(app, &name, &outcome, show::Direction::Undo)
             }
-            Self::Drop { names, force } => {
-                for name in names {
-                    drop_run(app, &runs, &name, force).await?;
-                    app.out
-                        .show(|| serde_json::json!({"dropped": name}), |_| String::new())?;
-                }
-                Ok(())
-            }
+            Self::Drop(discard) => discard.run(app, &runs).await,
             Self::Shell { name, flags } => {
                 let shell = std::env::var_os("SHELL").unwrap_or_else(|| "sh".into());
-                enter::resume(app, runs.take(&name)?, &runs, &flags, vec![shell]).await
+                enter::resume(app, &runs, &name, &flags, vec![shell]).await
             }
             Self::Exec {
                 name,
@@ -346,9 +300,8 @@ impl Action {
             } => enter::exec(app, &runs, &name, &flags, command).await,
             Self::Rules { flags } => {
                 let rules = Rule::all(&places, &here()?, &flags.rules())?;
-                app.out.show_each(&rules, |rule, _| {
-                    format!("{:9}  {}", rule.access, rule.path.display())
-                })
+                let hosts = HostRule::all(&places, &here()?, &flags.controls()?)?;
+                show::rules(app, &rules, &hosts)
             }
             _ => Err(Error::invalid(
                 "`nexus run point` works only inside a run; a point is also created \
@@ -361,29 +314,6 @@ impl Action {
 fn newest(runs: &Runs) -> Result<String> {
     let none = || Error::not_found("there are no runs; start one with `nexus run -- COMMAND`");
     Ok(runs.list()?.pop().ok_or_else(none)?.name)
-}
-
-async fn keep(
-    app: &mut App,
-    runs: &Runs,
-    name: &str,
-    changed: &[PathBuf],
-    on_conflict: OnConflict,
-) -> Result<()> {
-    let mut run = runs.take(name)?;
-    if let Some(fork) = run.fork() {
-        on_node::merge(app, fork, changed, on_conflict).await?;
-        if app.exit != Exit::Ok || !changed.is_empty() || run.summary()?.lines.is_empty() {
-            return Ok(());
-        }
-    }
-    show::warn_if_torn(run.may_be_torn());
-    show::outcome(
-        app,
-        name,
-        &run.keep(changed, on_conflict)?,
-        show::Direction::Keep,
-    )
 }
 
 async fn drop_run(app: &mut App, runs: &Runs, name: &str, force: bool) -> Result<()> {

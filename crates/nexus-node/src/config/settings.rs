@@ -227,11 +227,31 @@ settings! {
     HOOKS_PROGRAMS: "hooks.programs" = "";
     /// Which callers may run code in sandboxes: nobody, admins (of the root zone) or writers (every
     /// API key that may change files). The code runs on the node's machine, as the node's
-    /// operating-system user and with its network access.
+    /// operating-system user.
     SANDBOXES_FOR: "sandboxes.for" = "nobody";
     /// A comma-separated list of local paths to hide from sandboxes. The node's own data,
     /// configuration, secrets and home folder are always hidden.
     SANDBOXES_HIDDEN: "sandboxes.hidden" = "";
+    /// What sandboxes may do with the hosts that no other setting names: open or none. If it is empty,
+    /// it is none when `sandboxes.allow_hosts` is set, and open otherwise.
+    SANDBOXES_NETWORK: "sandboxes.network" = "";
+    /// A comma-separated list of the hosts that sandboxes may connect to, written as for
+    /// `nexus run --allow-host`, such as @packages,github.com:443.
+    SANDBOXES_ALLOW_HOSTS: "sandboxes.allow_hosts" = "";
+    /// A comma-separated list of the hosts that sandboxes may not connect to.
+    SANDBOXES_DENY_HOSTS: "sandboxes.deny_hosts" = "";
+    /// A comma-separated list of NAME@HOST. Every sandbox gets a placeholder in the variable NAME, and
+    /// its requests to HOST get the value that this variable has in the node's environment.
+    SANDBOXES_SECRETS: "sandboxes.secrets" = "";
+    /// The memory that each sandbox may use, such as 2GiB. Empty means no limit.
+    SANDBOXES_MAX_MEMORY: "sandboxes.max_memory" = "";
+    /// The number of processes and threads that each sandbox may have. Empty means no limit.
+    SANDBOXES_MAX_PROCESSES: "sandboxes.max_processes" = "";
+    /// How long a program in a sandbox may run, even if its caller allows more. Empty means no limit.
+    SANDBOXES_MAX_TIME: "sandboxes.max_time" = "";
+    /// The disk space that each sandbox may take for its home folder. Its fork counts against the
+    /// zone's quota instead. Empty means no limit.
+    SANDBOXES_MAX_STAGED: "sandboxes.max_staged" = "";
     /// The minimum severity that is logged: off, error, warn, info, debug or trace. It can also be
     /// set per module, as in info,nexus_fs=debug.
     LOG_LEVEL: "log.level" = "info";

@@ -5,20 +5,26 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use rustix::fs::{SeekFrom, XattrFlags, fgetxattr, flistxattr, fsetxattr, seek};
 use rustix::io::Errno;
 
-use crate::file_state::Content;
+use crate::file_state::{self, Content};
 
 /// The largest number of files that are flushed individually. For more files, `syncfs` is faster,
 /// although it also waits for other programs' writes.
 pub(crate) const SINGLE_FLUSHES_MAX: usize = 64;
 
+/// The bytes that each file counts against a limit in addition to its size.
+const FILE_BYTES: i64 = 4096;
+
 pub(crate) struct Contents {
     folder: PathBuf,
     next: AtomicU64,
+    /// The number of bytes that may still be stored, if there is a limit.
+    room: Option<AtomicI64>,
+    is_full: AtomicBool,
 }
 
 impl Contents {
@@ -26,7 +32,57 @@ impl Contents {
         Self {
             folder,
             next: AtomicU64::new(1),
+            room: None,
+            is_full: AtomicBool::new(false),
         }
+    }
+
+    /// Limits the size of the store, including what it already holds, or lifts the limit.
+    pub(crate) fn limit(&mut self, bytes: Option<u64>) -> io::Result<()> {
+        self.room = None;
+        if let Some(bytes) = bytes {
+            let mut room = i64::try_from(bytes).unwrap_or(i64::MAX);
+            for file in fs::read_dir(&self.folder)? {
+                room -= FILE_BYTES + file?.metadata()?.len() as i64;
+            }
+            self.room = Some(AtomicI64::new(room));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the limit has refused a write.
+    pub(crate) fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::Relaxed)
+    }
+
+    /// Counts bytes against the limit, or returns them if the number is negative.
+    fn charge(&self, bytes: i64) -> io::Result<()> {
+        let Some(room) = &self.room else {
+            return Ok(());
+        };
+        if bytes > room.load(Ordering::Relaxed).max(0) {
+            self.is_full.store(true, Ordering::Relaxed);
+            return Err(Errno::DQUOT.into());
+        }
+        room.fetch_sub(bytes, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Counts the change of a content's size against the limit. `size` maps the old size to the new one.
+    pub(crate) fn resize(&self, file: &File, size: impl FnOnce(u64) -> u64) -> io::Result<()> {
+        if self.room.is_none() {
+            return Ok(());
+        }
+        let old = file.metadata()?.len();
+        self.charge(i64::try_from(size(old)).unwrap_or(i64::MAX) - old as i64)
+    }
+
+    /// Returns the current time by the clock that stamps files, which lags behind the system's.
+    pub(crate) fn filesystem_time(&self) -> io::Result<i64> {
+        let (content, file) = self.create()?;
+        let time = file.metadata().map(|found| file_state::changed(&found));
+        self.remove(content);
+        time
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -43,7 +99,7 @@ impl Contents {
         self.next.load(Ordering::Relaxed)
     }
 
-    fn path(&self, content: Content) -> PathBuf {
+    pub(crate) fn path(&self, content: Content) -> PathBuf {
         self.folder.join(content.to_string())
     }
 
@@ -60,6 +116,7 @@ impl Contents {
     }
 
     pub(crate) fn create(&self) -> io::Result<(Content, File)> {
+        self.charge(FILE_BYTES)?;
         self.make(|path| {
             File::options()
                 .read(true)
@@ -70,9 +127,17 @@ impl Contents {
         })
     }
 
-    fn create_by(&self, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<Content> {
+    pub(crate) fn create_by(
+        &self,
+        fill: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<Content> {
         let (content, mut file) = self.create()?;
-        fill(&mut file).inspect_err(|_| self.remove(content))?;
+        let filled = fill(&mut file).and_then(|()| match self.room {
+            Some(_) => self.charge(file.metadata()?.len() as i64),
+            None => Ok(()),
+        });
+        // The content was not counted, so it must not be credited either.
+        filled.inspect_err(|_| drop(file.set_len(0).map(|()| self.remove(content))))?;
         Ok(content)
     }
 
@@ -110,6 +175,13 @@ impl Contents {
     }
 
     pub(crate) fn remove(&self, content: Content) {
+        if let Some((room, found)) = self
+            .room
+            .as_ref()
+            .and_then(|room| Some((room, self.metadata(content).ok()?)))
+        {
+            room.fetch_add(FILE_BYTES + found.len() as i64, Ordering::Relaxed);
+        }
         // If removal fails, the file only occupies space until the run is dropped.
         let _ = fs::remove_file(self.path(content));
     }

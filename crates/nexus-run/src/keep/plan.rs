@@ -15,6 +15,7 @@ use crate::files::contents::Contents;
 use crate::files::real;
 use crate::git;
 use crate::paths::parent;
+use crate::rules::settings::Settings;
 use crate::stage::Change;
 
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
@@ -33,18 +34,39 @@ pub(super) struct PendingChange {
     pub(super) stale: bool,
 }
 
+#[derive(Default)]
 pub(super) struct Plan {
     /// The steps, sorted by path. Each starts from the current state of the real file.
     pub(super) steps: Vec<Change>,
     pub(super) merged: Vec<PathBuf>,
     pub(super) not_empty: Vec<PathBuf>,
-    pub(super) conflicts: Vec<(PathBuf, &'static str)>,
+    pub(super) marked: Vec<PathBuf>,
+    /// The conflicts in files that are not worth stopping for.
+    pub(super) skipped: Vec<PathBuf>,
+    pub(super) conflicts: Vec<(PathBuf, String)>,
+}
+
+/// How to resolve conflicts.
+#[derive(Default)]
+pub(super) struct Policy<'a> {
+    pub(super) overwrite: bool,
+    pub(super) markers: bool,
+    /// The settings that say which files are noise.
+    pub(super) settings: Option<&'a Settings>,
+}
+
+impl Policy<'_> {
+    fn is_noise(&self, path: &Path) -> bool {
+        self.settings
+            .is_some_and(|settings| settings.is_noise(path))
+    }
 }
 
 enum Decision {
     Nothing,
     Take(Option<FileState>),
     Merge(FileState),
+    Mark(FileState),
     Conflict(&'static str),
 }
 
@@ -56,14 +78,9 @@ impl Plan {
         contents: &Contents,
         pending: Vec<PendingChange>,
         since: i64,
-        overwrite: bool,
+        policy: &Policy<'_>,
     ) -> Result<Self> {
-        let mut plan = Self {
-            steps: Vec::new(),
-            merged: Vec::new(),
-            not_empty: Vec::new(),
-            conflicts: Vec::new(),
-        };
+        let mut plan = Self::default();
         let mut steps = Steps::new();
         let wished: HashSet<_> = pending
             .iter()
@@ -75,23 +92,28 @@ impl Plan {
             // This conflict cannot be forced, because a log that belongs to a different database
             // corrupts it.
             if is_of_database_in_use(path, since, |other| wished.contains(other)) {
-                plan.conflicts.push((wish.change.path, IN_USE));
+                plan.conflicts.push((wish.change.path, IN_USE.into()));
                 continue;
             }
-            let to =
-                match decide(contents, &wish, found.as_ref()).could_not("compare a file", path)? {
-                    Decision::Nothing => continue,
-                    Decision::Take(to) => to,
-                    Decision::Merge(to) => {
-                        plan.merged.push(path.clone());
-                        Some(to)
-                    }
-                    Decision::Conflict(_) if overwrite => wish.change.to,
-                    Decision::Conflict(reason) => {
-                        plan.conflicts.push((wish.change.path, reason));
-                        continue;
-                    }
-                };
+            let to = match decide(contents, &wish, found.as_ref(), policy)
+                .could_not("compare a file", path)?
+            {
+                Decision::Nothing => continue,
+                Decision::Take(to) => to,
+                Decision::Merge(to) => {
+                    plan.merged.push(path.clone());
+                    Some(to)
+                }
+                Decision::Mark(to) => {
+                    plan.marked.push(path.clone());
+                    Some(to)
+                }
+                Decision::Conflict(_) if policy.overwrite => wish.change.to,
+                Decision::Conflict(reason) => {
+                    plan.conflicts.push((wish.change.path, reason.into()));
+                    continue;
+                }
+            };
             steps.insert(
                 path.clone(),
                 Change {
@@ -111,12 +133,17 @@ impl Plan {
         open_directories(&mut steps)?;
         plan.steps = steps.into_values().collect();
         plan.conflicts.sort();
+        let noise = plan
+            .conflicts
+            .extract_if(.., |(path, _)| policy.is_noise(path));
+        plan.skipped = noise.map(|(path, _)| path).collect();
         Ok(plan)
     }
 
     /// Returns the file groups that stay unchanged because they contain a conflict.
     pub(super) fn left(&self) -> impl Iterator<Item = &Path> {
-        self.conflicts.iter().map(|(path, _)| group_of(path))
+        let conflicts = self.conflicts.iter().map(|(path, _)| path);
+        conflicts.chain(&self.skipped).map(|path| group_of(path))
     }
 
     /// Cancels the removal of any directory that would not be empty.
@@ -140,7 +167,7 @@ impl Plan {
             }
             match steps.remove(&directory).and_then(|step| step.to) {
                 None if !directory.ends_with(".git") => self.not_empty.push(directory),
-                _ => self.conflicts.push((directory, NOT_EMPTY)),
+                _ => self.conflicts.push((directory, NOT_EMPTY.into())),
             }
         }
         Ok(())
@@ -166,7 +193,7 @@ impl Plan {
                 provided = parent(&path).to_owned();
             } else {
                 steps.remove(&path);
-                self.conflicts.push((path, NO_DIRECTORY));
+                self.conflicts.push((path, NO_DIRECTORY.into()));
             }
         }
         Ok(())
@@ -220,6 +247,7 @@ fn decide(
     contents: &Contents,
     wish: &PendingChange,
     found: Option<&FileState>,
+    policy: &Policy<'_>,
 ) -> io::Result<Decision> {
     let Change { path, from, to } = &wish.change;
     if contents.are_same(path, found, to.as_ref())? {
@@ -231,6 +259,10 @@ fn decide(
         } else {
             Decision::Take(to.clone())
         });
+    }
+    // `git gc` writes this list anew each time.
+    if path.ends_with("info/refs") && git::directory_of(path).is_some() {
+        return Ok(Decision::Take(to.clone()));
     }
     if wish.stale {
         return Ok(Decision::Conflict(STALE));
@@ -252,7 +284,7 @@ fn decide(
             Decision::Nothing
         }
         (None, Some(_), Some(_)) => Decision::Conflict(CAME),
-        (Some(from), Some(found), Some(to)) => merge(contents, path, [from, found, to])?,
+        (Some(from), Some(found), Some(to)) => merge(contents, path, [from, found, to], policy)?,
     })
 }
 
@@ -262,6 +294,7 @@ fn merge(
     contents: &Contents,
     path: &Path,
     [from, found, to]: [&FileState; 3],
+    policy: &Policy<'_>,
 ) -> io::Result<Decision> {
     let pick = |of: fn(&FileState) -> u32| {
         if of(to) == of(from) {
@@ -283,9 +316,30 @@ fn merge(
     let (Some(base), Some(ours), Some(theirs)) = (text(from)?, text(found)?, text(to)?) else {
         return Ok(Decision::Conflict(CHANGED));
     };
+    // In a history and in git's configuration, the order of what both sides appended does not matter.
+    let is_history = policy.is_noise(path) && Settings::is_history(path);
+    let is_list = is_history || path.ends_with("config") && git::directory_of(path).is_some();
+    if let Some(added) = theirs
+        .strip_prefix(&base)
+        .filter(|_| is_list && ours.ends_with('\n') && ours.starts_with(&base))
+    {
+        let text = if ours.ends_with(added) {
+            ours
+        } else {
+            ours + added
+        };
+        return Ok(Decision::Merge(with(Body::Staged(
+            contents.create_with(&text)?,
+        ))));
+    }
+    // Nobody would resolve markers in these files, and their programs could not read them.
+    let may_mark = policy.markers && !policy.is_noise(path) && git::directory_of(path).is_none();
     Ok(match merge_lines([&base, &ours, &theirs], LINE_STEPS_MAX) {
         Some(Merged::Clean(text)) => {
             Decision::Merge(with(Body::Staged(contents.create_with(&text)?)))
+        }
+        Some(Merged::Marked(text)) if may_mark => {
+            Decision::Mark(with(Body::Staged(contents.create_with(&text)?)))
         }
         Some(Merged::Marked(_)) => Decision::Conflict(SAME_LINES),
         None => Decision::Conflict(CHANGED),

@@ -12,18 +12,19 @@ use super::mounts::MountTable;
 use super::windows::Windows;
 use super::{Access, Rule, Rules};
 use crate::failure::Context;
+use crate::network::rules::{HostRule, NetworkMode, Permission};
 use crate::paths::{Places, resolved};
 
 const DEFAULTS: &str = include_str!("defaults.toml");
 const DEFAULTS_FILE: &str = "run-defaults.toml";
-const USER_FILE: &str = "run.toml";
-const PROJECT_FILE: &str = ".nexus/run.toml";
+pub(super) const USER_FILE: &str = "run.toml";
+pub(super) const PROJECT_FILE: &str = ".nexus/run.toml";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A rule file, or one `[[project]]` section of the user's file.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-struct Table {
+pub(super) struct Table {
     #[serde(skip_serializing_if = "Option::is_none")]
     path: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -41,11 +42,30 @@ struct Table {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hidden: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) noise: Vec<String>,
+    #[serde(alias = "keep_on_drop", skip_serializing_if = "Vec::is_empty")]
+    pub(super) keep_on_drop: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) network: Option<NetworkTable>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     project: Vec<Table>,
 }
 
+/// The `[network]` section. An empty list is not the same as a missing one: it allows nothing.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct NetworkTable {
+    pub(super) mode: Option<NetworkMode>,
+    pub(super) allow: Option<Vec<String>>,
+    /// Hosts that are allowed without making this a complete list of the allowed ones.
+    pub(super) approved: Option<Vec<String>>,
+    pub(super) ask: Option<Vec<String>>,
+    pub(super) deny: Option<Vec<String>>,
+    pub(super) secrets: Option<Vec<String>>,
+}
+
 impl Table {
-    /// Returns the rules that apply to a project, with absolute paths.
+    /// Returns the rules for paths, with absolute paths.
     fn rules(self, places: &Places, project: &Path) -> Result<Vec<Rule>> {
         let lists = [
             (Access::Allow, self.allow),
@@ -61,15 +81,22 @@ impl Table {
                 rules.push(Rule { access, path });
             }
         }
-        for part in self.project {
+        Ok(rules)
+    }
+
+    /// Returns this table, followed by its sections for a project.
+    fn parts(mut self, places: &Places, project: &Path) -> Result<Vec<Self>> {
+        let sections = std::mem::take(&mut self.project);
+        let mut parts = vec![self];
+        for part in sections {
             let path = part.path.as_ref().ok_or_else(|| {
                 Error::invalid("a [[project]] section has no `path`; add the project's folder")
             })?;
             if resolved(&places.whole(&places.home, &places.expand(path)?)) == project {
-                rules.extend(part.rules(places, project)?);
+                parts.extend(part.parts(places, project)?);
             }
         }
-        Ok(rules)
+        Ok(parts)
     }
 }
 
@@ -101,6 +128,11 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
         for secret in &secrets {
             rules.add_implied(secret)?;
         }
+        for folder in super::links::writable_elsewhere(places, project) {
+            if rules.verdict(&folder, &|_| true).from.parent().is_none() {
+                rules.paths.entry(folder).or_insert(Access::Allow);
+            }
+        }
         // Always hide the runs, the rule files and any API keys stored beside them.
         for own in [&places.runs, &places.config] {
             rules.paths.retain(|path, _| !path.starts_with(own));
@@ -126,14 +158,28 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
 
 /// Reads the rules in a file, or those in the text `usual` if the file does not exist.
 fn read(file: &Path, usual: &str, places: &Places, project: &Path) -> Result<Vec<Rule>> {
+    let parts = tables(file, usual, places, project)?.into_iter();
+    let rules: Result<Vec<_>> = parts.map(|part| part.rules(places, project)).collect();
+    Ok(rules
+        .map_err(|error| error.with("file", file.display()))?
+        .concat())
+}
+
+/// Reads the parts of a file that apply to a project. `usual` stands in for a missing file.
+pub(super) fn tables(
+    file: &Path,
+    usual: &str,
+    places: &Places,
+    project: &Path,
+) -> Result<Vec<Table>> {
     let table = parse(file, read_text(file)?.as_deref().unwrap_or(usual))?;
-    let rules = match table.path {
+    let parts = match table.path {
         Some(_) => Err(Error::invalid(
             "`path` belongs in a [[project]] section; add that line above it",
         )),
-        None => table.rules(places, project),
+        None => table.parts(places, project),
     };
-    rules.map_err(|error| error.with("file", file.display()))
+    parts.map_err(|error| error.with("file", file.display()))
 }
 
 /// Checks that a project's rule only restricts access. A kept command or an untrusted repository
@@ -158,20 +204,41 @@ fn check_only_restricts(rules: &Rules, rule: &Rule) -> Result<()> {
 /// Saves a prompt's answer in the user's rule file, so that it applies to later runs in the
 /// project.
 pub(crate) fn remember(places: &Places, project: &Path, rule: &Rule) -> Result<()> {
-    let file = resolved(&places.config.join(USER_FILE));
-    let escaped = |path: &Path| {
-        let text = path.to_str().map(nexus_text::escape_path);
-        text.ok_or_else(|| io::Error::other("the path is not UTF-8"))
-            .could_not("save the answer as a rule", &file)
-    };
-    let mut part = Table {
-        path: Some(escaped(project)?),
-        ..Table::default()
-    };
+    let mut part = Table::default();
     match rule.access {
         Access::Allow => part.allow.push(escaped(&rule.path)?),
         _ => part.deny.push(escaped(&rule.path)?),
     }
+    add_section(places, project, part)
+}
+
+/// Like [`remember`], for an answer about a host.
+pub(crate) fn remember_host(places: &Places, project: &Path, rule: &HostRule) -> Result<()> {
+    let (mut network, hosts) = (NetworkTable::default(), Some(vec![rule.hosts.to_string()]));
+    // One answer must not close the network for the runs that have no rules.
+    match rule.access {
+        Permission::Allow => network.approved = hosts,
+        _ => network.deny = hosts,
+    }
+    add_section(
+        places,
+        project,
+        Table {
+            network: Some(network),
+            ..Table::default()
+        },
+    )
+}
+
+fn escaped(path: &Path) -> Result<String> {
+    let text = path.to_str().map(nexus_text::escape_path);
+    text.ok_or_else(|| io::Error::other("the path is not UTF-8"))
+        .could_not("save the answer as a rule", path)
+}
+
+fn add_section(places: &Places, project: &Path, mut part: Table) -> Result<()> {
+    let file = resolved(&places.config.join(USER_FILE));
+    part.path = Some(escaped(project)?);
     let added = toml::to_string(&Table {
         project: vec![part],
         ..Table::default()

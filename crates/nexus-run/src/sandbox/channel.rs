@@ -4,6 +4,7 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 
+use nexus_kernel::{Error, Kind};
 use rustix::io::retry_on_intr;
 use rustix::net::{
     self, AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -12,25 +13,66 @@ use rustix::net::{
 use serde::{Deserialize, Serialize};
 
 use super::layout::Layout;
+use crate::paths::AnyPath;
 
-const MESSAGE_BYTES_MAX: usize = 128 << 10;
+const MESSAGE_BYTES_MAX: usize = 208 << 10;
+const FILES_MAX: usize = 64;
 
 #[derive(Deserialize, Serialize)]
-pub(super) enum Message {
+pub(crate) enum Message {
     /// The first message, which also carries the command's standard streams.
-    Layout(Layout),
+    Layout(Box<Layout>),
     /// The next step is complete. The steps are creating the namespaces, mapping ids, mounting, and
     /// starting the command.
     Done,
     Failed(String),
     NoProgram(String),
     Signal(i32),
+    /// Starts another command. It carries that command's standard streams, and on its way into the
+    /// sandbox also the channel to the process that asked for it.
+    Join(Joining),
+    /// The first command has ended, and others are still running.
+    Waiting,
+    /// A command that joined has ended with this status.
+    Exited(u8),
+    /// Asks for a connection to a port of the sandbox.
+    Dial(u16),
+    /// Asks for a directory to be read, which makes the kernel cache its entries.
+    Prefetch(AnyPath),
 }
 
-pub(super) struct Channel(pub(super) OwnedFd);
+/// A command that joins a sandbox.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Joining {
+    pub(crate) command: Vec<AnyPath>,
+    pub(crate) environment: Vec<(AnyPath, AnyPath)>,
+    pub(crate) directory: AnyPath,
+    /// Whether the command's standard input is a terminal of its own.
+    pub(crate) has_terminal: bool,
+}
+
+impl Message {
+    pub(crate) fn of(error: &Error) -> Self {
+        match error.kind() {
+            Kind::NotFound => Self::NoProgram(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
+    }
+
+    /// Turns the messages that report a failure into errors.
+    pub(crate) fn checked(self) -> Result<Self, Error> {
+        match self {
+            Self::Failed(why) => Err(Error::unavailable(why)),
+            Self::NoProgram(why) => Err(Error::not_found(why)),
+            other => Ok(other),
+        }
+    }
+}
+
+pub(crate) struct Channel(pub(crate) OwnedFd);
 
 impl Channel {
-    pub(super) fn pair() -> io::Result<(Self, OwnedFd)> {
+    pub(crate) fn pair() -> io::Result<(Self, OwnedFd)> {
         let (ours, theirs) = net::socketpair(
             AddressFamily::UNIX,
             SocketType::SEQPACKET,
@@ -40,17 +82,17 @@ impl Channel {
         Ok((Self(ours), theirs))
     }
 
-    pub(super) fn try_clone(&self) -> io::Result<Self> {
+    pub(crate) fn try_clone(&self) -> io::Result<Self> {
         self.0.try_clone().map(Self)
     }
 
     /// Shuts down the channel, including its clones.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         let _ = net::shutdown(&self.0, Shutdown::Both);
     }
 
-    pub(super) fn send(&self, message: &Message, files: &[BorrowedFd<'_>]) -> io::Result<()> {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    pub(crate) fn send(&self, message: &Message, files: &[BorrowedFd<'_>]) -> io::Result<()> {
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES_MAX))];
         let mut attached = SendAncillaryBuffer::new(&mut space);
         attached.push(SendAncillaryMessage::ScmRights(files));
         let bytes = serde_json::to_vec(message)?;
@@ -66,8 +108,8 @@ impl Channel {
     }
 
     /// Receives a message, or returns `None` if the other side has closed the channel.
-    pub(super) fn receive(&self) -> io::Result<Option<(Message, Vec<OwnedFd>)>> {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    pub(crate) fn receive(&self) -> io::Result<Option<(Message, Vec<OwnedFd>)>> {
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES_MAX))];
         let mut attached = RecvAncillaryBuffer::new(&mut space);
         let mut bytes = vec![0; MESSAGE_BYTES_MAX];
         let length = retry_on_intr(|| {

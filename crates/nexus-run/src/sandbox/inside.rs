@@ -3,17 +3,17 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, ErrorKind, stdin};
+use std::io::{self, stdin};
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 
-use nexus_kernel::{Error, Kind, Result};
-use rustix::process::{self, DumpableBehavior, Pid, Signal, WaitOptions};
+use nexus_kernel::{Error, Result};
+use rustix::process::{self, DumpableBehavior, Pid};
 use rustix::thread::{self, CapabilitySet, CapabilitySets, UnshareFlags};
 
 use super::channel::{Channel, Message};
 use super::layout::Layout;
-use super::{LAUNCHER, mounts};
+use super::{LAUNCHER, commands, mounts, network};
 use crate::failure::Context;
 
 /// The capabilities that root retains, to manage the view's files and its own processes. They do
@@ -38,11 +38,7 @@ pub fn become_sandbox() -> Option<ExitCode> {
     };
     Some(
         make(&channel, &arguments.collect::<Vec<_>>()).unwrap_or_else(|error| {
-            let message = match error.kind() {
-                Kind::NotFound => Message::NoProgram(error.to_string()),
-                _ => Message::Failed(error.to_string()),
-            };
-            let _ = channel.send(&message, &[]);
+            let _ = channel.send(&Message::of(&error), &[]);
             ExitCode::FAILURE
         }),
     )
@@ -82,18 +78,23 @@ fn make(channel: &Channel, command: &[OsString]) -> Result<ExitCode> {
             "/dev/fuse",
         )?;
     mounts::mount_view(&layout.root.0, &device).map_err(refused)?;
+    let (mut files, dialer) = layout
+        .network
+        .as_ref()
+        .map(network::enter)
+        .transpose()?
+        .unzip();
+    files.get_or_insert_default().insert(0, device.into());
+    let sent: Vec<_> = files.iter().flatten().map(AsFd::as_fd).collect();
     channel
-        .send(&Message::Done, &[device.as_fd()])
+        .send(&Message::Done, &sent)
         .could_not(talk, LAUNCHER)?;
-    drop(device);
-    let child = match fork().could_not("start the sandbox", LAUNCHER)? {
-        Some(first) => {
-            drop(streams);
-            first
-        }
-        None => start(channel, &layout, command, streams)?,
+    drop(files);
+    let Some(first) = fork().could_not("start the sandbox", LAUNCHER)? else {
+        return start(channel, &layout, command, streams, dialer);
     };
-    wait_for(child).could_not("wait for the command", LAUNCHER)
+    drop((streams, dialer));
+    commands::wait_for(first).could_not("wait for the command", LAUNCHER)
 }
 
 /// Withholds all inherited descriptors from the command except pipes, as used by `<(...)`. A file
@@ -141,13 +142,14 @@ fn fork() -> io::Result<Option<Pid>> {
     }
 }
 
-/// Runs as process 1: starts the command and forwards signals to all processes.
+/// Runs as process 1: assembles the sandbox and runs the commands.
 fn start(
     channel: &Channel,
     layout: &Layout,
     command: &[OsString],
     streams: Vec<OwnedFd>,
-) -> Result<Pid> {
+    dialer: Option<Channel>,
+) -> Result<ExitCode> {
     mounts::enter(layout)?;
     process::setsid().could_not("start the sandbox", LAUNCHER)?;
     if let (Some(terminal), Some(input)) = (&layout.terminal, streams.first()) {
@@ -156,49 +158,11 @@ fn start(
     drop_capabilities().could_not("drop the sandbox's capabilities", LAUNCHER)?;
     let directory = &layout.directory.0;
     std::env::set_current_dir(directory).could_not("enter the command's directory", directory)?;
-    let mut streams = streams.into_iter().map(stream);
-    let mut next = || streams.next().unwrap_or_else(Stdio::null);
-    let (program, arguments) = command
-        .split_first()
-        .ok_or_else(|| Error::invalid("no command was given"))?;
-    let child = Command::new(program)
-        .args(arguments)
-        .stdin(next())
-        .stdout(next())
-        .stderr(next())
-        .spawn();
-    let child = match child {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            let message = "there is no such program, or a rule hides it";
-            return Err(Error::not_found(message).with("program", program.display()));
-        }
-        child => child.could_not("start the command", program)?,
-    };
-    let outside = channel
-        .try_clone()
-        .could_not("communicate with `nexus run`", LAUNCHER)?;
-    outside
-        .send(&Message::Done, &[])
-        .could_not("communicate with `nexus run`", LAUNCHER)?;
-    std::thread::spawn(move || {
-        while let Ok(Some((Message::Signal(signal), _))) = outside.receive() {
-            // Process group 1 becomes -1 for kill(2), which means all other processes.
-            let _ = Signal::from_named_raw(signal)
-                .map(|signal| process::kill_process_group(Pid::INIT, signal));
-        }
-        std::process::exit(128 + libc::SIGKILL);
-    });
-    Ok(Pid::from_child(&child))
-}
-
-/// Converts a descriptor to a standard stream. The host's `/dev/null` is replaced, because its mode
-/// could be changed through the descriptor.
-fn stream(file: OwnedFd) -> Stdio {
-    let device = |stat: rustix::io::Result<rustix::fs::Stat>| stat.ok().map(|stat| stat.st_rdev);
-    match device(rustix::fs::fstat(&file)) == device(rustix::fs::stat("/dev/null")) {
-        true => Stdio::null(),
-        false => file.into(),
+    if let Some(dialer) = dialer {
+        let serving = std::thread::Builder::new().spawn(move || network::serve_dialer(&dialer));
+        serving.could_not("start the sandbox", LAUNCHER)?;
     }
+    commands::run(channel, command, streams, layout.limits)
 }
 
 fn drop_capabilities() -> io::Result<()> {
@@ -230,19 +194,4 @@ fn drop_capabilities() -> io::Result<()> {
     Ok(process::set_dumpable_behavior(
         DumpableBehavior::NotDumpable,
     )?)
-}
-
-/// Reaps children until `child` exits, and returns its exit status as a shell would report it.
-fn wait_for(child: Pid) -> io::Result<ExitCode> {
-    loop {
-        if let Some((ended, status)) =
-            rustix::io::retry_on_intr(|| process::wait(WaitOptions::empty()))?
-            && ended == child
-        {
-            let by_signal = || 128 + status.terminating_signal().unwrap_or(0);
-            return Ok(ExitCode::from(
-                status.exit_status().unwrap_or_else(by_signal) as u8,
-            ));
-        }
-    }
 }

@@ -44,6 +44,26 @@ pub(crate) struct Layout {
     pub(super) directory: AnyPath,
     /// Whether a rule may deny access to a file that its mount allows.
     pub(crate) checks_opens: bool,
+    /// Files of the host that are shown read-only, each after the place that it is shown at.
+    pub(crate) files: Vec<(AnyPath, AnyPath)>,
+    /// Present if the sandbox gets a network of its own.
+    pub(crate) network: Option<NetworkLayout>,
+    pub(crate) limits: ResourceLimits,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(crate) struct NetworkLayout {
+    /// The ports of the sandbox's loopback address that lead to the same ports of the host's.
+    pub(crate) local_ports: Vec<u16>,
+    /// Whether a rule may permit a connection to another machine.
+    pub(crate) needs_redirection: bool,
+}
+
+/// The limits that each command gets with `setrlimit(2)`.
+#[derive(Clone, Copy, Default, Deserialize, Serialize)]
+pub(crate) struct ResourceLimits {
+    pub(crate) memory: Option<u64>,
+    pub(super) processes: Option<u64>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -110,6 +130,9 @@ impl Layout {
             terminal: None,
             directory: AnyPath(directory.to_owned()),
             checks_opens: is_widened || !rules.all().all(is_plain),
+            files: Vec::new(),
+            network: None,
+            limits: ResourceLimits::default(),
         })
     }
 }

@@ -96,6 +96,9 @@ pub(super) fn enter(layout: &Layout) -> Result<()> {
     take(Path::new(SOCKET_INSIDE), &layout.control.0, READ_ONLY)?;
     let program = std::env::current_exe().could_not("find this program", "/proc/self/exe")?;
     take(Path::new(PROGRAM_INSIDE), &program, READ_ONLY)?;
+    for (place, source) in &layout.files {
+        take(&place.0, &source.0, READ_ONLY)?;
+    }
     if let Some(terminal) = &layout.terminal {
         take(Path::new("/dev/console"), &terminal.0, READ_ONLY)?;
     }
@@ -210,7 +213,7 @@ fn make_dev() -> io::Result<()> {
 }
 
 fn attach(tree: &OwnedFd, place: &Path) -> io::Result<()> {
-    if !place.exists() {
+    if place.symlink_metadata().is_err() {
         fs::create_dir_all(parent(place))?;
         match rustix::fs::FileType::from_raw_mode(rustix::fs::fstat(tree)?.st_mode).is_dir() {
             true => fs::create_dir(place)?,

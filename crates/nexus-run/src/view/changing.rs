@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use fuser::{Errno, FileAttr, Owner};
 use super::nodes::Ino;
 use super::{Cached, Done, RequiredAccess, View, VisibleEntry};
 use crate::clock;
-use crate::file_state::{Body, FileState, Stamp};
+use crate::file_state::{self, Body, FileState, Stamp};
 use crate::files::real;
 use crate::journal::{Action, Record};
 use crate::paths::{AnyPath, moved};
@@ -47,15 +47,10 @@ impl View {
         let mut entry = match (self.run.state.stage.get(path), self.real(path)) {
             (Some(entry), _) => entry.clone(),
             (None, found) => match found? {
-                None => Entry {
-                    before: None,
-                    now: None,
-                    stale: false,
-                },
+                None => Entry::new(None, None),
                 Some(found) => Entry {
-                    before: Some(real::state_of(path, &found)?),
-                    now: None,
                     stale: found.is_file() && self.is_stale(path, &found, bytes),
+                    ..Entry::new(Some(real::state_of(path, &found)?), None)
                 },
             },
         };
@@ -79,10 +74,7 @@ impl View {
             .nodes
             .at(path)
             .and_then(|ino| self.nodes.get(ino).ok()?.read);
-        let changed = found
-            .ctime()
-            .saturating_mul(1_000_000_000)
-            .saturating_add(found.ctime_nsec());
+        let changed = file_state::changed(found);
         match read {
             Some(read) => read != Stamp::of(found),
             None => bytes == Bytes::Discarded && changed > self.run.state.looking_since,
@@ -302,8 +294,11 @@ impl View {
         Ok(())
     }
 
-    pub(super) fn writable(&mut self, ino: Ino) -> Done<Arc<File>> {
-        self.fresh_content(ino, Action::Write, Bytes::Taken)
+    pub(super) fn write(&mut self, ino: Ino, offset: u64, data: &[u8]) -> Done<()> {
+        let file = self.fresh_content(ino, Action::Write, Bytes::Taken)?;
+        let end = offset.saturating_add(data.len() as u64);
+        self.run.contents.resize(&file, |size| size.max(end))?;
+        Ok(file.write_all_at(data, offset)?)
     }
 
     /// Returns a writable content for a file, creating a new one if the file is real or a point
@@ -339,8 +334,9 @@ impl View {
             } else {
                 Bytes::Taken
             };
-            self.fresh_content(ino, Action::Write, bytes)?
-                .set_len(size)?;
+            let file = self.fresh_content(ino, Action::Write, bytes)?;
+            self.run.contents.resize(&file, |_| size)?;
+            file.set_len(size)?;
         }
         let (shown, _) = self.get_attributes(ino)?;
         let is_file = shown.kind == fuser::FileType::RegularFile;

@@ -6,25 +6,25 @@
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr,
-    ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
-    Request, TimeOrNow, WriteFlags,
+    INodeNo, InitFlags, KernelConfig, LockOwner, Notifier, OpenFlags, Owner, RenameFlags,
+    ReplyAttr, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs,
+    ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
 
 use super::changing::{Attributes, New};
-use super::{Cached, Done, Question, RequiredAccess, Stop, View};
+use super::{Cached, Done, Question, RequiredAccess, Stop, View, watcher};
 use crate::clock;
 use crate::file_state::Body;
 use crate::journal::Record;
 use crate::rules::{self, Access, Rule};
+use crate::sandbox::Handle;
 use crate::terminal::Terminal;
 
 /// A view shared by the threads that serve FUSE requests.
@@ -36,6 +36,8 @@ pub(crate) struct ViewFilesystem {
     /// Whether a rule may deny access to a file that its mount allows. Reads and writes are always
     /// checked, but programs expect the error from `open`.
     pub(crate) checks_opens: bool,
+    pub(crate) sandbox: Handle,
+    pub(crate) kernel: Arc<OnceLock<Notifier>>,
 }
 
 impl ViewFilesystem {
@@ -202,7 +204,13 @@ impl Filesystem for ViewFilesystem {
     }
 
     fn lookup(&self, request: &Request, directory: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let found = self.serve(request, |view| view.look_up(directory, name));
+        let mut to_list = None;
+        let found = self.serve(request, |view| {
+            let found = view.look_up(directory, name)?;
+            to_list = found.0.and_then(|_| view.count_lookup(directory));
+            Ok(found)
+        });
+        to_list.inspect(|directory| self.sandbox.prefetch(directory));
         entry(
             reply,
             found.map(|(found, lasts)| (found.unwrap_or(NOTHING), lasts)),
@@ -279,6 +287,18 @@ impl Filesystem for ViewFilesystem {
             libc::S_IFSOCK => New::Other(Body::Socket),
             _ => return reply.error(Errno::EPERM),
         };
+        // Git takes this lock before it looks at the working tree to change the index.
+        if name == "index.lock" {
+            let outdated = self.serve(request, |view| {
+                view.hide_outside_commits()?;
+                Ok(view.take_outdated())
+            });
+            match (outdated, self.kernel.get()) {
+                (Err(errno), _) => return reply.error(errno),
+                (Ok(outdated), Some(kernel)) => watcher::tell(kernel, outdated),
+                (Ok(_), None) => {}
+            }
+        }
         self.make(request, (directory, name), &new, mode, by, reply);
     }
 
@@ -423,9 +443,7 @@ impl Filesystem for ViewFilesystem {
         reply: ReplyWrite,
     ) {
         // Write with the view locked, so that no point is created during the write.
-        match self.serve(request, |view| {
-            Ok(view.writable(ino)?.write_all_at(data, offset)?)
-        }) {
+        match self.serve(request, |view| view.write(ino, offset, data)) {
             Ok(()) => reply.written(data.len() as u32),
             Err(errno) => reply.error(errno),
         }

@@ -16,6 +16,7 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use super::nodes::Ino;
 use super::{Done, UNWATCHED, View, WATCHED};
 use crate::paths::parent;
+use crate::stage::Entry;
 
 /// The `statfs(2)` magic numbers of filesystems that can change without this kernel noticing: NFS,
 /// CIFS, SMB2, FUSE, 9P and Ceph.
@@ -158,7 +159,14 @@ impl View {
                     .extend(all.into_iter().map(|(_, ino)| Outdated::Inode(ino)));
             } else if let (Some(directory), Some(name)) = (directory, event.file_name()) {
                 let path = directory.path().join(OsStr::from_bytes(name.to_bytes()));
-                if self.run.state.stage.get(&path).is_none() {
+                // The kernel may have cached a file before the run pinned its newer state.
+                if self
+                    .run
+                    .state
+                    .stage
+                    .get(&path)
+                    .is_none_or(Entry::is_untouched)
+                {
                     self.outdate(
                         &path,
                         !event

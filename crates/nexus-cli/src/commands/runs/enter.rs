@@ -3,14 +3,18 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use nexus_client::Result;
+use nexus_client::{Kind, Result};
 use nexus_run::{Ended, Reply, Request, Run, Runs, Session, Summary};
+use tokio::time::Instant;
 
 use super::{Flags, drop_run, here, on_node, show};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::io::io_error;
 use crate::location::RemotePath;
+
+/// How long a command waits for a run that is starting, ending or being kept.
+const LOCK_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) async fn begin(
     app: &mut App,
@@ -20,7 +24,7 @@ pub(super) async fn begin(
     flags: &Flags,
     command: Vec<OsString>,
 ) -> Result<()> {
-    let is_named = name.is_some();
+    let (is_named, session) = (name.is_some(), flags.session(command)?);
     let name = name.unwrap_or_else(|| runs.free_name());
     runs.check_free(&name)?;
     let fork = match on {
@@ -30,7 +34,7 @@ pub(super) async fn begin(
     let run = runs.begin(&name, &here()?, fork)?;
     let Ended {
         summary, took, run, ..
-    } = first(app, run, runs, flags, command).await?;
+    } = first(app, run, runs, session).await?;
     drop(run);
     if summary.lines.is_empty() && !is_named {
         drop_run(app, runs, &name, false).await?;
@@ -45,9 +49,17 @@ pub(super) async fn exec(
     flags: &Flags,
     command: Vec<OsString>,
 ) -> Result<()> {
-    let ended = match runs.has(name) {
-        true => session(app, runs.take(name)?, runs, flags, command).await?,
-        false => first(app, runs.begin(name, &here()?, None)?, runs, flags, command).await?,
+    let session = flags.session(command)?;
+    // Another `exec` may be creating the run at this moment.
+    let ended = match (!runs.has(name)).then(|| runs.begin(name, &here()?, None)) {
+        Some(Ok(run)) => first(app, run, runs, session).await?,
+        Some(Err(error)) if !runs.has(name) => return Err(error),
+        _ => match take_or_join(app, runs, name, &session).await? {
+            Entered::Taken(run) => start(app, *run, runs, session).await?,
+            Entered::Joined(summary) => {
+                return print_summary(app, flags, &summary, None, show::Advice::None);
+            }
+        },
     };
     print_summary(
         app,
@@ -60,12 +72,18 @@ pub(super) async fn exec(
 
 pub(super) async fn resume(
     app: &mut App,
-    run: Run,
     runs: &Runs,
+    name: &str,
     flags: &Flags,
     command: Vec<OsString>,
 ) -> Result<()> {
-    let Ended { run, .. } = session(app, run, runs, flags, command).await?;
+    let session = flags.session(command)?;
+    let run = match take_or_join(app, runs, name, &session).await? {
+        Entered::Taken(run) => start(app, *run, runs, session).await?.run,
+        Entered::Joined(summary) => {
+            return print_summary(app, flags, &summary, None, show::Advice::None);
+        }
+    };
     let mut summary = run.summary()?;
     if let Some(fork) = run.fork() {
         on_node::add_changes(app, &mut summary, fork, fork.revision).await?;
@@ -73,35 +91,57 @@ pub(super) async fn resume(
     print_summary(app, flags, &summary, None, show::Advice::Given)
 }
 
-/// Runs the first command of a new run. If the command cannot be started, the run is dropped.
-async fn first(
+enum Entered {
+    /// No command is running, and the run is locked for this one.
+    Taken(Box<Run>),
+    /// The command has run beside another one. The summary has the changes of both in that time.
+    Joined(Summary),
+}
+
+async fn take_or_join(
     app: &mut App,
-    run: Run,
     runs: &Runs,
-    flags: &Flags,
-    command: Vec<OsString>,
-) -> Result<Ended> {
+    name: &str,
+    session: &Session,
+) -> Result<Entered> {
+    let label = label(&session.command);
+    let mark = |label: String| runs.ask(name, &Request::Mark(label));
+    let deadline = Instant::now() + LOCK_WAIT;
+    loop {
+        match runs.take(name) {
+            Err(error) if error.kind() == Kind::Conflict && Instant::now() < deadline => {}
+            taken => return taken.map(|run| Entered::Taken(Box::new(run))),
+        }
+        if runs.is_running(name)
+            && mark(format!("before {label}")).is_ok()
+            && let Some(status) = tokio::task::block_in_place(|| session.join(runs, name))?
+        {
+            app.exit = Exit::Of(status);
+            // If this was the last command, the run is ending, and its first command makes the point.
+            return Ok(Entered::Joined(match mark(label) {
+                Ok(Reply::Summary(summary)) => summary,
+                _ => runs.look(name)?.summary()?,
+            }));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+fn label(command: &[OsString]) -> String {
+    Vec::from_iter(command.iter().map(|word| word.to_string_lossy())).join(" ")
+}
+
+/// Runs the first command of a new run. If the command cannot be started, the run is dropped.
+async fn first(app: &mut App, run: Run, runs: &Runs, session: Session) -> Result<Ended> {
     let name = run.name().to_owned();
-    let ended = session(app, run, runs, flags, command).await;
+    let ended = start(app, run, runs, session).await;
     if ended.is_err() && runs.look(&name).is_ok_and(|run| !run.was_entered()) {
         drop_run(app, runs, &name, false).await?;
     }
     ended
 }
 
-async fn session(
-    app: &mut App,
-    run: Run,
-    runs: &Runs,
-    flags: &Flags,
-    command: Vec<OsString>,
-) -> Result<Ended> {
-    let session = Session {
-        command,
-        rules: flags.rules(),
-        patience: flags.ask_timeout,
-        passage: None,
-    };
+async fn start(app: &mut App, run: Run, runs: &Runs, session: Session) -> Result<Ended> {
     let ended = match run.fork().cloned() {
         Some(fork) => on_node::session(app, runs, run, &fork, session).await?,
         None => session.run(run)?,
@@ -112,13 +152,14 @@ async fn session(
 
 /// Handles `nexus run exec` from inside the run, where the private view is already set up.
 pub(super) fn exec_inside(app: &mut App, flags: &Flags, command: &[OsString]) -> Result<()> {
-    let words: Vec<_> = command.iter().map(|word| word.to_string_lossy()).collect();
-    let label = words.join(" ");
+    let label = label(command);
     Request::Mark(format!("before {label}")).ask_own_run()?;
     let status = std::process::Command::new(&command[0])
         .args(&command[1..])
         .status();
-    let failed = |error| io_error("could not start the command", &error).with("program", &words[0]);
+    let failed = |error| {
+        io_error("could not start the command", &error).with("program", command[0].display())
+    };
     app.exit = status.map_err(failed)?.into();
     match Request::Mark(label).ask_own_run()? {
         Reply::Summary(summary) => print_summary(app, flags, &summary, None, show::Advice::None),

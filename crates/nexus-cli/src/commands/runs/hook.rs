@@ -52,7 +52,7 @@ pub(super) fn answer(app: &mut App, is_inside: bool) -> Result<()> {
     let text = format!(
         "Files changed by this step:\n{}\nIf any of these changes were unintended, revert \
          the step with: nexus run back {} {}",
-        show::lines(&summary, Style::default()).join("\n"),
+        show::lines(&summary.lines, Style::default()).join("\n"),
         summary.run,
         summary.since
     );

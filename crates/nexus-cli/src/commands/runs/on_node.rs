@@ -12,10 +12,12 @@ use nexus_client::{
     Result, Revision, TreeChange, TreeDiffQuery,
 };
 use nexus_remote::RemoteVolume;
-use nexus_run::{Ended, Fork, Line, Mark, OnConflict, Reply, Request, Run, Runs, Session, Summary};
+use nexus_run::{
+    DiffOptions, Ended, Fork, KeepOptions, Line, Mark, OnConflict, Reply, Request, Run, Runs,
+    Session, Summary,
+};
 use nexus_service_api::{Entropy, SystemClock, SystemEntropy};
 
-use super::show;
 use crate::app::App;
 use crate::commands::diff::Diff;
 use crate::commands::workspace;
@@ -154,16 +156,18 @@ pub(super) async fn add_changes(
     Ok(())
 }
 
+/// Answers a request. The diff of the fork is printed, and the reply, if any, is left to the caller.
 pub(super) async fn ask(
     app: &mut App,
     runs: &Runs,
     name: &str,
     fork: &Fork,
     request: Request,
-) -> Result<()> {
+    is_stat: bool,
+) -> Result<Option<Reply>> {
     match &request {
         Request::Summary => {}
-        Request::Diff(paths) => {
+        Request::Diff(DiffOptions { paths, .. }) => {
             client(app, fork).await?;
             let whole = PathBuf::from(".");
             for path in paths
@@ -172,13 +176,13 @@ pub(super) async fn ask(
                 .chain(paths.is_empty().then_some(&whole))
             {
                 let path: PathBuf = PathBuf::from(&fork.path).join(path).components().collect();
-                Diff::between(&path.to_string_lossy(), fork.revision.to_string(), None)
-                    .with_patch()
+                let diff = Diff::between(&path.to_string_lossy(), fork.revision.to_string(), None);
+                if is_stat { diff } else { diff.with_patch() }
                     .run(app)
                     .await?;
             }
             if !paths.is_empty() {
-                return Ok(());
+                return Ok(None);
             }
         }
         _ => {
@@ -191,22 +195,17 @@ pub(super) async fn ask(
     if let Reply::Summary(summary) = &mut reply {
         add_changes(app, summary, fork, fork.revision).await?;
     }
-    show::reply(app, &reply)
+    Ok(Some(reply))
 }
 
-pub(super) async fn merge(
-    app: &mut App,
-    fork: &Fork,
-    paths: &[PathBuf],
-    on_conflict: OnConflict,
-) -> Result<()> {
-    if paths.iter().any(|path| path.as_os_str() != ".") {
+pub(super) async fn merge(app: &mut App, fork: &Fork, options: &KeepOptions) -> Result<()> {
+    if options.paths.iter().any(|path| path.as_os_str() != ".") {
         return Err(Error::unsupported(
             "a fork cannot be merged in part; keep the whole run, or give `.` to keep \
              only the fork",
         ));
     }
-    let strategy = match on_conflict {
+    let strategy = match options.on_conflict {
         OnConflict::Stop => MergeStrategy::Report,
         OnConflict::Skip => MergeStrategy::Ours,
         OnConflict::Overwrite => MergeStrategy::Theirs,
@@ -217,6 +216,7 @@ pub(super) async fn merge(
             &fork.path,
             MergeOptions {
                 strategy,
+                dry_run: options.dry_run,
                 ..MergeOptions::default()
             },
         )

@@ -1,10 +1,12 @@
-//! Formats the output of `nexus run`: summaries, diffs, lists and the results of keep and undo.
+//! Formats the output of `nexus run`: summaries, lists and the results of keep and undo.
 
 use std::io::stderr;
 use std::time::Duration;
 
-use nexus_client::{Result, Timestamp};
-use nexus_run::{Event, FileDiff, Line, Listed, Mark, Outcome, Reply, State, Summary};
+use nexus_client::{Error, Result, Timestamp};
+use nexus_run::{
+    Event, HostRule, Line, Listed, Mark, Outcome, Reply, Rule, State, Summary, Traffic,
+};
 
 use crate::app::App;
 use crate::exit::Exit;
@@ -15,6 +17,7 @@ use crate::{json, report, terminal};
 /// The maximum width of the column of paths.
 const PATH_WIDTH_MAX: usize = 40;
 const REFUSALS_SHOWN: usize = 5;
+const HOSTS_SHOWN: usize = 12;
 /// The number of characters of a command that the list of runs shows.
 const COMMAND_WIDTH: usize = 60;
 
@@ -28,6 +31,7 @@ pub(super) enum Advice {
 #[derive(Clone, Copy)]
 pub(super) enum Direction {
     Keep,
+    DryRun,
     Undo,
 }
 
@@ -58,7 +62,9 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
             app.out
                 .show_value(summary, |style| whole(summary, None, Advice::None, style))
         }
-        Reply::Diff(files) => files.iter().try_for_each(|file| diff(app, file)),
+        Reply::Diff(_) => Err(Error::unavailable(
+            "the run answered with a diff that was not asked for; try again",
+        )),
         Reply::Points(points) => app.out.show_each_with_time(points, "time", |point, style| {
             format!(
                 "{:>3}  {}  {}",
@@ -97,7 +103,7 @@ fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style
         "run {} changed {changed}{since}{took}{colon}",
         style.paint(Paint::Strong, name)
     )];
-    text.extend(lines(summary, style));
+    text.extend(lines(&summary.lines, style));
     if !summary.refused.is_empty() {
         let (first, rest) = summary
             .refused
@@ -109,6 +115,8 @@ fn whole(summary: &Summary, took: Option<Duration>, advice: Advice, style: Style
         };
         text.push(format!("refused by rules: {}{more}", first.join(", ")));
     }
+    text.extend(network(summary));
+    text.extend(summary.notices.iter().cloned());
     if advice == Advice::Given && !summary.lines.is_empty() {
         text.push(format!("keep it: nexus run keep {name}   look: nexus run diff {name}   drop it: nexus run drop {name}"));
     }
@@ -123,8 +131,8 @@ fn length(took: Duration) -> String {
     }
 }
 
-pub(super) fn lines(summary: &Summary, style: Style) -> Vec<String> {
-    let widths = summary.lines.iter().map(|line| line.path.chars().count());
+pub(super) fn lines(lines: &[Line], style: Style) -> Vec<String> {
+    let widths = lines.iter().map(|line| line.path.chars().count());
     let width = widths
         .filter(|width| *width <= PATH_WIDTH_MAX)
         .max()
@@ -140,7 +148,7 @@ pub(super) fn lines(summary: &Summary, style: Style) -> Vec<String> {
             .trim_end()
             .to_owned()
     };
-    summary.lines.iter().map(line).collect()
+    lines.iter().map(line).collect()
 }
 
 fn details(line: &Line) -> String {
@@ -160,39 +168,64 @@ fn details(line: &Line) -> String {
     details.join(", ")
 }
 
-/// Prints the diff of one file. A pipe or a file gets the exact bytes in git's format, which
-/// `git apply` accepts.
-fn diff(app: &mut App, file: &FileDiff) -> Result<()> {
-    if app.out.is_json() {
-        return app.out.line(&json::of(file).to_string());
-    }
-    let path = file.path.trim_start_matches('/');
-    // In git's format, a name that contains spaces is followed by a tab.
-    let end = if path.contains(' ') { "\t" } else { "" };
-    let side = |letter, mode: Option<u32>| {
-        mode.map_or_else(|| "/dev/null".to_owned(), |_| format!("{letter}/{path}"))
-    };
-    let (old, new) = (side('a', file.old_mode), side('b', file.new_mode));
-    let modes = match (file.old_mode, file.new_mode) {
-        (None, Some(new)) => format!("new file mode {new:o}\n"),
-        (Some(old), None) => format!("deleted file mode {old:o}\n"),
-        (Some(old), Some(new)) if old != new => format!("old mode {old:o}\nnew mode {new:o}\n"),
-        _ => String::new(),
-    };
-    let body = match file.hunks.as_deref() {
-        Some("") if modes.is_empty() => return Ok(()),
-        Some("") => String::new(),
-        Some(hunks) => format!("--- {old}{end}\n+++ {new}{end}\n{hunks}"),
-        None => format!("Binary files {old} and {new} differ\n"),
-    };
-    let text = format!("diff --git a/{path} b/{path}\n{modes}{body}");
-    match app.out.is_live() {
-        true => app.out.line(&app.out.style().diff(&text)),
-        false => app.out.bytes(text.as_bytes()),
+fn traffic(traffic: &Traffic) -> String {
+    match &traffic.refused {
+        Some(reason) => reason.clone(),
+        None => format!(
+            "sent {}, received {}",
+            size(traffic.sent),
+            size(traffic.received)
+        ),
     }
 }
 
+fn network(summary: &Summary) -> Vec<String> {
+    let mut text = Vec::new();
+    if summary.network_is_open {
+        text.push("the network was open, and what was sent cannot be undone; --net and --allow-host restrict it".to_owned());
+    }
+    let (mut reached, refused): (Vec<_>, Vec<_>) =
+        summary.hosts.iter().partition(|it| it.refused.is_none());
+    reached.sort_by_key(|it| std::cmp::Reverse(it.sent));
+    for (verb, hosts) in [("reached", &reached), ("refused", &refused)] {
+        text.extend(
+            hosts
+                .iter()
+                .take(HOSTS_SHOWN)
+                .map(|it| format!("{verb} {}: {}", it.host, traffic(it))),
+        );
+        if hosts.len() > HOSTS_SHOWN {
+            text.push(format!(
+                "{verb} {} more; see `nexus run log {}`",
+                hosts.len() - HOSTS_SHOWN,
+                summary.run
+            ));
+        }
+    }
+    if reached.iter().any(|it| it.sent > 0) {
+        text.push("what was sent cannot be undone".to_owned());
+    }
+    text
+}
+
+pub(super) fn rules(app: &mut App, paths: &[Rule], hosts: &[HostRule]) -> Result<()> {
+    app.out.show_each(paths, |rule, _| {
+        format!("{:9}  {}", rule.access, rule.path.display())
+    })?;
+    // Programs that know only rules for paths get no other lines as long as there are no other rules.
+    let is_open = matches!(hosts, [only] if only.access == nexus_run::Permission::Allow);
+    let hosts = if is_open && app.out.is_json() {
+        &[]
+    } else {
+        hosts
+    };
+    app.out.show_each(hosts, |rule, _| {
+        format!("{:9}  host {}", rule.access, rule.hosts)
+    })
+}
+
 pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
+    let now = app.now;
     let width = runs.iter().map(|run| run.name.len()).max().unwrap_or(0);
     app.out.show_each_with_time(runs, "begun", |run, style| {
         let state = match run.state {
@@ -205,8 +238,17 @@ pub(super) fn list(app: &mut App, runs: &[Listed]) -> Result<()> {
         };
         let (files, time) = (count(run.files, "file"), style.time(Timestamp(run.begun)));
         let command = printable(&run.command);
+        let doing = run
+            .last_activity
+            .as_ref()
+            .zip(run.active)
+            .filter(|_| run.state == State::Running);
+        let doing = doing.map_or_else(String::new, |(activity, time)| {
+            let ago = Duration::from_nanos(now.0.saturating_sub(time).max(0).unsigned_abs());
+            format!("  ({activity} {} ago)", length(ago))
+        });
         format!(
-            "{:width$}  {state:11}  {files:>11}  {time}  {}  {command:.COMMAND_WIDTH$}",
+            "{:width$}  {state:11}  {files:>11}  {time}  {}  {command:.COMMAND_WIDTH$}{doing}",
             run.name, run.project
         )
     })
@@ -223,8 +265,12 @@ pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
                 .to
                 .as_ref()
                 .map_or_else(String::new, |to| format!(" -> {to}"));
+            let traffic = event
+                .traffic
+                .as_ref()
+                .map_or_else(String::new, |it| format!(": {}", traffic(it)));
             format!(
-                "{}  {by:22}  {:7}  {}{to}",
+                "{}  {by:22}  {:7}  {}{to}{traffic}",
                 style.time(Timestamp(event.time)),
                 event.kind,
                 event.subject
@@ -233,48 +279,71 @@ pub(super) fn event(app: &mut App, event: &Event) -> Result<()> {
 }
 
 pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Direction) -> Result<()> {
-    if !outcome.applied {
+    if !outcome.applied || !outcome.marked.is_empty() {
         app.exit = Exit::Conflict;
     }
-    let text =
-        |style: Style| {
-            let mut text: Vec<_> = outcome
-                .merged
-                .iter()
-                .map(|path| format!("merged    {path}"))
-                .collect();
-            text.extend(outcome.not_empty.iter().map(|path| {
-                format!("stays     {path}/: it contains files that the run did not see")
-            }));
-            for conflict in &outcome.conflicts {
-                text.push(format!(
-                    "conflict  {}: {}",
-                    style.paint(Paint::Strong, &conflict.path),
-                    conflict.reason
-                ));
-            }
-            let files = count(outcome.files, "file");
-            text.push(match (way, outcome.applied) {
-                (Direction::Keep, true) if outcome.files == 0 => {
-                    format!("{name} has no changes left to keep")
-                }
-                (Direction::Keep, true) => format!(
-                    "kept {files} of {name}   undo it: nexus run undo {name}   drop the run: \
-                 nexus run drop {name}"
-                ),
-                (Direction::Keep, false) => {
-                    "nothing was kept: --skip-conflicts keeps the other changes (a repository's \
-                 .git is kept whole or not at all), and --force uses the run's files"
-                        .to_owned()
-                }
-                (Direction::Undo, true) => {
-                    format!("reverted {files}; the changes are staged in {name} again")
-                }
-                (Direction::Undo, false) => {
-                    "nothing was reverted: --skip-conflicts reverts the other files".to_owned()
-                }
-            });
-            text.join("\n")
+    app.out.show_value(outcome, |style| {
+        let mut text = lines(&outcome.lines, style);
+        let merged = if matches!(way, Direction::DryRun) {
+            "merges"
+        } else {
+            "merged"
         };
-    app.out.show_value(outcome, text)
+        let lists = [
+            (merged, &outcome.merged, ""),
+            (
+                "markers",
+                &outcome.marked,
+                ": resolve the lines between <<<<<<< (yours) and >>>>>>> (the run's)",
+            ),
+            (
+                "stays",
+                &outcome.not_empty,
+                "/: it contains files that the run did not see",
+            ),
+            (
+                "skipped",
+                &outcome.skipped,
+                ": it also changed outside the run",
+            ),
+        ];
+        for (verb, paths, remark) in lists {
+            text.extend(paths.iter().map(|path| format!("{verb:9} {path}{remark}")));
+        }
+        for conflict in &outcome.conflicts {
+            text.push(format!(
+                "conflict  {}: {}",
+                style.paint(Paint::Strong, &conflict.path),
+                printable(&conflict.reason)
+            ));
+        }
+        text.extend(outcome.notes.iter().map(|note| printable(note)));
+        text.push(conclusion(name, outcome, way));
+        text.join("\n")
+    })
+}
+
+fn conclusion(name: &str, outcome: &Outcome, way: Direction) -> String {
+    let files = count(outcome.files, "file");
+    let ways = "--markers writes conflicting lines for you to resolve, --skip-conflicts keeps the other \
+                changes, --force uses the run's files, and --branch puts its work on a git branch";
+    match (way, outcome.applied) {
+        (Direction::Keep | Direction::DryRun, true) if outcome.files == 0 => {
+            format!("no changes of {name} are left to keep, or none were chosen")
+        }
+        (Direction::Keep, true) => format!(
+            "kept {files} of {name}   undo it: nexus run undo {name}   drop the run: nexus run drop {name}"
+        ),
+        (Direction::Keep, false) => format!("nothing was kept: {ways}"),
+        (Direction::DryRun, true) => {
+            format!("this would keep {files} of {name}; nothing was changed")
+        }
+        (Direction::DryRun, false) => format!("nothing would be kept: {ways}"),
+        (Direction::Undo, true) => {
+            format!("reverted {files}; the changes are staged in {name} again")
+        }
+        (Direction::Undo, false) => {
+            "nothing was reverted: --skip-conflicts reverts the other files".to_owned()
+        }
+    }
 }

@@ -9,6 +9,7 @@ use nexus_client::Result;
 use crate::app::App;
 use crate::commands::keys::show_secret;
 use crate::format;
+use crate::format::parse_size;
 use crate::location::RemotePath;
 
 #[derive(Debug, Subcommand)]
@@ -56,7 +57,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "COUNT")]
     files: Option<u64>,
     /// The maximum total size of the files, such as 10GiB; earlier versions do not count
-    #[arg(long, value_name = "SIZE", value_parser = size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     bytes: Option<u64>,
     /// The maximum number of requests per second, for all keys of the zone together
     #[arg(long, value_name = "COUNT")]
@@ -134,25 +135,4 @@ fn line(zone: &ZoneInfo) -> String {
         "{:<16}  {files} files, {bytes}{rate}{unknown}  {}",
         zone.name, zone.description
     )
-}
-
-/// Parses a size with the units of coreutils: `G` and `GiB` are powers of 1,024, and `GB` is a
-/// power of 1,000.
-fn size(text: &str) -> Result<u64, &'static str> {
-    let text = text.to_ascii_lowercase();
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let power = unit
-        .chars()
-        .next()
-        .and_then(|letter| "kmgt".find(letter))
-        .map_or(0, |at| at as i32 + 1);
-    let base = match &unit[usize::from(power > 0)..] {
-        "" | "i" | "ib" => Some(1024_f64),
-        "b" => Some(1000.0),
-        _ => None,
-    };
-    match (number.trim().parse::<f64>(), base) {
-        (Ok(number @ 0.0..), Some(base)) => Ok((number * base.powi(power)).ceil() as u64),
-        _ => Err("write a size like 500MB or 1.5GiB"),
-    }
 }

@@ -1,0 +1,247 @@
+//! `nexus run keep` and `nexus run drop`.
+
+use std::io::{IsTerminal, Write, stderr, stdin};
+use std::path::PathBuf;
+
+use clap::Args;
+use nexus_client::{Error, Result};
+use nexus_run::{FileDiff, KeepOptions, OnConflict, Runs, State};
+
+use super::show::{self, Direction};
+use super::{drop_run, on_node};
+use crate::app::App;
+use crate::exit::Exit;
+use crate::format::{count, printable};
+use crate::io::io_error;
+use crate::style::{Style, has_colors};
+use crate::{report, terminal};
+
+/// The number of commits that the warning of `drop` lists.
+const COMMITS_SHOWN: usize = 10;
+
+#[derive(Args, Debug)]
+pub(super) struct Keep {
+    name: String,
+    /// The paths to keep, as the summary lists them; `.` is the project [default: all]
+    #[arg(value_name = "PATH")]
+    changed: Vec<PathBuf>,
+    /// Show what would be kept, and change nothing
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+    /// Ask about each hunk of the project's files; the rest and all commits stay in the run
+    #[arg(short, long)]
+    patch: bool,
+    /// Leave your files as they are, and put the run's commits and uncommitted work on the git branch
+    /// nexus/NAME
+    #[arg(long, conflicts_with_all = ["patch", "changed", "markers", "force"])]
+    branch: bool,
+    /// Write conflicting lines between markers, for you to resolve
+    #[arg(long, conflicts_with = "force")]
+    markers: bool,
+    /// Leave files with merge conflicts unchanged, and keep the other changes
+    #[arg(long, conflicts_with = "force")]
+    skip_conflicts: bool,
+    /// On a merge conflict, use the run's version of the file; `nexus run undo` restores yours. No
+    /// commit is ever overwritten
+    #[arg(long)]
+    force: bool,
+}
+
+impl Keep {
+    pub(super) async fn run(self, app: &mut App, runs: &Runs) -> Result<()> {
+        let on_conflict = match (self.skip_conflicts, self.force) {
+            (true, _) => OnConflict::Skip,
+            (_, true) => OnConflict::Overwrite,
+            _ => OnConflict::Stop,
+        };
+        let Self {
+            name,
+            changed: paths,
+            dry_run,
+            patch,
+            branch,
+            markers,
+            ..
+        } = self;
+        let options = KeepOptions {
+            paths,
+            on_conflict,
+            markers,
+            branch,
+            dry_run,
+        };
+        let mut run = runs.take(&name)?;
+        if let Some(fork) = run.fork() {
+            if patch || branch || markers {
+                return Err(Error::unsupported(
+                    "a run on a node is merged as a whole; leave out --patch, --branch and --markers",
+                ));
+            }
+            on_node::merge(app, fork, &options).await?;
+            if app.exit != Exit::Ok || !options.paths.is_empty() || run.summary()?.lines.is_empty()
+            {
+                return Ok(());
+            }
+        }
+        show::warn_if_torn(run.may_be_torn());
+        let outcome = if patch {
+            let (style, mut has_quit) = (
+                Style {
+                    color: has_colors(&stderr()),
+                    ..app.out.style()
+                },
+                false,
+            );
+            run.keep_picked(&options, |file, hunks| {
+                pick(file, hunks, style, &mut has_quit)
+            })?
+        } else {
+            run.keep(&options)?
+        };
+        show::outcome(
+            app,
+            &name,
+            &outcome,
+            if dry_run {
+                Direction::DryRun
+            } else {
+                Direction::Keep
+            },
+        )
+    }
+}
+
+/// Prompts on standard error, and returns the line that the user types, or `None` at the end of the input.
+fn prompt(question: &str) -> Result<Option<String>> {
+    let mut answer = String::new();
+    let read = write!(stderr(), "{question} ").and_then(|()| stdin().read_line(&mut answer));
+    let length = read.map_err(|error| io_error("could not read the answer", &error))?;
+    Ok((length > 0).then(|| answer.trim().to_lowercase()))
+}
+
+/// Asks whether to keep each hunk of a file, with the keys of `git add -p`.
+fn pick(file: &FileDiff, hunks: &[String], style: Style, has_quit: &mut bool) -> Result<Vec<bool>> {
+    let (mut chosen, mut rest) = (Vec::new(), has_quit.then_some(false));
+    for (index, hunk) in hunks.iter().enumerate() {
+        if rest.is_none() {
+            let header = if index == 0 {
+                file.header()
+            } else {
+                String::new()
+            };
+            terminal::say(&style.diff(&(header + hunk)));
+        }
+        while rest.is_none() && chosen.len() == index {
+            match prompt(&format!(
+                "({}/{}) Keep this change [y,n,a,d,q,?]?",
+                index + 1,
+                hunks.len()
+            ))?
+            .as_deref()
+            {
+                Some("y" | "yes") => chosen.push(true),
+                Some("n" | "no") => chosen.push(false),
+                Some("a") => rest = Some(true),
+                Some("d") => rest = Some(false),
+                Some("q") | None => (rest, *has_quit) = (Some(false), true),
+                Some(_) => terminal::say(
+                    "y: keep it   n: leave it in the run   a: keep the rest of this file   d: leave the \
+                     rest of this file   q: keep what you chose, and leave everything else",
+                ),
+            }
+        }
+        chosen.extend(rest);
+    }
+    Ok(chosen)
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Discard {
+    #[arg(required_unless_present = "all", value_name = "NAME")]
+    names: Vec<String>,
+    /// Drop the runs of all projects, except those in which a command is running
+    #[arg(long, conflicts_with = "names")]
+    all: bool,
+    /// Do not ask about commits that exist only in the run, and also delete a run whose keep was
+    /// interrupted; the real files are left as they are
+    #[arg(long)]
+    force: bool,
+}
+
+impl Discard {
+    pub(super) async fn run(mut self, app: &mut App, runs: &Runs) -> Result<()> {
+        for run in if self.all { runs.list()? } else { Vec::new() } {
+            match run.state {
+                State::Running => report::note(&format!(
+                    "{} stays, because a command is running in it",
+                    run.name
+                )),
+                _ => self.names.push(run.name),
+            }
+        }
+        for name in &self.names {
+            match self.drop(app, runs, name).await {
+                Err(error) if self.all => app.exit = report::report(&error, app.out.is_json()),
+                dropped => dropped?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn drop(&self, app: &mut App, runs: &Runs, name: &str) -> Result<()> {
+        // `drop_run` reports why a run cannot be opened, or drops it anyway if it is unreadable.
+        if let Ok(mut run) = runs.take(name) {
+            match run.commits() {
+                Ok(commits) => self.confirm(name, &commits)?,
+                Err(error) => report::warn(&format!(
+                    "{name} may have commits that exist nowhere else: {error}"
+                )),
+            }
+            if let Some(outcome) = run.keep_agent_state()? {
+                report::note(&format!(
+                    "kept {} that `keep-on-drop` names",
+                    count(outcome.files, "file")
+                ));
+                for path in outcome
+                    .skipped
+                    .iter()
+                    .chain(outcome.conflicts.iter().map(|it| &it.path))
+                {
+                    report::warn(&format!(
+                        "{path} also changed outside the run, and stays as it is"
+                    ));
+                }
+            }
+        }
+        drop_run(app, runs, name, self.force).await?;
+        app.out
+            .show(|| serde_json::json!({"dropped": name}), |_| String::new())
+    }
+
+    /// Warns of commits that would be lost. A person at a terminal must confirm that.
+    fn confirm(&self, name: &str, commits: &[String]) -> Result<()> {
+        if commits.is_empty() {
+            return Ok(());
+        }
+        report::warn(&format!(
+            "dropping {name} discards {} found nowhere else:",
+            count(commits.len() as u64, "commit")
+        ));
+        for commit in commits.iter().rev().take(COMMITS_SHOWN) {
+            terminal::say(&format!("  {}", printable(commit)));
+        }
+        if self.force
+            || !stdin().is_terminal()
+            || !stderr().is_terminal()
+            || matches!(
+                prompt("Drop it anyway [y/N]?")?.as_deref(),
+                Some("y" | "yes")
+            )
+        {
+            return Ok(());
+        }
+        Err(Error::conflict(format!(
+            "the run was not dropped; save its work with `nexus run keep {name} --branch`"
+        )))
+    }
+}

@@ -1,0 +1,122 @@
+//! `nexus run diff` and `nexus run compare`: print a patch, followed by comments on what it leaves out.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use nexus_client::Result;
+use nexus_run::{AnyPath, DiffOptions, FileDiff};
+use serde_json::json;
+
+use crate::app::App;
+use crate::format::{count, printable};
+use crate::style::{Paint, Style};
+
+/// The maximum number of `+` and `-` signs in a line of `--stat`.
+const BAR_WIDTH: usize = 40;
+
+#[derive(Args, Debug)]
+pub(super) struct Review {
+    /// The paths to show, as the summary lists them [default: the project's files that git does not ignore]
+    #[arg(value_name = "PATH")]
+    changed: Vec<PathBuf>,
+    /// Show only the number of changed lines in each file
+    #[arg(long)]
+    pub(super) stat: bool,
+    /// Also show ignored files, git's own files and files outside the project; --json implies this
+    #[arg(long)]
+    all: bool,
+    /// Do not send the output to $PAGER
+    #[arg(long)]
+    no_pager: bool,
+}
+
+impl Review {
+    pub(super) fn options(&self, app: &App) -> DiffOptions {
+        DiffOptions {
+            paths: self.changed.iter().cloned().map(AnyPath).collect(),
+            all: self.all || app.out.is_json(),
+            binary: !(self.stat || app.out.is_json() || app.out.is_live()),
+        }
+    }
+
+    /// A pipe or a file gets the exact bytes, which `git apply` accepts. It skips the comments.
+    pub(super) fn show(&self, app: &mut App, review: &nexus_run::Review) -> Result<()> {
+        if app.out.is_json() {
+            return review.files.iter().try_for_each(|file| {
+                let FileDiff { path, old_mode, new_mode, hunks, lines, .. } = file;
+                let hunks = hunks.as_ref().filter(|_| !self.stat);
+                app.out.line(&json!({"path": path, "old_mode": old_mode, "new_mode": new_mode, "hunks": hunks, "lines": lines}).to_string())
+            });
+        }
+        let style = app.out.style();
+        let mut text = match (self.stat, app.out.is_live() || style.color) {
+            (true, _) => stat(&review.files, style),
+            (false, true) => review
+                .files
+                .iter()
+                .map(FileDiff::patch)
+                .filter(|it| !it.is_empty())
+                .map(|it| style.diff(&it) + "\n")
+                .collect(),
+            (false, false) => review.files.iter().map(FileDiff::patch).collect(),
+        };
+        let commits = review
+            .commits
+            .iter()
+            .map(|commit| format!("commit {commit}"));
+        let omitted = review.omitted.iter().map(|it| {
+            format!(
+                "not shown: {} ({}, {})",
+                it.path,
+                count(it.files, "file"),
+                it.reason
+            )
+        });
+        let advice = (!review.omitted.is_empty())
+            .then(|| "to see these files, name their path or add --all".to_owned());
+        for comment in commits
+            .chain(review.problems.iter().cloned())
+            .chain(omitted)
+            .chain(advice)
+        {
+            text += &(style.paint(Paint::Faint, &format!("# {}", printable(&comment))) + "\n");
+        }
+        match text.strip_suffix('\n') {
+            Some(text) if self.no_pager => app.out.line(text),
+            Some(text) => app.out.paged(text),
+            None => Ok(()),
+        }
+    }
+}
+
+fn stat(files: &[FileDiff], style: Style) -> String {
+    if files.is_empty() {
+        return String::new();
+    }
+    let counts = || files.iter().filter_map(|file| file.lines);
+    let width = files
+        .iter()
+        .map(|file| file.path.chars().count())
+        .max()
+        .unwrap_or(0)
+        .min(60);
+    let most = counts()
+        .map(|(added, removed)| added + removed)
+        .fold(BAR_WIDTH, usize::max);
+    let bar = |paint, sign: &str, lines: usize| {
+        style.paint(paint, &sign.repeat((lines * BAR_WIDTH).div_ceil(most)))
+    };
+    let line = |file: &FileDiff| match file.lines {
+        Some((added, removed)) => {
+            let bars = bar(Paint::Added, "+", added) + &bar(Paint::Removed, "-", removed);
+            format!(" {:width$} | {:>6} {bars}\n", file.path, added + removed)
+        }
+        None => format!(" {:width$} | binary\n", file.path),
+    };
+    let (added, removed) = counts().fold((0, 0), |sum, lines| (sum.0 + lines.0, sum.1 + lines.1));
+    let total = format!(
+        " {} changed, +{added} -{removed}\n",
+        count(files.len() as u64, "file")
+    );
+    files.iter().map(line).chain([total]).collect()
+}

@@ -1,0 +1,95 @@
+//! What a command inherits from `nexus run`: its environment, its standard streams and its signals.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal, stderr, stdin, stdout};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+
+use rustix::event::{PollFd, PollFlags, poll};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
+use signal_hook::iterator::Signals;
+
+use crate::RUN_VARIABLE;
+use crate::paths::parent;
+use crate::sandbox::PROGRAM_INSIDE;
+use crate::terminal::{self, Slave, Terminal};
+
+/// Returns the variables of a command. Of two with the same name, the later one counts.
+pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsString)> {
+    let mut path =
+        std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
+    path.push(":");
+    path.push(parent(Path::new(PROGRAM_INSIDE)));
+    // Withhold the API key, with which a command could change a node's files directly.
+    let mut variables: Vec<_> = std::env::vars_os()
+        .filter(|(name, _)| name != "NEXUS_API_KEY")
+        .collect();
+    variables.extend([(RUN_VARIABLE.into(), run.into()), ("PATH".into(), path)]);
+    variables.extend(std::env::var_os("TMPDIR").map(|_| ("TMPDIR".into(), "/tmp".into())));
+    if has_terminal {
+        // Bash runs this before each prompt, which creates a point after every command.
+        let point = format!(
+            r#"HISTTIMEFORMAT= history 1 | {{ read -r _ typed; {PROGRAM_INSIDE} run point -- "$typed"; }}"#
+        );
+        variables.push(("PROMPT_COMMAND".into(), point.into()));
+    }
+    variables
+}
+
+pub(super) fn signals() -> io::Result<Signals> {
+    Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH])
+}
+
+/// Passes signals to `send` until `signals` is closed, and changes of the window's size to the terminal.
+pub(super) fn forward(signals: &mut Signals, terminal: Option<&Terminal>, send: impl Fn(i32)) {
+    for signal in signals {
+        match signal {
+            SIGWINCH => terminal.into_iter().for_each(Terminal::resize),
+            signal => send(signal),
+        }
+    }
+}
+
+/// Calls `read` whenever `file` is readable, until `read` returns false or `ended` is closed.
+pub(super) fn whenever_readable(
+    file: BorrowedFd<'_>,
+    ended: BorrowedFd<'_>,
+    mut read: impl FnMut() -> bool,
+) {
+    loop {
+        let mut both = [file, ended].map(|file| PollFd::from_borrowed_fd(file, PollFlags::IN));
+        let polled = rustix::io::retry_on_intr(|| poll(&mut both, None));
+        if polled.is_err() || !both[1].revents().is_empty() || !read() {
+            return;
+        }
+    }
+}
+
+/// Returns the command's standard input, output and error.
+pub(super) fn streams(slave: Option<Slave>) -> io::Result<[OwnedFd; 3]> {
+    let errors = stderr().as_fd().try_clone_to_owned()?;
+    if let Some(Slave { file, .. }) = slave {
+        let errors = if errors.is_terminal() {
+            file.try_clone()?
+        } else {
+            errors
+        };
+        return Ok([file.try_clone()?, file, errors]);
+    }
+    let mut input = File::from(stdin().as_fd().try_clone_to_owned()?);
+    let kind = input.metadata()?.file_type();
+    let input = if input.is_terminal() && !terminal::is_in_foreground() {
+        File::open("/dev/null")?.into()
+    } else if kind.is_file() || kind.is_dir() || kind.is_block_device() {
+        // Use a pipe, because the command could reopen the real file for writing through
+        // `/proc/self/fd`.
+        let (piped, mut pipe) = io::pipe()?;
+        std::thread::spawn(move || io::copy(&mut input, &mut pipe));
+        piped.into()
+    } else {
+        input.into()
+    };
+    Ok([input, stdout().as_fd().try_clone_to_owned()?, errors])
+}
