@@ -17,7 +17,7 @@ use crate::rules::Rule;
 use crate::stage::{Change, Set};
 
 /// The format version. Increase it when earlier releases would misread the journal.
-pub(crate) const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 2;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]

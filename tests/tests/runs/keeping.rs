@@ -135,3 +135,17 @@ fn holes_and_extended_attributes_outlast_a_move_and_its_undo() {
         nexus run undo r; python3 -c 'import os; os.getxattr("sparse", "user.a")'"#,
     );
 }
+
+#[test]
+fn a_run_of_format_2_keeps_its_commit_and_its_rules() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/run-format-2");
+    Desk::with("").sh(&format!(
+        r#"export GIT_AUTHOR_DATE='1700000000 +0000' GIT_COMMITTER_DATE='1700000000 +0000'
+        git init -qb main --template=; seq 9 > a; git add a; git -c user.name=a -c user.email=a@b commit -qm one
+        run=$DESK/data/nexus/runs/sample; mkdir -p $run; cp -r '{sample}/contents' $run
+        sed "s|/DESK|$DESK|g" '{sample}/journal' > $run/journal
+        has "$(nexus run show sample)" "refused b.test"; has "$(nexus run log sample)" "allow host a.test:443"
+        nexus run keep sample; git fsck --strict
+        same "$(git log --format=%s | xargs) $(tail -n1 a) $(git status -s)" "two one ten ?? b""#
+    ));
+}
