@@ -55,9 +55,15 @@ impl Controls {
         self.mode = later.mode.or(self.mode);
         self.lists_hosts |= later.lists_hosts;
         replace(&mut self.hosts, later.hosts, |a, b| a.hosts == b.hosts);
-        replace(&mut self.published, later.published, |a, b| {
-            a.inside == b.inside
-        });
+        if !later
+            .published
+            .iter()
+            .all(|port| self.published.contains(port))
+        {
+            self.published
+                .retain(|port| later.published.iter().all(|it| it.inside != port.inside));
+            self.published.extend(later.published);
+        }
         replace(&mut self.secrets, later.secrets, Secret::eq);
         let (now, later) = (self.limits, later.limits);
         self.limits = Limits {

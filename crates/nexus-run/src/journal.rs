@@ -173,7 +173,7 @@ impl Journal {
         match file.try_lock() {
             Ok(()) => Ok(Self { path, file, end: 0 }),
             Err(TryLockError::WouldBlock) => Err(Error::conflict(
-                "a command is still running in this run; wait for it to finish, or stop it",
+                "a command is still running in this run; wait for it to finish, or use `nexus run stop`",
             )),
             Err(TryLockError::Error(error)) => Err(error).could_not("lock the run", &path),
         }

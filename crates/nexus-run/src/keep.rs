@@ -18,7 +18,7 @@ use crate::git;
 use crate::journal::Record;
 use crate::paths::AnyPath;
 use crate::rules::settings::Settings;
-use crate::run::{Run, Selection};
+use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
 mod file_groups;
@@ -134,6 +134,14 @@ impl Run {
     }
 
     fn fulfil(&mut self, mut wishes: Wishes, options: &KeepOptions) -> Result<Outcome> {
+        if !self.state.unfinished.is_empty()
+            && !self.state.keeps.last().is_some_and(Keep::is_unfinished)
+        {
+            return Err(Error::conflict(format!(
+                "an undo was interrupted; finish it first: nexus run undo {}",
+                self.name
+            )));
+        }
         let pending = std::mem::take(&mut wishes.pending);
         self.check_project(&pending)?;
         let settings = Settings::load(&self.places, &self.state.project)?;
@@ -149,10 +157,12 @@ impl Run {
         if !outcome.applied {
             return Ok(outcome);
         }
-        let leaving = wishes.settle(&left, &mut outcome);
+        let mut leaving = wishes.settle(&left, &mut outcome);
+        // A branch is a copy of the work, so the run can go on from where it is.
+        leaving.retain(|_| !options.branch);
         if options.dry_run {
             outcome.lines = self.summarize(plan.steps.into_iter())?.lines;
-        } else if !leaving.is_empty() {
+        } else if !leaving.is_empty() || !plan.steps.is_empty() {
             self.mark("before keeping")?;
             self.take(plan.steps, |steps| Record::Keeping { steps })?;
             let paths = leaving.into_iter().map(AnyPath).collect();
@@ -180,7 +190,8 @@ impl Run {
                 from: step.to.clone(),
                 to: step.from.clone(),
             },
-            stale: false,
+            objection: is_checked_out(step, keep)
+                .then_some("this branch is checked out; switch to another one first"),
         };
         let on_conflict = if skip_conflicts {
             OnConflict::Skip
@@ -302,4 +313,39 @@ impl Run {
         steps::take(&self.name, &self.contents, steps)
             .inspect_err(|_| steps::clear_drafts(&self.name, steps))
     }
+}
+
+/// Returns whether a step created a git branch that a checkout would still be on after the keep is undone.
+fn is_checked_out(step: &Change, keep: &Keep) -> bool {
+    let heads = step
+        .path
+        .ancestors()
+        .find(|above| above.ends_with("refs/heads"));
+    let Some(repository) = heads
+        .filter(|_| step.from.is_none())
+        .and_then(|it| it.parent()?.parent())
+    else {
+        return false;
+    };
+    let name = step.path.strip_prefix(repository).unwrap_or(&step.path);
+    // Such a branch existed before, and only goes back to its packed value.
+    let packed = std::fs::read_to_string(repository.join("packed-refs")).unwrap_or_default();
+    if packed.lines().any(|line| {
+        line.split_once(' ')
+            .is_some_and(|(_, packed)| Path::new(packed) == name)
+    }) {
+        return false;
+    }
+    let linked = real::names(&repository.join("worktrees")).unwrap_or_default();
+    let linked = linked
+        .iter()
+        .map(|name| repository.join("worktrees").join(name));
+    let mut heads = linked
+        .chain([repository.to_owned()])
+        .map(|git_dir| git_dir.join("HEAD"));
+    let names_it = |head: &Path| {
+        std::fs::read_to_string(head)
+            .is_ok_and(|text| text.trim_end().strip_prefix("ref: ").map(Path::new) == Some(name))
+    };
+    heads.any(|head| !keep.steps.contains_key(&head) && names_it(&head))
 }

@@ -15,14 +15,17 @@
 //! | `publishing` | ports of the run that can be reached from outside |
 //! | `traffic` | counting connections and bytes |
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use parking_lot::RwLock;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::runtime::Runtime;
 
 use crate::failure::Context;
@@ -65,11 +68,17 @@ const TRUST_VARIABLES: [&str; 11] = [
     "npm_config_cafile",
 ];
 
+/// How long the last bytes of ended commands are delivered without progress, and at most.
+const DRAIN_STALL_MAX: Duration = Duration::from_secs(3);
+const DRAIN_MAX: Duration = Duration::from_secs(60);
+
 /// The network of one command under rules. Dropping it closes all connections.
 pub(crate) struct Network {
     gateway: Arc<Gateway>,
     placeholders: Arc<Placeholders>,
     published: Vec<(TcpListener, u16)>,
+    /// The listeners inside the sandbox, once it exists.
+    listeners: OnceLock<Vec<TcpListener>>,
     /// `None` only while it is dropped.
     runtime: Option<Runtime>,
 }
@@ -82,9 +91,16 @@ impl Network {
         published: &[Published],
     ) -> Result<Self> {
         rules.check()?;
+        if let Some(port) = published
+            .iter()
+            .find(|it| it.outside.port() == it.inside && rules.local_ports().contains(&it.inside))
+        {
+            let message = "a port cannot both be published and lead to this machine's own; leave out its rule for localhost";
+            return Err(Error::invalid(message).with("port", port.inside));
+        }
         let placeholders = Arc::new(Placeholders::new(secrets)?);
-        let interceptor =
-            (!secrets.is_empty()).then(|| Interceptor::new(Arc::clone(&placeholders)));
+        let interceptor = (!secrets.is_empty())
+            .then(|| Interceptor::new(Arc::clone(&placeholders), &TRUST_VARIABLES));
         let published = published
             .iter()
             .map(|port| Ok((port.listen()?, port.inside)));
@@ -102,6 +118,7 @@ impl Network {
             gateway: Arc::new(gateway),
             placeholders,
             published,
+            listeners: OnceLock::new(),
             runtime: Some(runtime.could_not("start the network", "threads")?),
         })
     }
@@ -157,7 +174,7 @@ impl Network {
     pub(crate) fn published(&self) -> Vec<String> {
         let line = |(listener, inside): &(TcpListener, u16)| {
             Some(format!(
-                "port {inside} of the run is published at {}",
+                "port {inside} of the run is published at {}; the run has a localhost of its own",
                 listener.local_addr().ok()?
             ))
         };
@@ -172,6 +189,13 @@ impl Network {
             tokio::net::TcpListener::from_std(listener)
         };
         self.gateway.prompt.get_or_init(|| prompt);
+        let copies = sockets
+            .local
+            .iter()
+            .chain([&sockets.redirected])
+            .map(TcpListener::try_clone);
+        let copies = copies.collect::<io::Result<_>>()?;
+        self.listeners.get_or_init(|| copies);
         sockets.names.set_nonblocking(true)?;
         tokio::spawn(
             Arc::clone(&self.gateway).answer_names(tokio::net::UdpSocket::from_std(sockets.names)?),
@@ -192,6 +216,36 @@ impl Network {
             ));
         }
         Ok(())
+    }
+
+    /// Delivers what the ended commands have sent, as the kernel would without rules, for as long as that
+    /// makes progress. Returns the traffic since the last call of [`take_traffic`](Self::take_traffic).
+    pub(crate) fn drain(&self) -> Vec<Traffic> {
+        let (mut all, started) = (Vec::new(), Instant::now());
+        let (mut progressed, mut quiet_rounds) = (started, 0);
+        // A connection is in neither a listener's queue nor the gateway for a moment, so look twice.
+        while quiet_rounds < 2
+            && progressed.elapsed() < DRAIN_STALL_MAX
+            && started.elapsed() < DRAIN_MAX
+        {
+            let listeners = self.listeners.get().into_iter().flatten();
+            let mut queues: Vec<_> = listeners.map(|it| PollFd::new(it, PollFlags::IN)).collect();
+            let is_busy =
+                poll(&mut queues, Some(&Timespec::default())) != Ok(0) || self.gateway.is_sending();
+            quiet_rounds = if is_busy { 0 } else { quiet_rounds + 1 };
+            std::thread::park_timeout(Duration::from_millis(2));
+            let more = self.take_traffic(false);
+            if more.iter().any(|it| it.sent > 0) {
+                progressed = Instant::now();
+            }
+            traffic::add(&mut all, &more);
+        }
+        all
+    }
+
+    /// Replaces the values of secrets in a command's arguments, where the user's shell may have put them.
+    pub(crate) fn hide(&self, word: &OsStr) -> OsString {
+        OsString::from_vec(self.placeholders.hiding().apply(word.as_bytes()))
     }
 
     /// Returns the traffic since the last call. With `only_new`, it is empty unless a new host appeared.

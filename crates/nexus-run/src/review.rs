@@ -33,8 +33,8 @@ pub struct Review {
     pub commits: Vec<String>,
     /// The groups of changed files that are not shown.
     pub omitted: Vec<Omitted>,
-    /// What git could not tell, and why.
-    pub problems: Vec<String>,
+    /// How branches and checkouts moved, warnings, and what git could not tell.
+    pub remarks: Vec<String>,
 }
 
 /// A group of changed files that a review does not show.
@@ -257,11 +257,16 @@ impl Run {
 
 impl Review {
     fn add_commits(&mut self, run: &Run, label: &str) {
-        match run.commits() {
-            Ok(commits) => self
-                .commits
-                .extend(commits.iter().map(|line| format!("{label}{line}"))),
-            Err(error) => self.problems.push(error.to_string()),
+        let labelled = |lines: Vec<String>| lines.into_iter().map(|line| format!("{label}{line}"));
+        match run
+            .commits()
+            .and_then(|commits| Ok((commits, run.git_remarks()?)))
+        {
+            Ok((commits, remarks)) => {
+                self.commits.extend(labelled(commits));
+                self.remarks.extend(labelled(remarks));
+            }
+            Err(error) => self.remarks.push(error.to_string()),
         }
     }
 }

@@ -42,6 +42,9 @@ pub struct Listed {
     pub begun: i64,
     /// The number of changed files that have not been kept.
     pub files: u64,
+    /// The local folder of the project.
+    #[serde(skip)]
+    pub folder: PathBuf,
     /// The command that started last.
     pub last_command: String,
     /// The last change or connection, such as `node changed src/a.js`.
@@ -251,6 +254,7 @@ impl Runs {
                     command: error.to_string(),
                     begun: 0,
                     files: 0,
+                    folder: PathBuf::new(),
                     last_command: String::new(),
                     last_activity: None,
                     active: None,
@@ -287,6 +291,7 @@ impl Runs {
             command: state.command.clone(),
             begun: state.begun,
             files,
+            folder: state.project.clone(),
             last_command: state.last_command.clone(),
             last_activity: state
                 .last_activity

@@ -3,6 +3,7 @@
 
 use std::ffi::OsString;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -139,7 +140,13 @@ impl Session {
             .map(|passage| (project.as_path(), passage));
         let mut layout = Layout::new(&run.folder, &rules, &here, passage)?;
         let (network, cgroups) = self.apply_controls(&mut run, &mut layout)?;
-        let command = label(&self.command);
+        let hide = |word: &OsString| {
+            network
+                .as_ref()
+                .map_or_else(|| word.clone(), |it| it.hide(word))
+        };
+        let words: Vec<_> = self.command.iter().map(hide).collect();
+        let command = label(&words);
         // Changes left by an interrupted command get their own point, so that they are not
         // attributed to this command.
         run.mark("interrupted")?;
@@ -157,13 +164,7 @@ impl Session {
             run.folder.clone(),
             run.state.controls.limits.time,
         );
-        let watches = Watches::new();
-        let news = watches
-            .signal()
-            .could_not("watch the real files", &project)?;
-        let mut view = View::new(run, rules, watches);
-        view.hide_outside_commits()
-            .could_not("write the run's journal", &folder)?;
+        let (view, news) = open_view(run, rules)?;
         let (view, started) = (Arc::new(Mutex::new(Some(view))), Instant::now());
         let terminal = Terminal::open(self.patience)
             .could_not("create a terminal for the command", "/dev/ptmx")?;
@@ -180,7 +181,7 @@ impl Session {
             news,
             time_max,
         };
-        let status = serving.serve(layout, &self.command, slave);
+        let status = serving.serve(layout, &words, slave);
         terminal.inspect(|terminal| terminal.restore());
         let took = started.elapsed();
 
@@ -223,7 +224,7 @@ impl Session {
                 .map(|(place, file)| (AnyPath(place), AnyPath(file)))
                 .collect();
         }
-        let (cgroups, limits) = Cgroups::create(&controls.limits)?;
+        let (cgroups, limits) = Cgroups::create(&controls.limits, network.is_some())?;
         layout.limits = limits;
         let limited = run.contents.limit(controls.limits.staged);
         limited.could_not("measure the staged files", run.contents.folder())?;
@@ -293,6 +294,19 @@ impl Session {
     }
 }
 
+/// Returns the view of a run, and a descriptor that is readable when real files have changed.
+fn open_view(run: Run, rules: Rules) -> Result<(View, Option<OwnedFd>)> {
+    let (project, folder) = (run.state.project.clone(), run.folder.clone());
+    let watches = Watches::new();
+    let news = watches
+        .signal()
+        .could_not("watch the real files", &project)?;
+    let mut view = View::new(run, rules, watches);
+    view.hide_outside_commits()
+        .could_not("write the run's journal", &folder)?;
+    Ok((view, news))
+}
+
 fn current_directory(project: &Path) -> PathBuf {
     std::env::current_dir().map_or_else(|_| project.to_owned(), |here| resolved(&here))
 }
@@ -335,7 +349,8 @@ impl Run {
         status: Option<u8>,
     ) -> Result<Summary> {
         if self.contents.is_full() {
-            let text = "a write failed because the run reached its limit of staged bytes";
+            let text = "a write failed because the run reached its limit of staged bytes, which also counts \
+ what its points refer to; raise it with --max-staged, or keep and drop the run";
             self.record(Record::Notice {
                 text: text.to_owned(),
             })?;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::file_state::{Content, FileState, is_directory};
+use crate::file_state::{Body, Content, FileState, is_directory};
 use crate::git::layout::{Pin, is_state};
 use crate::paths::{self, parent, subtree};
 
@@ -133,26 +133,29 @@ impl Stage {
         repositories.any(|top| path.strip_prefix(top).is_ok_and(is_state))
     }
 
-    /// Returns the entries directly in a directory, with their names.
-    pub(crate) fn children<'a>(
-        &'a self,
-        directory: &'a Path,
-    ) -> impl Iterator<Item = (&'a OsStr, &'a Entry)> {
+    /// Returns the names in a directory at or below which there are entries.
+    pub(crate) fn children<'a>(&'a self, directory: &'a Path) -> impl Iterator<Item = &'a OsStr> {
         let mut after = directory.to_owned();
         std::iter::from_fn(move || {
-            loop {
-                let range = (Bound::Excluded(after.as_path()), Bound::Unbounded);
-                let (path, entry) = self.entries.range::<Path, _>(range).next()?;
-                let name = path.strip_prefix(directory).ok()?.iter().next()?;
-                // No name contains a NUL, so this sorts after all descendants of `name` and before
-                // its next sibling.
-                let mut past = name.to_owned();
-                past.push("\0");
-                after = directory.join(past);
-                if parent(path) == directory {
-                    return Some((name, entry));
-                }
-            }
+            let range = (Bound::Excluded(after.as_path()), Bound::Unbounded);
+            let (path, _) = self.entries.range::<Path, _>(range).next()?;
+            let name = path.strip_prefix(directory).ok()?.iter().next()?;
+            // No name contains a NUL, so this sorts after all descendants of `name` and before
+            // its next sibling.
+            let mut past = name.to_owned();
+            past.push("\0");
+            after = directory.join(past);
+            Some(name)
+        })
+    }
+
+    /// Returns a directory for a path that has no entry but has staged files below it. It stands in for a
+    /// real directory that was removed outside the run, as `git gc` removes those of objects.
+    pub(crate) fn implied_directory(&self, path: &Path) -> Option<FileState> {
+        let inside = self.below(path).find_map(|(_, entry)| entry.now.as_ref())?;
+        Some(FileState {
+            mode: 0o755,
+            ..inside.with(Body::Directory)
         })
     }
 

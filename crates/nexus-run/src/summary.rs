@@ -149,6 +149,12 @@ impl Run {
             .with(&self.state.in_all))
     }
 
+    /// Returns the remarks since the last command that did not join another one started.
+    #[must_use]
+    pub fn notices(&self) -> &[String] {
+        &self.state.in_last.notices
+    }
+
     pub(crate) fn effective_changes(
         &self,
         changes: impl Iterator<Item = Change>,

@@ -205,7 +205,15 @@ impl View {
     fn at(&self, path: &Path) -> io::Result<Option<VisibleEntry>> {
         Ok(match self.run.state.stage.get(path) {
             Some(entry) => entry.now.clone().map(VisibleEntry::Staged),
-            None => self.real(path)?.map(VisibleEntry::Real),
+            None => match self.real(path)? {
+                Some(found) => Some(VisibleEntry::Real(found)),
+                None => self
+                    .run
+                    .state
+                    .stage
+                    .implied_directory(path)
+                    .map(VisibleEntry::Staged),
+            },
         })
     }
 
@@ -340,18 +348,18 @@ impl View {
 
     /// Returns the visible names in a directory, unsorted.
     fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
-        let staged: HashMap<_, _> = self.run.state.stage.children(directory).collect();
+        let staged: HashSet<_> = self.run.state.stage.children(directory).collect();
         let mut names = if self.shows_real(directory) {
             real::names(directory)?
         } else {
             Vec::new()
         };
         names.retain(|name| {
-            !staged.contains_key(name.as_os_str())
-                && !self.is_git_state_outside(&directory.join(name))
+            !staged.contains(name.as_os_str()) && !self.is_git_state_outside(&directory.join(name))
         });
-        let made = staged.iter().filter(|(_, entry)| entry.now.is_some());
-        names.extend(made.map(|(name, _)| name.to_os_string()));
+        for name in staged {
+            names.extend(self.at(&directory.join(name))?.map(|_| name.to_owned()));
+        }
         names.retain(|name| !self.is_hidden(&directory.join(name)));
         Ok(names)
     }

@@ -77,7 +77,8 @@ fn keeping_as_a_branch_changes_no_file() {
         r#"agent r 'echo agent >> a; git commit -qam agent; rm -r d; mkdir n; echo x > "n/a b"; chmod +x b; ln -s a link; echo x > built; echo x > ~/.rc'
         echo mine >> c; has "$(nexus run keep r --branch)" "git merge nexus/r"; clean "M c"
         same "$(subjects) / $(changed nexus/r)" "one / M b D d/e A link A n/a b"
-        same "$(nexus run show r | awk '/^  / {print $2}' | xargs)" "built ~/.rc"; test ! -e built
+        test ! -e built; test ! -e ~/.rc; agent r 'echo y >> "n/a b"'; nexus run keep r --branch
+        same "$(git show "nexus/r:n/a b" | xargs) $(git branch | wc -l)" "x y 2"
         nexus run drop r 2>&1 | (! grep discards)
         mkdir ~/plain; cd ~/plain; agent s touch a; refused "no existing git repository" nexus run keep s --branch"#,
     );
@@ -132,7 +133,64 @@ fn a_keep_of_commits_that_is_killed_goes_on() {
         check(&format!(
             r#"agent r 'git switch -qc fix; echo x >> a; git commit -qam agent; echo y >> b'; git tag mine
             if strace -o /dev/null -e inject=/^renameat2?$:signal=KILL:when={nth} nexus run keep r; then exit 1; fi 2>/dev/null
-            nexus run keep r; clean "M b"; same "$(subjects) $(git branch --show-current) $(git branch | wc -l)" "agent one fix 2""#
+            git status -s; git fsck --no-dangling; nexus run keep r; clean "M b"; same "$(subjects) $(git branch --show-current) $(git branch | wc -l)" "agent one fix 2""#
         ));
     }
+}
+
+#[test]
+fn what_both_sides_staged_is_merged_and_a_rebase_or_a_checkout_keeps_its_branch() {
+    check(
+        r#"agent r 'echo r >> a; git commit -qam agent; echo n > n; git add -N n'
+        sed -i 1s/1/staged/ a; git add a; sed -i 1s/staged/later/ a
+        nexus run keep r; same "$(git show :a | sed -n '1p;$p' | xargs)" "staged r"; clean "MM a ?? n"
+        git commit -qam two; git branch f HEAD~; git switch -q f; git commit -q --allow-empty -m f; git switch -q main
+        agent s 'git switch -q f; git commit -q --allow-empty -m more; git switch -q main'
+        git switch -q f; git rebase -qx false main 2>/dev/null || true
+        has "$(nexus run keep s)" nexus/s-f; git rebase --continue
+        git switch -q nexus/s-f; refused "is checked out" nexus run undo s"#,
+    );
+}
+
+#[test]
+fn worktrees_that_both_sides_changed_are_conflicts() {
+    check(
+        r#"agent r 'git worktree add -q --detach ~/one/w'; git worktree add -q --detach ~/two/w
+        refused "added the worktree w" nexus run keep r
+        agent s 'git worktree remove ~/two/w'; git -C ~/two/w commit -q --allow-empty -m mine
+        refused "removed the worktree w" nexus run keep s"#,
+    );
+}
+
+#[test]
+fn a_submodule_stays_with_its_superproject_and_line_endings_are_converted() {
+    check(
+        r#"git clone -q . ~/library; git submodule -q add ~/library sub; echo 'b eol=crlf' > .gitattributes; git add .; git commit -qm sub; rm b; git checkout -q b
+        agent s 'printf "x\r\n" >> b; cd sub; echo x >> a; git commit -qam inner; cd ..; git commit -qm outer sub'; git commit -q --allow-empty -m mine
+        has "$(nexus run keep s)" "git -C sub merge nexus/s"; clean
+        same "$(git show --format= --numstat nexus/s | xargs)" "1 0 b""#,
+    );
+}
+
+#[test]
+fn the_review_and_the_keep_say_what_happens_to_branches_and_to_files_of_the_user() {
+    check(
+        r#"git branch wip; echo KEY=1 > .env
+        nexus run --name r --hidden c -- sh -c 'git branch -qD wip; git switch -qc fix; echo x >> a; git add -A; git commit -qm agent'
+        for said in "$(nexus run diff r)" "$(nexus run keep r --dry-run)"; do
+            for text in "branch wip: deleted" "branch fix: created" "switched from main to fix" "did not write: .env, c"; do has "$said" "$text"; done
+        done"#,
+    );
+}
+
+#[test]
+fn directories_that_are_removed_outside_keep_the_files_of_the_run() {
+    check(
+        r#"for n in $(seq 200); do echo $n > d/$n; done; git add .; git commit -qm many; mkdir gone
+        agent r 'for n in $(seq 30); do echo r$n > gone/$n; done; git add .; git commit -qm agent'; git gc -q; rmdir gone
+        same "$(agent r 'git fsck --no-dangling; git status -s; ls -d g*; cat gone/7' | xargs)" "gone r7"
+        nexus run keep r; clean
+        if strace -o /dev/null -e 'inject=/^renameat2?$:signal=KILL:when=2' nexus run undo r; then exit 1; fi 2>/dev/null
+        refused "an undo was interrupted" nexus run keep r; nexus run undo r; clean"#,
+    );
 }

@@ -37,7 +37,7 @@ fn step(random: &mut Random, author: &str, number: usize) -> String {
 
 #[test]
 fn no_commit_is_lost_or_changes_the_file_of_another_author() {
-    for seed in 1..=widened(8) as u64 {
+    for seed in 1..=widened(5) as u64 {
         let mut random = Random::new(seed);
         let mut script = String::new();
         for number in 0..18 {

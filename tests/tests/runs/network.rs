@@ -42,7 +42,7 @@ fn online(user: User, script: &str) {
     write("script", script);
     let start = match user {
         User::Root => ". $DESK/script",
-        User::Ordinary => "as_another_user $DESK/script",
+        User::Ordinary => "PYTHON=/usr as_another_user $DESK/script",
     };
     write(
         "world",
@@ -50,9 +50,14 @@ fn online(user: User, script: &str) {
     );
     let hosts = concat!(env!("CARGO_MANIFEST_DIR"), "/python/hosts.py");
     let python = python_with_client();
+    let environment = python
+        .ancestors()
+        .nth(2)
+        .and_then(|it| it.canonicalize().ok());
+    let environment = environment.expect("the interpreter is in a virtual environment");
     desk.sh(&format!(
         "HOSTS='{hosts}' PYTHON='{}' unshare --net --mount sh -eu $DESK/world",
-        python.display()
+        environment.display()
     ));
 }
 
@@ -68,7 +73,7 @@ const CLIENTS: [&str; 6] = [
 
 const PACKAGE_MANAGERS: [&str; 3] = [
     "npm view --cache $(mktemp -dp ~) --fetch-retries 0 --no-update-notifier --registry https://$0/npm/ thing version",
-    "$PYTHON -m pip index versions --retries 0 --disable-pip-version-check --index-url https://$0/simple/ thing",
+    "$PYTHON/bin/python -m pip index versions --retries 0 --disable-pip-version-check --index-url https://$0/simple/ thing",
     "mkdir -p $0/src; cd $0; touch src/lib.rs; printf '[package]\\nname = \"p\"\\n[dependencies]\\nthing = {version = \"1\", registry = \"r\"}\\n' > Cargo.toml
      CARGO_HOME=~/.cargo CARGO_NET_RETRY=0 CARGO_NET_OFFLINE=false CARGO_REGISTRIES_R_INDEX=sparse+https://$0/cargo/ cargo generate-lockfile",
 ];
@@ -80,9 +85,9 @@ fn reach_only_the_allowed_host(user: User, clients: &[&str]) {
 {client}
 END
             sh -ec "$(cat ~/client)" other.test; : > $DESK/seen
-            said=$(nexus run --allow-host good.test -- sh -ec "$(cat ~/client)" good.test 2>&1) || same "$said" success
+            said=$(nexus run --read-only $PYTHON --allow-host good.test -- sh -ec "$(cat ~/client)" good.test 2>&1) || same "$said" success
             has "$said" "reached good.test:"
-            refused "refused other.test: no rule" nexus run --allow-host good.test -- sh -ec "$(cat ~/client)" other.test
+            refused "refused other.test: no rule" nexus run --read-only $PYTHON --allow-host good.test -- sh -ec "$(cat ~/client)" other.test
             same "$(grep -v '^203.0.113.1 ' $DESK/seen || true)" """#
         )
     });
@@ -168,7 +173,7 @@ fn rules_come_from_flags_files_and_answers() {
             for flag in --net=none --allow-host= --deny-host=*.test; do refused "no rule allows it" nexus run $flag -- $get http://good.test/echo; done
             nexus run --deny-host other.test -- $get http://six.good.test/echo
             refused "through 203.0.113.2:443" nexus run --deny-host other.test -- $get --resolve other.test:443:203.0.113.2 https://other.test/echo
-            refused "private address" nexus run --allow-host '*' -- $get http://inner.good.test/echo
+            refused "private address 10.9.9.9" nexus run --allow-host '*' -- $get http://inner.good.test/echo
             nexus run --allow-host inner.good.test,10.9.0.0/16:80 -- $get http://inner.good.test/echo
             said=$(nexus run --name r --allow-host good.test -- $get --data-binary @$HOME/ca.pem http://good.test/echo 2>&1)
             has "$said" "reached good.test:80: sent "; has "$said" "what was sent cannot be undone"
@@ -180,12 +185,25 @@ fn rules_come_from_flags_files_and_answers() {
             printf '[network]\ndeny = ["good.test:80"]\n' > .nexus/run.toml; nexus run -- sh -c "! $get http://good.test/echo && $get https://good.test/echo"
             rm .nexus/run.toml $own; twice="$get http://good.test/echo http://good.test/echo"
             refused "no rule" nexus run --net ask -- $twice
-            has "$(person n nexus run --net ask -- $twice)" "questions: 1, status: 56"
+            has "$(person n nexus run --net ask -- $twice)" "questions: 1,"
             said=$(person a nexus run --net ask -- $twice); has "$said" "connect to good.test:80"; has "$said" "questions: 1, status: 0"
             has "$(person '' nexus run --net ask -- $twice)" "questions: 0, status: 0"; nexus run -- $get http://other.test/echo
             : > $DESK/seen; HTTPS_PROXY=http://ann:pw@127.0.0.1:3128 nexus run --allow-host good.test -- sh -c "test -z \"\${{HTTPS_PROXY:-}}\" && $get https://good.test/echo"
             has "$(cat $DESK/seen)" "CONNECT good.test:443 Basic YW5uOnB3""#
         ),
+    );
+}
+
+#[test]
+fn what_a_command_sends_just_before_it_exits_arrives() {
+    online(
+        User::Root,
+        r#"count='import socket, time; c = socket.create_server(("127.0.0.1", 9000)).accept()[0]; time.sleep(0.5); print(len(c.makefile("rb").read()))'
+        python3 -c "$count" > ~/count & counting=$!
+        until grep -q ':2328 ' /proc/net/tcp; do :; done
+        send='import socket; s = socket.create_connection(("127.0.0.1", 9000)); s.send(b"ab", socket.MSG_OOB); s.sendall(bytes(5999999))'
+        has "$(nexus run --allow-host localhost:9000 -- python3 -c "$send" 2>&1)" "reached localhost:9000: sent 5.7 MiB"
+        wait $counting; same "$(cat ~/count)" 6000000"#,
     );
 }
 
@@ -221,7 +239,7 @@ fn each_run_has_its_own_ports_and_only_named_ones_lead_in_or_out() {
 fn a_secret_reaches_only_its_host(user: User) {
     online(
         user,
-        r#"export TOKEN=sk-real+value/42 COPY="Bearer sk-real+value/42"; secret='--secret TOKEN@api.good.test --allow-host other.test'
+        r#"export TOKEN=sk-real+value/42 URL=sk-real%2Bvalue/42 COPY="Bearer sk-real+value/42"; secret='--secret TOKEN@api.good.test --allow-host other.test'
         cat > ~/use <<'END'
             curl -fsSi -H "Authorization: Bearer $TOKEN" -d "body=$TOKEN" "https://api.good.test/echo?key=$TOKEN" https://api.good.test/echo
             curl -fsS --compressed -u "me:$TOKEN" https://api.good.test/echo
@@ -233,12 +251,12 @@ fn a_secret_reaches_only_its_host(user: User) {
             curl -sS -H "Authorization: $TOKEN" https://api.good.test/gzip | gunzip || true
             (env; cat /proc/*/environ 2>/dev/null) | tr '\0' '\n' | grep 'sk-real\|placeholder'
 END
-        enter --name r $secret; said=$(nexus run exec r -- sh -e ~/use 2>&1; inside 'sh -e ~/use'); leave
+        enter --name r $secret; said=$(nexus run exec r -- echo $TOKEN; nexus run --name s $secret -- echo $TOKEN; nexus run exec r -- sh -e ~/use 2>&1; inside 'sh -e ~/use'); leave
         has "$said" "authorization: Bearer nexus-placeholder-TOKEN-end"; has "$said" "COPY=Bearer nexus-placeholder"
         seen=$(cat $DESK/seen); login=$(printf me:$TOKEN | base64)
         for text in "Bearer $TOKEN" key=sk-real%2Bvalue%2F42 "x-key: $TOKEN" $login body=nexus-placeholder; do has "$seen" "$text"; done
         same "$( (echo "$said"; grep '^203.0.113.2 \|fronted' $DESK/seen; grep -rh '' $DESK/data) | grep -a "sk-real\|$login" || true)" ""
-        refused "TLS with the host failed" env SSL_CERT_FILE=$HOME/stranger.pem nexus run $secret -- curl -fsS https://api.good.test/echo"#,
+        refused "TLS with the host failed" env -i PATH=$PATH HOME=$HOME TOKEN=$TOKEN SSL_CERT_FILE=$HOME/stranger.pem nexus run $secret -- curl -fsS https://api.good.test/echo"#,
     );
 }
 

@@ -13,6 +13,7 @@ fn a_diff_shows_the_project_then_the_commits_and_counts_the_rest() {
             echo more >> a; git commit -qam agent; head -c 300 /dev/urandom | tee -a image > "$(printf "odd\377\"")"; rm b; ln -s a b'
         said=$(nexus run diff r)
         same "$(echo "$said" | grep -a '^#' | sed 's/commit [0-9a-f]* /commit /')" '# commit agent
+# branch main: 1 new commit
 # not shown: built (50 files, ignored by git)
 # not shown: ~ (1 file, in the home folder)
 # to see these files, name their path or add --all'
@@ -46,8 +47,9 @@ fn two_attempts_are_compared_and_all_are_dropped() {
         nexus run exec y -- sh -c 'echo same >> a; echo y >> c'
         said=$(nexus run compare x y)
         same "$(echo "$said" | grep '^[+-][a-z]' | xargs)" "-x +y"; has "$said" "commit x: "; has "$said" "not shown: built"
-        enter --name live; has "$(nexus run drop --all 2>&1)" "live stays"; leave
-        same "$(nexus run list | cut -d' ' -f1)" live"#,
+        (mkdir ~/other; cd ~/other; nexus run exec other -- true)
+        enter --name live; has "$(nexus run drop --all 2>&1)" "live stays"; nexus run stop live; leave || same $? 143
+        same "$(nexus run list | cut -d' ' -f1 | xargs)" "other live""#,
     );
 }
 

@@ -102,6 +102,8 @@ enum Action {
     /// Delete runs and discard the changes that were not kept
     #[command(alias = "rm")]
     Drop(Discard),
+    /// End the commands that are running in a run; its changes stay staged
+    Stop { name: String },
     /// List every change and connection of a run in order, with the process that made each change
     Log { name: String },
     /// Open your shell inside an existing run, even while a command is running in it
@@ -240,26 +242,36 @@ impl Action {
         }
     }
 
+    async fn ask(
+        &self,
+        app: &mut App,
+        runs: &Runs,
+        name: Option<&str>,
+        request: Request,
+    ) -> Result<()> {
+        let name = &name.map_or_else(|| newest(runs), |name| Ok(name.to_owned()))?;
+        match runs.fork(name)? {
+            Some(fork) => {
+                let reply = on_node::ask(
+                    app,
+                    runs,
+                    name,
+                    &fork,
+                    request,
+                    matches!(self, Self::Diff { review, .. } if review.stat),
+                )
+                .await?;
+                reply.map_or(Ok(()), |reply| self.show(app, &reply))
+            }
+            None => self.show(app, &runs.ask(name, &request)?),
+        }
+    }
+
     async fn outside(self, app: &mut App) -> Result<()> {
         let places = Places::of_user()?;
         let runs = Runs::new(places.clone());
         if let Some((name, request)) = self.request(app) {
-            let name = &name.map_or_else(|| newest(&runs), |name| Ok(name.to_owned()))?;
-            return match runs.fork(name)? {
-                Some(fork) => {
-                    let reply = on_node::ask(
-                        app,
-                        &runs,
-                        name,
-                        &fork,
-                        request,
-                        matches!(&self, Self::Diff { review, .. } if review.stat),
-                    )
-                    .await?;
-                    reply.map_or(Ok(()), |reply| self.show(app, &reply))
-                }
-                None => self.show(app, &runs.ask(name, &request)?),
-            };
+            return self.ask(app, &runs, name, request).await;
         }
         match self {
             Self::List => show::list(app, &runs.list()?),
@@ -288,6 +300,7 @@ impl Action {
                 let outcome = run.undo(skip_conflicts)?;
                 show::outcome(app, &name, &outcome, show::Direction::Undo)
             }
+            Self::Stop { name } => stop(app, &runs, &name),
             Self::Drop(discard) => discard.run(app, &runs).await,
             Self::Shell { name, flags } => {
                 let shell = std::env::var_os("SHELL").unwrap_or_else(|| "sh".into());
@@ -309,6 +322,16 @@ impl Action {
             )),
         }
     }
+}
+
+fn stop(app: &mut App, runs: &Runs, name: &str) -> Result<()> {
+    let was_running = runs.stop(name)?;
+    let text = |_| match was_running {
+        true => String::new(),
+        false => format!("no command was running in {name}"),
+    };
+    app.out
+        .show(|| serde_json::json!({"stopped": was_running}), text)
 }
 
 fn newest(runs: &Runs) -> Result<String> {

@@ -41,7 +41,7 @@ impl SandboxConfig {
         let seconds =
             |text: &str| values::interval(text).map(|time| format!("{}ms", time.as_millis()));
         let size = |text: &str| values::bytes(text).map(|bytes| bytes.to_string());
-        let count = |text: &str| values::count(text).map(|count| count.to_string());
+        let count = |text: &str| values::some::<u32>(text).map(|count| count.to_string());
         let single = [
             (
                 "net",

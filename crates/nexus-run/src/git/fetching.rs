@@ -21,6 +21,7 @@ use crate::run::Run;
 use crate::stage::Change;
 
 mod checkouts;
+mod index;
 mod refs;
 mod uncommitted;
 
@@ -34,6 +35,8 @@ pub(crate) struct Fetched {
     pub(crate) changes: Vec<Change>,
     /// The run's files that are on a branch now, and must not be written to the working tree.
     pub(crate) committed: HashSet<PathBuf>,
+    /// The working trees that stay as they are.
+    pub(crate) set_aside: Vec<PathBuf>,
     /// The branches that were created for commits of the run.
     pub(crate) branches: Vec<String>,
     /// What the user has to know or do.
@@ -89,6 +92,17 @@ impl Run {
         if !is_untouched {
             sides.merge(pin, as_branch, [&pinned, &own], &mut fetched)?;
         }
+        let moves = self.describe_moves(pin, [&sides.real, &sides.result])?;
+        let moves = moves.into_iter().filter(|line| {
+            !fetched
+                .branches
+                .iter()
+                .any(|it| line.starts_with(&format!("branch {it}:")))
+        });
+        fetched.notes.splice(..0, moves.collect::<Vec<_>>());
+        fetched
+            .notes
+            .extend(self.describe_untouched(pin, &sides.own, &real_tips)?);
         refs::save_replaced(&sides, &real_tips, &mut fetched)?;
         let compared = self.differences(&sides, &now, &mut fetched.changes);
         compared.could_not("compare the states of a git repository", repository)?;
@@ -213,6 +227,9 @@ impl Sides<'_> {
             checkouts.extend(CheckoutMerge::new(self, checkout, as_branch)?);
         }
         checkouts::decide(self, &mut checkouts, &mut refs)?;
+        if !as_branch {
+            checkouts::merge_linked(self, [pinned, own], &refs)?;
+        }
         let labelled: Vec<&str> = checkouts
             .iter()
             .filter_map(CheckoutMerge::branch_set_aside)
@@ -221,8 +238,7 @@ impl Sides<'_> {
         for checkout in &checkouts {
             checkout.merge([pinned, own], &mut refs, fetched)?;
         }
-        checkouts::add_new(self, own)?;
-        refs.merge_stashes()
+        refs.merge_stashes(fetched)
     }
 
     /// Adds the commits at which the run cut off the history of a shallow clone.

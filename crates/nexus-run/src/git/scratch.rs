@@ -2,7 +2,7 @@
 //!
 //! Git never runs on the real repository here, so planning changes nothing. It runs outside the
 //! sandbox, so it gets nothing that a command in the run could use to make it execute a program: the
-//! configuration is the real one, the working tree is empty, and there are no hooks.
+//! configuration is the real one, and there are neither hooks nor filters.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -57,6 +57,8 @@ pub(super) struct Scratch<'a> {
 #[derive(Clone)]
 pub(super) struct Git {
     pub(super) directory: PathBuf,
+    /// The directory of the whole copy.
+    pub(super) repository: PathBuf,
     scratch: PathBuf,
 }
 
@@ -65,6 +67,16 @@ pub(super) struct Git {
 pub(super) struct Head {
     pub(super) branch: Option<String>,
     pub(super) commit: Option<String>,
+}
+
+impl Head {
+    pub(super) fn name(&self) -> String {
+        let branch = self
+            .branch
+            .as_ref()
+            .map(|name| name.trim_start_matches("refs/heads/").to_owned());
+        branch.unwrap_or_else(|| format!("{:.7}", self.commit.as_deref().unwrap_or_default()))
+    }
 }
 
 /// The objects that refs point to, by the full names of the refs.
@@ -155,6 +167,7 @@ impl<'a> Scratch<'a> {
     pub(super) fn copy(&self, name: &str, files: &StateFiles) -> Result<Git> {
         let git = Git {
             directory: self.folder.path().join(name),
+            repository: self.folder.path().join(name),
             scratch: self.folder.path().to_owned(),
         };
         let write = || {
@@ -200,11 +213,10 @@ impl Git {
     /// Returns the checkout whose `HEAD` is in a directory of this copy, if there is one.
     pub(super) fn checkout(&self, git_dir: &Path) -> Option<Self> {
         let directory = self.directory.join(git_dir);
-        let scratch = self.scratch.clone();
-        directory
-            .join("HEAD")
-            .is_file()
-            .then_some(Self { directory, scratch })
+        directory.join("HEAD").is_file().then_some(Self {
+            directory,
+            ..self.clone()
+        })
     }
 
     /// Returns a command for git, without its arguments.

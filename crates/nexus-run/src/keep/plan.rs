@@ -21,7 +21,7 @@ use crate::stage::Change;
 const CHANGED: &str = "it was also changed outside the run, and cannot be merged as text";
 const SAME_LINES: &str = "the same or neighbouring lines were also changed outside the run";
 const IN_USE: &str = "it belongs to a database that is open or has been written outside the run";
-const STALE: &str =
+pub(super) const STALE: &str =
     "it was changed outside the run, and the run replaced it without reading that change";
 const CAME: &str = "something else with this name was created outside the run";
 const WENT: &str = "it was removed outside the run";
@@ -31,7 +31,8 @@ const NO_DIRECTORY: &str = "its parent is not a directory outside the run";
 
 pub(super) struct PendingChange {
     pub(super) change: Change,
-    pub(super) stale: bool,
+    /// A reason for a conflict that comparing the files would not show.
+    pub(super) objection: Option<&'static str>,
 }
 
 #[derive(Default)]
@@ -264,8 +265,8 @@ fn decide(
     if path.ends_with("info/refs") && git::directory_of(path).is_some() {
         return Ok(Decision::Take(to.clone()));
     }
-    if wish.stale {
-        return Ok(Decision::Conflict(STALE));
+    if let Some(reason) = wish.objection {
+        return Ok(Decision::Conflict(reason));
     }
     if contents.are_same(path, found, from.as_ref())? {
         return Ok(Decision::Take(to.clone()));

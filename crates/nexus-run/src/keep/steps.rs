@@ -21,6 +21,7 @@ use crate::failure::Context;
 use crate::file_state::{Body, Content, FileState, Stamp, is_directory};
 use crate::files::contents::{self, Contents, SINGLE_FLUSHES_MAX};
 use crate::files::real;
+use crate::git;
 use crate::paths::parent;
 use crate::stage::Change;
 
@@ -69,20 +70,23 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
     for step in steps.iter().rev().filter(is_in_the_way) {
         writer.remove(step)?;
     }
-    for (step, draft) in steps
-        .iter()
-        .zip(&drafts)
-        .filter(|(step, _)| step.to.is_some())
-    {
-        let expected = step.from.as_ref().filter(|_| !is_in_the_way(&step));
-        writer.put(step, expected, draft.as_deref())?;
-    }
-    for step in steps
-        .iter()
-        .rev()
-        .filter(|step| step.to.is_none() && !is_in_the_way(step))
-    {
-        writer.remove(step)?;
+    for turn in [Turn::Foundations, Turn::Files, Turn::GitState] {
+        let is_due = |step: &Change| Turn::of(step) == turn;
+        for (step, draft) in steps
+            .iter()
+            .zip(&drafts)
+            .filter(|(step, _)| step.to.is_some() && is_due(step))
+        {
+            let expected = step.from.as_ref().filter(|_| !is_in_the_way(&step));
+            writer.put(step, expected, draft.as_deref())?;
+        }
+        for step in steps
+            .iter()
+            .rev()
+            .filter(|step| step.to.is_none() && !is_in_the_way(step) && is_due(step))
+        {
+            writer.remove(step)?;
+        }
     }
     // Open the directories before their final modes may forbid it, and flush them after the modes
     // are set.
@@ -93,6 +97,28 @@ pub(super) fn take(run: &str, contents: &Contents, steps: &[Change]) -> Result<(
         }
     }
     writer.flush(changed)
+}
+
+/// When a step is taken. Git keeps working after a crash, because no ref or index names a missing
+/// object, and no branch moves before the files have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// Directories and git's objects.
+    Foundations,
+    Files,
+    /// Refs and indexes, and the removal of directories, which may have held them.
+    GitState,
+}
+
+impl Turn {
+    fn of(step: &Change) -> Self {
+        match &step.to {
+            Some(to) if to.is_directory() || git::is_object(&step.path) => Self::Foundations,
+            None if is_directory(step.from.as_ref()) => Self::GitState,
+            _ if git::directory_of(&step.path).is_some() => Self::GitState,
+            _ => Self::Files,
+        }
+    }
 }
 
 struct Writer<'a> {

@@ -8,7 +8,7 @@ use nexus_kernel::{Error, Kind, Result};
 
 use super::Outcome;
 use super::file_groups::group_of;
-use super::plan::PendingChange;
+use super::plan::{PendingChange, STALE};
 use crate::failure::Context;
 use crate::file_state::is_directory;
 use crate::git::fetching::Fetched;
@@ -82,12 +82,22 @@ impl Run {
     fn merge_repositories(&self, pins: &[(&Path, &Pin)], as_branch: bool) -> Result<Wishes> {
         let mut wishes = Wishes::default();
         for &(repository, pin) in pins {
-            match self.fetch(repository, pin, as_branch) {
+            // A submodule stays where it is if its superproject does.
+            let mut set_aside = wishes
+                .repositories
+                .iter()
+                .flat_map(|(_, outer)| &outer.set_aside);
+            let is_submodule = |top: &PathBuf| {
+                repository.iter().any(|it| it == "modules")
+                    && pin.checkouts.iter().any(|it| it.work_tree.starts_with(top))
+            };
+            let stays = as_branch || set_aside.any(is_submodule);
+            match self.fetch(repository, pin, stays) {
                 Ok(mut fetched) => {
                     let changes = fetched.changes.drain(..);
                     wishes.pending.extend(changes.map(|change| PendingChange {
                         change,
-                        stale: false,
+                        objection: None,
                     }));
                     wishes.repositories.push((repository.to_owned(), fetched));
                 }
@@ -159,7 +169,7 @@ impl Run {
             {
                 wishes.pending.push(PendingChange {
                     change: without_set_ids(change),
-                    stale: entry.stale,
+                    objection: entry.stale.then_some(STALE),
                 });
             }
         }

@@ -2,11 +2,13 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::RwLock;
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Mutex, Semaphore};
 
@@ -19,11 +21,14 @@ use super::traffic::{Counts, Ledger};
 
 /// The number of connections above which further ones wait. Each needs up to six descriptors.
 const CONNECTIONS_MAX: usize = 1_024;
+const LAST_ANSWER_WITHIN: Duration = Duration::from_secs(1);
 const DENIED: &str = "no rule allows it";
-const PRIVATE: &str = "it has a private address; allow that address too";
 
 /// Prompts the user about some hosts, and returns the answer, if there is one.
 pub(crate) type Prompt = Arc<dyn Fn(&HostPattern) -> Option<Permission> + Send + Sync>;
+
+/// Each connection that is sending holds a clone.
+type Sending = Arc<()>;
 
 /// How connections arrive at a listener.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,6 +49,7 @@ pub(super) struct Gateway {
     /// Held while the user is prompted, so that one answer serves all connections that wait for it.
     asking: Mutex<()>,
     room: Arc<Semaphore>,
+    sending: Sending,
 }
 
 impl Gateway {
@@ -60,8 +66,14 @@ impl Gateway {
             outward,
             names: Names::default(),
             asking: Mutex::default(),
+            sending: Sending::default(),
             room: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
         }
+    }
+
+    /// Returns whether a connection may still have bytes to deliver to its host.
+    pub(super) fn is_sending(&self) -> bool {
+        Arc::strong_count(&self.sending) > 1
     }
 
     pub(super) async fn answer_names(self: Arc<Self>, socket: UdpSocket) {
@@ -88,13 +100,14 @@ impl Gateway {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
             };
+            let sending = Arc::clone(&self.sending);
             let (gateway, place) = (
                 Arc::clone(&self),
                 Arc::clone(&self.room).acquire_owned().await,
             );
             tokio::spawn(async move {
                 let _place = place;
-                gateway.serve(client, entrance).await;
+                gateway.serve(client, entrance, sending).await;
             });
         }
     }
@@ -114,7 +127,7 @@ impl Gateway {
         Ok((host, meant.port()))
     }
 
-    async fn serve(&self, client: TcpStream, entrance: Entrance) {
+    async fn serve(&self, client: TcpStream, entrance: Entrance, sending: Sending) {
         let Ok((host, port)) = client
             .set_nodelay(true)
             .and_then(|()| self.destination(&client, entrance))
@@ -141,7 +154,7 @@ impl Gateway {
                 self.ledger.count(shown, Some(error.to_string()));
             }
         } else if self
-            .relay(&client, &server, (&host, port), &counts)
+            .relay([&client, &server], (&host, port), &counts, sending)
             .await
             .is_err()
         {
@@ -169,32 +182,31 @@ impl Gateway {
         };
         let mut refusal = None;
         addresses.retain(|address| {
-            self.refuses(*address)
-                .inspect(|reason| refusal = Some(*reason))
+            self.refuses(*address, Permission::Allow)
+                .inspect(|reason| refusal = Some(reason.clone()))
                 .is_none()
         });
         match (refusal, proxy) {
             // A proxy would choose among the addresses itself.
-            (Some(reason), proxy) if addresses.is_empty() || proxy.is_some() => {
-                Err(reason.to_owned())
-            }
+            (Some(reason), proxy) if addresses.is_empty() || proxy.is_some() => Err(reason),
             (_, Some(proxy)) => outward::tunnel(&proxy, host, port).await.map_err(failed),
             (_, None) => outward::connect(&addresses).await.map_err(failed),
         }
     }
 
-    /// Returns why an address of a permitted host must not be used.
-    fn refuses(&self, address: SocketAddr) -> Option<&'static str> {
+    /// Returns why an address of a permitted host must not be used. A private one needs a rule that
+    /// permits at `least` this much.
+    fn refuses(&self, address: SocketAddr, least: Permission) -> Option<String> {
         let (rules, ip, port) = (
             self.rules.read(),
             address.ip().to_canonical(),
             address.port(),
         );
         if rules.denies_by_name(&Host::Address(ip), port) {
-            return Some("a rule denies its address");
+            return Some(format!("a rule denies its address {ip}"));
         }
-        (!rules.opens(ip, port) && (outward::is_private(ip) || outward::is_own(ip)))
-            .then_some(PRIVATE)
+        (!rules.opens(ip, port, least) && (outward::is_private(ip) || outward::is_own(ip)))
+            .then(|| format!("it has the private address {ip}; allow that too"))
     }
 
     async fn decide(&self, host: &Host, port: u16) -> Permission {
@@ -204,8 +216,7 @@ impl Gateway {
         }
         let _asking = self.asking.lock().await;
         // A private address needs a written rule, so that no hasty answer opens a metadata service.
-        let is_closed =
-            matches!(host, Host::Address(ip) if self.refuses((*ip, port).into()).is_some());
+        let is_closed = matches!(host, Host::Address(ip) if self.refuses((*ip, port).into(), Permission::Ask).is_some());
         if let (Permission::Ask, Some(prompt), false) =
             (permission(), self.prompt.get().cloned(), is_closed)
         {
@@ -213,19 +224,26 @@ impl Gateway {
             let asked = hosts.clone();
             let answer = tokio::task::spawn_blocking(move || prompt(&asked)).await;
             let access = answer.ok().flatten().unwrap_or(Permission::Deny);
-            self.rules.write().add_answer(HostRule { access, hosts });
+            self.rules.write().add_answer(HostRule::new(access, hosts));
         }
         permission()
     }
 
+    /// Copies both directions. `sending` is held until the program has sent everything.
     async fn relay(
         &self,
-        client: &TcpStream,
-        server: &TcpStream,
+        [client, server]: [&TcpStream; 2],
         (host, port): (&Host, u16),
         counts: &Counts,
+        sending: Sending,
     ) -> io::Result<()> {
-        let upward = async {
+        // If this process ends first, the host must not take a part for the whole.
+        relay::reset(server);
+        [client, server]
+            .into_iter()
+            .try_for_each(relay::keep_alive)?;
+        let mut upward = pin!(async {
+            let _sending = sending;
             let is_web = matches!((host, port), (Host::Name(name), 80 | 443) if name != LOCALHOST);
             let (first, greeting) = relay::read_greeting(client, is_web).await?;
             if let Some((named, reason)) = self.objection(&first, greeting, (host, port), is_web) {
@@ -234,9 +252,26 @@ impl Gateway {
             }
             counts.sent.fetch_add(first.len() as u64, Ordering::Relaxed);
             relay::write_all(server, &first).await?;
-            relay::pump(client, server, &counts.sent).await
+            relay::pump(client, server, &counts.sent).await?;
+            Ok::<_, io::Error>(rustix::net::sockopt::set_socket_linger(server, None)?)
+        });
+        let mut downward = pin!(relay::pump(server, client, &counts.received));
+        let sent = tokio::select! {
+            sent = &mut upward => sent,
+            received = &mut downward => return async { received?; upward.await }.await,
         };
-        tokio::try_join!(upward, relay::pump(server, client, &counts.received)).map(drop)
+        match sent {
+            // The program may have closed its socket, and the host may never do so.
+            Ok(()) => tokio::select! {
+                received = downward => received,
+                _ = client.ready(Interest::ERROR) => Ok(()),
+            },
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(error),
+            // A host that refuses an upload answers before it stops reading.
+            Err(error) => tokio::time::timeout(LAST_ANSWER_WITHIN, downward)
+                .await
+                .map_or(Err(error), |_| Ok(())),
+        }
     }
 
     /// Checks that a connection asks for the host that it was permitted for. Many sites share the

@@ -1,8 +1,7 @@
 //! Opens the HTTPS connections to the hosts of secrets, to put the values into requests and to take
 //! them out of responses. The run trusts an authority that exists only in this process's memory.
 
-use std::collections::HashMap;
-use std::convert::Infallible;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,6 +24,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
@@ -65,8 +65,24 @@ fn pem(certificate: &CertificateDer<'_>) -> String {
 }
 
 impl Interceptor {
-    pub(super) fn new(placeholders: Arc<Placeholders>) -> Result<Self> {
-        let trusted = rustls_native_certs::load_native_certs().certs;
+    /// Trusts the machine's authorities, and those in the files that `variables` name.
+    pub(super) fn new(placeholders: Arc<Placeholders>, variables: &[&str]) -> Result<Self> {
+        let mut trusted = rustls_native_certs::load_native_certs().certs;
+        for file in variables
+            .iter()
+            .filter_map(std::env::var_os)
+            .collect::<BTreeSet<_>>()
+        {
+            // The program that the variable is meant for could not read a missing file either.
+            trusted.extend(
+                CertificateDer::pem_file_iter(file)
+                    .into_iter()
+                    .flatten()
+                    .flatten(),
+            );
+        }
+        trusted.sort_by(|a, b| a[..].cmp(b));
+        trusted.dedup();
         if trusted.is_empty() {
             return Err(Error::unavailable(
                 "secrets need this machine's certificate authorities; install ca-certificates, or set SSL_CERT_FILE",
@@ -205,29 +221,25 @@ struct Exchange {
 }
 
 impl Exchange {
-    async fn forward(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-    ) -> Result<Response<Body>, Infallible> {
-        Ok(self
-            .exchange(request)
-            .await
-            .unwrap_or_else(|(status, why)| {
-                let text =
-                    Full::from(format!("nexus run: {why}\n")).map_err(|never| match never {});
-                let mut response = Response::new(text.boxed_unsync());
-                *response.status_mut() = status;
-                response
-                    .headers_mut()
-                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
-                response
-            }))
+    /// Fails if the host does, which closes the program's connection too. The program can then retry.
+    async fn forward(self: Arc<Self>, request: Request<Incoming>) -> hyper::Result<Response<Body>> {
+        let (status, why) = match self.exchange(request).await {
+            Ok(response) => return response,
+            Err(refusal) => refusal,
+        };
+        let text = Full::from(format!("nexus run: {why}\n")).map_err(|never| match never {});
+        let mut response = Response::new(text.boxed_unsync());
+        *response.status_mut() = status;
+        response
+            .headers_mut()
+            .insert(header::CONNECTION, HeaderValue::from_static("close"));
+        Ok(response)
     }
 
     async fn exchange(
         &self,
         request: Request<Incoming>,
-    ) -> Result<Response<Body>, (StatusCode, &'static str)> {
+    ) -> Result<hyper::Result<Response<Body>>, (StatusCode, &'static str)> {
         let (mut head, body) = request.into_parts();
         let is_own = |host: &HeaderValue| {
             host.to_str()
@@ -271,23 +283,24 @@ impl Exchange {
             );
             frame
         });
-        let failed = |_| {
-            (
-                StatusCode::BAD_GATEWAY,
-                "the host closed the connection or sent no valid response",
-            )
-        };
         let mut sender = self.sender.lock().await;
-        sender.ready().await.map_err(failed)?;
-        let response = sender
-            .send_request(Request::from_parts(head, body.boxed_unsync()))
-            .await
-            .map_err(failed)?;
+        let sent = async {
+            sender.ready().await?;
+            sender
+                .send_request(Request::from_parts(head, body.boxed_unsync()))
+                .await
+        };
+        let response = match sent.await {
+            Ok(response) => response,
+            Err(error) => return Ok(Err(error)),
+        };
         let unreadable = (
             StatusCode::BAD_GATEWAY,
             "the host sent a compressed response, which cannot be checked for the secret",
         );
-        self.hide(response, hiding, is_head).ok_or(unreadable)
+        self.hide(response, hiding, is_head)
+            .map(Ok)
+            .ok_or(unreadable)
     }
 
     /// Puts the values into the headers and the query. A body gets none, because hosts store and publish bodies.
@@ -310,7 +323,7 @@ impl Exchange {
             head.uri = format!(
                 "{}?{}",
                 head.uri.path(),
-                self.revealing.apply_to_query(query, hiding)
+                self.revealing.apply_to_query(query)
             )
             .parse()
             .ok()?;

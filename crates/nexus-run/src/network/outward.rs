@@ -63,7 +63,11 @@ pub(super) fn is_own(address: IpAddr) -> bool {
     source.is_ok_and(|source| source.ip() == address)
 }
 
-pub(super) struct Outward(Matcher);
+pub(super) struct Outward {
+    proxies: Matcher,
+    /// The entries of `NO_PROXY`. The library knows neither those with a port nor that `*` covers addresses.
+    direct: Vec<HostPattern>,
+}
 
 impl Outward {
     pub(super) fn from_environment() -> Result<Self> {
@@ -79,13 +83,32 @@ impl Outward {
                 return Err(Error::unsupported(message).with("variable", name.display()));
             }
         }
-        Ok(Self(Matcher::from_env()))
+        let direct = ["NO_PROXY", "no_proxy"]
+            .into_iter()
+            .find_map(std::env::var_os)
+            .unwrap_or_default();
+        let direct = direct
+            .to_string_lossy()
+            .split(',')
+            .filter_map(|host| host.parse().ok())
+            .collect();
+        Ok(Self {
+            proxies: Matcher::from_env(),
+            direct,
+        })
     }
 
     /// Returns the proxy that connections to a host must go through.
     pub(super) fn proxy_for(&self, host: &Host, port: u16) -> Option<Intercept> {
+        if self
+            .direct
+            .iter()
+            .any(|hosts| hosts.rank(host, port).is_some())
+        {
+            return None;
+        }
         let scheme = if port == 80 { "http" } else { "https" };
-        self.0.intercept(
+        self.proxies.intercept(
             &format!("{scheme}://{}", HostPattern::only(host, Some(port)))
                 .parse()
                 .ok()?,

@@ -4,7 +4,8 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use rustix::net::Shutdown;
+use rustix::io::Errno;
+use rustix::net::{Shutdown, sockopt};
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
 use rustls::server::Acceptor;
 use tokio::io::Interest;
@@ -21,7 +22,13 @@ pub(super) const TLS_HANDSHAKE: u8 = 0x16;
 /// Makes the connection end with a reset when it is dropped, so that its program sees a failure.
 pub(super) fn reset(stream: &TcpStream) {
     // Otherwise the connection ends normally, which is only less clear.
-    let _ = rustix::net::sockopt::set_socket_linger(stream, Some(Duration::ZERO));
+    let _ = sockopt::set_socket_linger(stream, Some(Duration::ZERO));
+}
+
+/// Makes the kernel notice a peer that is gone, which would otherwise keep a connection for ever.
+pub(super) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(60))?;
+    Ok(sockopt::set_socket_keepalive(stream, true)?)
 }
 
 /// Copies bytes inside the kernel until `from` ends, and then ends `to`.
@@ -30,7 +37,15 @@ pub(super) async fn pump(from: &TcpStream, to: &TcpStream, count: &AtomicU64) ->
     let (outlet, inlet) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
     let (flags, mut is_large) = (SpliceFlags::MOVE | SpliceFlags::NONBLOCK, false);
     loop {
-        let fill = || Ok(splice(from, None, &inlet, None, PIPE_BYTES, flags)?);
+        let fill = || match splice(from, None, &inlet, None, PIPE_BYTES, flags) {
+            // `splice` stops at TCP's urgent mark, and only an ordinary read gets past it.
+            Ok(0) | Err(Errno::AGAIN) => {
+                let mut bytes = [0; 512];
+                let length = rustix::io::read(from, &mut bytes)?;
+                Ok(rustix::io::write(&inlet, &bytes[..length])?)
+            }
+            moved => Ok(moved?),
+        };
         let mut left = from.async_io(Interest::READABLE, fill).await?;
         if left == 0 {
             return Ok(rustix::net::shutdown(to, Shutdown::Write)?);

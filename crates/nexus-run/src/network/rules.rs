@@ -12,6 +12,9 @@ pub(super) const LOCALHOST: &str = "localhost";
 /// The maximum number of the machine's own ports that rules can open.
 const LOCAL_PORTS_MAX: usize = 24;
 
+/// The highest rank of a pattern for all hosts.
+const ANY_HOST: usize = 1;
+
 /// Lists of hosts that a rule can name as `@NAME`, with the ports that they are opened on.
 const PRESETS: [(&str, &[u16], &str); 3] = [
     (
@@ -104,6 +107,9 @@ pub struct HostRule {
     pub access: Permission,
     /// The hosts that it applies to.
     pub hosts: HostPattern,
+    /// Whether a preset or a secret brought the rule along. Every rule for a name or domain outranks it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_implied: bool,
 }
 
 /// Returns a name in lower case and without a final dot, or `None` unless it is a valid host name.
@@ -248,14 +254,14 @@ impl HostRule {
     ///
     /// Returns `InvalidArgument` for a malformed host or an unknown preset.
     pub fn parse(access: Permission, text: &str) -> Result<Vec<Self>> {
-        let mut patterns = Vec::new();
+        let mut rules = Vec::new();
         for word in text
             .split(',')
             .map(str::trim)
             .filter(|word| !word.is_empty())
         {
             let Some(name) = word.strip_prefix('@') else {
-                patterns.push(word.parse()?);
+                rules.push(Self::new(access, word.parse()?));
                 continue;
             };
             let unknown = || {
@@ -267,22 +273,45 @@ impl HostRule {
                 .find(|(preset, ..)| *preset == name)
                 .ok_or_else(unknown)?;
             for host in hosts.split(' ') {
-                // To deny a preset is to deny its hosts on every port.
-                let ports = ports
-                    .iter()
-                    .map(|port| Some(*port).filter(|_| access != Permission::Deny));
-                let pattern: HostPattern = host.parse()?;
-                patterns.extend(ports.map(|port| HostPattern {
-                    port,
-                    ..pattern.clone()
-                }));
+                let hosts: HostPattern = host.parse()?;
+                let on_port = |port: &u16| {
+                    Self::implied(
+                        access,
+                        HostPattern {
+                            port: Some(*port),
+                            ..hosts.clone()
+                        },
+                    )
+                };
+                match access {
+                    // To deny a preset is to deny its hosts on every port.
+                    Permission::Deny => rules.push(Self::new(access, hosts)),
+                    _ => rules.extend(ports.iter().map(on_port)),
+                }
             }
         }
-        patterns.dedup();
-        Ok(patterns
-            .into_iter()
-            .map(|hosts| Self { access, hosts })
-            .collect())
+        Ok(rules)
+    }
+
+    pub(crate) fn new(access: Permission, hosts: HostPattern) -> Self {
+        Self {
+            access,
+            hosts,
+            is_implied: false,
+        }
+    }
+
+    pub(crate) fn implied(access: Permission, hosts: HostPattern) -> Self {
+        Self {
+            access,
+            hosts,
+            is_implied: true,
+        }
+    }
+
+    fn rank(&self, host: &Host, port: u16) -> Option<usize> {
+        let rank = self.hosts.rank(host, port)?;
+        Some(if self.is_implied { ANY_HOST + 1 } else { rank })
     }
 }
 
@@ -301,7 +330,7 @@ impl HostRules {
         let matching = self
             .rules
             .iter()
-            .filter_map(|rule| Some((rule.hosts.rank(host, port)?, rule.access)));
+            .filter_map(|rule| Some((rule.rank(host, port)?, rule.access)));
         matching.max_by_key(|(rank, _)| *rank)
     }
 }
@@ -421,15 +450,18 @@ impl NetworkRules {
     /// Returns whether a rule other than `*` denies a host.
     pub(super) fn denies_by_name(&self, host: &Host, port: u16) -> bool {
         let names = |rule: &HostRule| {
-            rule.access == Permission::Deny && rule.hosts.rank(host, port) > Some(1)
+            rule.access == Permission::Deny && rule.hosts.rank(host, port) > Some(ANY_HOST)
         };
         self.all().any(names) && self.permission(host, port) == Permission::Deny
     }
 
     /// Returns whether a rule of the user or the run names an address, which a private one needs.
-    pub(super) fn opens(&self, address: IpAddr, port: u16) -> bool {
-        let names = |rule: &HostRule| rule.hosts.rank(&Host::Address(address), port) > Some(1);
-        self.opening().any(names)
+    pub(super) fn opens(&self, address: IpAddr, port: u16, least: Permission) -> bool {
+        let names =
+            |rule: &HostRule| rule.hosts.rank(&Host::Address(address), port) > Some(ANY_HOST);
+        self.opening()
+            .filter(|rule| rule.access <= least)
+            .any(names)
     }
 
     pub(super) fn add_answer(&mut self, rule: HostRule) {
@@ -439,13 +471,13 @@ impl NetworkRules {
     /// Returns all rules, with a last one for the hosts that no other names.
     pub(crate) fn written(&self) -> Vec<HostRule> {
         let [own, of_project] = self.fallbacks();
-        let rest = HostRule {
-            access: own.max(of_project),
-            hosts: HostPattern {
+        let rest = HostRule::new(
+            own.max(of_project),
+            HostPattern {
                 hosts: Hosts::Any,
                 port: None,
             },
-        };
+        );
         self.all().cloned().chain([rest]).collect()
     }
 }

@@ -9,12 +9,16 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use memchr::memmem;
 use nexus_kernel::{Error, Result};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::rules::{Host, HostPattern};
 
 /// The length below which a value could not be told from ordinary text in a response.
 const VALUE_BYTES_MIN: usize = 8;
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/').remove(b'~');
 
 /// An environment variable, and the hosts that its value may be sent to.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -37,7 +41,7 @@ impl FromStr for Secret {
         let parts = text.split_once('@').filter(|(name, _)| is_name(name));
         let parts = parts.and_then(|(name, host)| Some((name, host.parse::<HostPattern>().ok()?)));
         let (name, mut host) = parts.filter(|(_, host)| host.names_domain()).ok_or_else(|| {
-            Error::invalid("write a secret as the name of its variable and of its host, such as GH_TOKEN@api.github.com")
+            Error::invalid("write a secret as the name of its variable and of its host, such as GH_TOKEN@api.github.com; the host cannot be localhost or an address")
         })?;
         host.port.get_or_insert(443);
         Ok(Self {
@@ -60,6 +64,21 @@ pub(super) struct Placeholders(Vec<Known>);
 /// Texts to replace, each with its replacement.
 #[derive(Clone, Default)]
 pub(super) struct Replacements(Vec<(Vec<u8>, Vec<u8>)>);
+
+fn encoded(value: &[u8], reserved: &'static AsciiSet) -> Vec<u8> {
+    percent_encode(value, reserved).to_string().into_bytes()
+}
+
+/// Returns the ways in which a value is commonly written: as it is, in JSON and in URLs.
+fn spellings(value: &[u8]) -> [Vec<u8>; 4] {
+    let in_json = Replacements(vec![(b"/".to_vec(), b"\\/".to_vec())]).apply(value);
+    [
+        value.to_vec(),
+        in_json,
+        encoded(value, RESERVED),
+        encoded(value, RESERVED_IN_PATH),
+    ]
+}
 
 impl Placeholders {
     /// Reads the values from this process's environment.
@@ -117,11 +136,10 @@ impl Placeholders {
 
     /// Returns the replacements of all values by their placeholders.
     pub(super) fn hiding(&self) -> Replacements {
-        let mut pairs: Vec<_> = self
-            .0
-            .iter()
-            .map(|it| (it.value.clone(), it.placeholder.clone()))
-            .collect();
+        let spelled =
+            |it: &Known| spellings(&it.value).map(|value| (value, it.placeholder.clone()));
+        let mut pairs: Vec<_> = self.0.iter().flat_map(spelled).collect();
+        pairs.dedup();
         // One value may contain another.
         pairs.sort_by_key(|(value, _)| std::cmp::Reverse(value.len()));
         Replacements(pairs)
@@ -165,28 +183,13 @@ impl Replacements {
         [scheme, &revealed].concat()
     }
 
-    /// Replaces in the query of a URL, where a value must be percent-encoded. Adds the reverse to `hiding`.
-    pub(super) fn apply_to_query(&self, query: &str, hiding: &mut Self) -> String {
-        const RESERVED: &percent_encoding::AsciiSet = &percent_encoding::NON_ALPHANUMERIC
-            .remove(b'-')
-            .remove(b'_')
-            .remove(b'.');
-        let encoded = |value: &[u8]| {
-            percent_encoding::percent_encode(value, RESERVED)
-                .to_string()
-                .into_bytes()
-        };
+    /// Replaces in the query of a URL, where a value must be percent-encoded.
+    pub(super) fn apply_to_query(&self, query: &str) -> String {
         let encoding = Self(
             self.0
                 .iter()
-                .map(|(old, new)| (old.clone(), encoded(new)))
+                .map(|(old, new)| (old.clone(), encoded(new, RESERVED)))
                 .collect(),
-        );
-        hiding.0.extend(
-            encoding
-                .0
-                .iter()
-                .map(|(old, new)| (new.clone(), old.clone())),
         );
         String::from_utf8_lossy(&encoding.apply(query.as_bytes())).into_owned()
     }

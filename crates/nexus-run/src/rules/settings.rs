@@ -241,10 +241,7 @@ pub(crate) fn network(
         };
         added.map_err(|error| error.with("file", project_file.display()))?;
     }
-    let of_secret = |secret: &Secret| HostRule {
-        access: Permission::Allow,
-        hosts: secret.host.clone(),
-    };
+    let of_secret = |secret: &Secret| HostRule::implied(Permission::Allow, secret.host.clone());
     of_user.rules.splice(..0, secrets.iter().map(of_secret));
     let mut of_run = HostRules {
         mode: run.mode,

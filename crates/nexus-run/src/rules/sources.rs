@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::mounts::MountTable;
 use super::windows::Windows;
-use super::{Access, Rule, Rules};
+use super::{Access, Pattern, Rule, Rules};
 use crate::failure::Context;
 use crate::network::rules::{HostRule, NetworkMode, Permission};
 use crate::paths::{Places, resolved};
@@ -130,6 +130,14 @@ pub(crate) fn load(places: &Places, project: &Path, of_run: &[Rule]) -> Result<R
         }
         for folder in super::links::writable_elsewhere(places, project) {
             if rules.verdict(&folder, &|_| true).from.parent().is_none() {
+                let of_home = rules.patterns.iter().filter(|it| it.base == places.home);
+                let copies: Vec<_> = of_home
+                    .map(|it| Pattern {
+                        base: folder.clone(),
+                        ..it.clone()
+                    })
+                    .collect();
+                rules.patterns.extend(copies);
                 rules.paths.entry(folder).or_insert(Access::Allow);
             }
         }

@@ -15,8 +15,9 @@ const PREFIX: &str = "nexus-run-";
 /// The processes are in a child of the group that has the limit. A command that mounts its own group
 /// in a namespace of its own therefore cannot raise the limit.
 const LEAF: &str = "commands";
-/// The launcher, process 1 and its three threads, which do not count against the user's limit.
-const OWN_TASKS: u64 = 5;
+/// The launcher, process 1 and its two threads, which do not count against the user's limit. A network
+/// adds a third.
+const OWN_TASKS: u64 = 4;
 
 /// The groups that were created for a sandbox. Dropping this removes them.
 #[derive(Default)]
@@ -24,10 +25,12 @@ pub(crate) struct Cgroups(Vec<PathBuf>);
 
 impl Cgroups {
     /// Creates groups for the limits, and returns the limits that no group enforces.
-    pub(crate) fn create(limits: &Limits) -> Result<(Self, ResourceLimits)> {
+    pub(crate) fn create(limits: &Limits, has_network: bool) -> Result<(Self, ResourceLimits)> {
         let (mut groups, processes) = (
             Self::default(),
-            limits.processes.map(|most| most.saturating_add(OWN_TASKS)),
+            limits
+                .processes
+                .map(|most| most.saturating_add(OWN_TASKS + u64::from(has_network))),
         );
         let rest = ResourceLimits {
             memory: limits
@@ -149,6 +152,15 @@ fn parent_for(controller: &str) -> io::Result<(PathBuf, bool)> {
         let enabled = fs::read_to_string(group.join("cgroup.subtree_control"));
         enabled.is_ok_and(|enabled| enabled.split_whitespace().any(|it| it == controller))
     };
-    let parent = group.ancestors().take(2).find(passes_on);
+    // A sibling would be outside the limits of this process's own group.
+    let is_limited = |file: &&str| {
+        fs::read_to_string(group.join(file)).is_ok_and(|most| !most.starts_with("max"))
+    };
+    let levels = if ["memory.max", "cpu.max"].iter().any(is_limited) {
+        1
+    } else {
+        2
+    };
+    let parent = group.ancestors().take(levels).find(passes_on);
     Ok((parent.ok_or(io::ErrorKind::NotFound)?.to_owned(), true))
 }

@@ -9,12 +9,12 @@ use std::io::{self, stdin};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nexus_kernel::{Error, Result};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType, sockopt};
 
-use super::process::{self, whenever_readable};
+use super::process::{self, GRACE, whenever_readable};
 use super::{Session, directory_in};
 use crate::control;
 use crate::controls::Controls;
@@ -26,6 +26,7 @@ use crate::terminal::Terminal;
 
 const SOCKET: &str = "join";
 const JOIN: &str = "join the run";
+const STOP_WITHIN: Duration = Duration::from_secs(20);
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
 /// How long output is still relayed after the command has ended, if it left processes on its terminal.
 const LAST_OUTPUT_WITHIN: Duration = Duration::from_millis(300);
@@ -52,16 +53,16 @@ pub(super) fn listen(folder: &Path) -> Result<OwnedFd> {
     listening.could_not("create the run's socket for further commands", folder)
 }
 
-/// Receives a command, with its standard streams and the connection for its results.
-pub(super) fn accept(listener: &OwnedFd) -> io::Result<Option<(Joining, Vec<OwnedFd>)>> {
+/// Receives a signal, or a command with its standard streams and the connection for its results.
+pub(super) fn accept(listener: &OwnedFd) -> io::Result<Option<(Message, Vec<OwnedFd>)>> {
     let channel = Channel(net::accept_with(listener, SocketFlags::CLOEXEC)?);
     sockopt::set_socket_timeout(&channel.0, sockopt::Timeout::Recv, Some(REQUEST_WITHIN))?;
-    let Some((Message::Join(joining), mut files)) = channel.receive()? else {
+    let Some((message, mut files)) = channel.receive()? else {
         return Ok(None);
     };
     sockopt::set_socket_timeout(&channel.0, sockopt::Timeout::Recv, None)?;
     files.push(channel.0);
-    Ok(Some((joining, files)))
+    Ok(Some((message, files)))
 }
 
 pub(super) fn portable(environment: Vec<(OsString, OsString)>) -> Vec<(AnyPath, AnyPath)> {
@@ -69,6 +70,42 @@ pub(super) fn portable(environment: Vec<(OsString, OsString)>) -> Vec<(AnyPath, 
     variables
         .map(|(name, value)| (AnyPath(name.into()), AnyPath(value.into())))
         .collect()
+}
+
+fn connect(folder: &Path) -> io::Result<Channel> {
+    control::at(folder, SOCKET, |path| {
+        let socket = socket()?;
+        net::connect(&socket, &SocketAddrUnix::new(path)?)?;
+        Ok(Channel(socket))
+    })
+}
+
+impl Runs {
+    /// Asks the processes of a run to end, and kills those that have not after a few seconds. Returns
+    /// whether any was running.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` if the run does not exist, and `Unavailable` if it does not stop.
+    pub fn stop(&self, name: &str) -> Result<bool> {
+        let was_running = self.fork(name).map(|_| self.is_running(name))?;
+        for (signal, patience) in [(libc::SIGTERM, GRACE), (libc::SIGKILL, STOP_WITHIN)] {
+            // The run may have ended already.
+            let _ =
+                connect(&self.folder(name)).and_then(|run| run.send(&Message::Signal(signal), &[]));
+            let started = Instant::now();
+            while started.elapsed() < patience {
+                if self.take(name).is_ok() {
+                    return Ok(was_running);
+                }
+                std::thread::park_timeout(Duration::from_millis(20));
+            }
+        }
+        Err(Error::unavailable(
+            "the run does not stop; its `nexus run` may be suspended, so resume or kill that",
+        )
+        .with("run", name))
+    }
 }
 
 impl Session {
@@ -80,12 +117,7 @@ impl Session {
     /// Returns `Conflict` if this command has other rules than the run, and `NotFound` if the program
     /// does not exist.
     pub fn join(&self, runs: &Runs, name: &str) -> Result<Option<u8>> {
-        let connected = control::at(&runs.folder(name), SOCKET, |path| {
-            let socket = socket()?;
-            net::connect(&socket, &SocketAddrUnix::new(path)?)?;
-            Ok(Channel(socket))
-        });
-        let Ok(channel) = connected else {
+        let Ok(channel) = connect(&runs.folder(name)) else {
             return Ok(None);
         };
         let run = runs.look(name)?;

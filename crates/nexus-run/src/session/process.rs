@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal, stderr, stdin, stdout};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH};
@@ -15,6 +16,9 @@ use crate::RUN_VARIABLE;
 use crate::paths::parent;
 use crate::sandbox::PROGRAM_INSIDE;
 use crate::terminal::{self, Slave, Terminal};
+
+/// The time between asking the processes to end and killing them.
+pub(super) const GRACE: Duration = Duration::from_secs(3);
 
 /// Returns the variables of a command. Of two with the same name, the later one counts.
 pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsString)> {
@@ -38,8 +42,18 @@ pub(super) fn environment(run: &str, has_terminal: bool) -> Vec<(OsString, OsStr
     variables
 }
 
+/// Starts to catch signals, except those that are ignored, as under `nohup`. The command inherits that.
 pub(super) fn signals() -> io::Result<Signals> {
-    Signals::new([SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH])
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let ignored = status
+        .lines()
+        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    let is_caught = |signal: &i32| ignored.unwrap_or(0) >> (signal - 1) & 1 == 0;
+    Signals::new(
+        [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGWINCH]
+            .into_iter()
+            .filter(is_caught),
+    )
 }
 
 /// Passes signals to `send` until `signals` is closed, and changes of the window's size to the terminal.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::process::{self, whenever_readable};
+use super::process::{self, GRACE, whenever_readable};
 use super::{joining, label};
 use crate::control;
 use crate::controls::Controls;
@@ -26,6 +26,7 @@ use crate::paths::AnyPath;
 use crate::requests::Request;
 use crate::rules::{self, Access};
 use crate::sandbox::cgroup::Cgroups;
+use crate::sandbox::channel::Message;
 use crate::sandbox::layout::Layout;
 use crate::sandbox::{Handle, Sandbox};
 use crate::terminal::{Slave, Terminal};
@@ -37,8 +38,6 @@ const THREADS: usize = 4;
 const TICK: Duration = Duration::from_millis(250);
 /// The number of ticks after which all traffic is logged.
 const TRAFFIC_TICKS: u64 = 60;
-/// The time between asking the processes to end and killing them.
-const GRACE: Duration = Duration::from_secs(3);
 /// The exit status after the time limit, as with `timeout`.
 const TIMED_OUT: u8 = 124;
 
@@ -91,7 +90,7 @@ impl CommandServices<'_> {
             }
             let ticking = scope.spawn(|| self.tick(ended, kernel, handle));
             let status = sandbox
-                .wait(|| self.say("the command has ended; waiting for the others in this run"));
+                .wait(|| self.say(&format!("the command has ended; waiting for the others in this run, which `nexus run stop {}` ends", self.name)));
             drop(ending);
             last_signal.close();
             status.map(|status| {
@@ -102,7 +101,9 @@ impl CommandServices<'_> {
                 }
             })
         });
-        self.log_traffic(false);
+        if let Some(traffic) = self.network.map(Network::drain).filter(|it| !it.is_empty()) {
+            self.log(Record::Connected { traffic });
+        }
         self.cgroups
             .reached()
             .into_iter()
@@ -218,8 +219,8 @@ impl CommandServices<'_> {
                 Some(over) if over > GRACE && is_late => sandbox.close(),
                 Some(_) if !is_late => {
                     is_late = true;
-                    sandbox.signal(libc::SIGTERM);
                     self.notice("the command was stopped because it reached the limit of time");
+                    sandbox.signal(libc::SIGTERM);
                 }
                 _ => {}
             }
@@ -244,7 +245,10 @@ impl CommandServices<'_> {
     fn answer(&self, requests: &UnixListener, kernel: &Notifier) -> bool {
         // The client reports any failure of its connection.
         let _ = requests.accept().and_then(|(stream, _)| {
-            control::answer(stream, |request: Request| {
+            control::answer(stream, |mut request: Request| {
+                if let (Request::Mark(label), Some(network)) = (&mut request, self.network) {
+                    *label = network.hide(label.as_ref()).to_string_lossy().into_owned();
+                }
                 self.log_traffic(false);
                 let reply = self.with_view(kernel, |view| request.answer(view));
                 reply.unwrap_or_else(|| {
@@ -255,10 +259,13 @@ impl CommandServices<'_> {
         true
     }
 
-    /// Passes a command that wants to join on to the sandbox.
+    /// Passes a signal, or a command that wants to join, on to the sandbox.
     fn admit(&self, joiners: &OwnedFd, sandbox: &Handle) -> bool {
         // The client tries again if its connection is closed without an answer.
-        if let Ok(Some((mut joining, files))) = joining::accept(joiners) {
+        let received = joining::accept(joiners).ok().flatten();
+        if let Some((Message::Signal(signal), _)) = received {
+            sandbox.signal(signal);
+        } else if let Some((Message::Join(mut joining), files)) = received {
             let variables = joining.environment.into_iter();
             let mut environment = variables
                 .map(|(name, value)| (name.0.into(), value.0.into()))
@@ -266,6 +273,12 @@ impl CommandServices<'_> {
             self.network
                 .inspect(|network| network.adjust(&mut environment));
             joining.environment = joining::portable(environment);
+            if let Some(network) = self.network {
+                joining
+                    .command
+                    .iter_mut()
+                    .for_each(|word| word.0 = network.hide(word.0.as_os_str()).into());
+            }
             self.log(Record::Joined {
                 command: label(&Vec::from_iter(joining.command.iter().map(|word| &word.0))),
             });
@@ -287,13 +300,7 @@ impl CommandServices<'_> {
             } else {
                 Permission::Deny
             };
-            let (rule, mut view) = (
-                HostRule {
-                    access,
-                    hosts: hosts.clone(),
-                },
-                view.lock(),
-            );
+            let (rule, mut view) = (HostRule::new(access, hosts.clone()), view.lock());
             let run = &mut view.as_mut()?.run;
             let saved = answer
                 .is_for_good

@@ -67,7 +67,16 @@ pub(super) async fn move_path(
         .try_for_each_concurrent(AT_ONCE, |entry| check_no_roles(client, entry))
         .await?;
     begin(client, &top, options).await?;
-    let again = |error: Error| error.with("to resume", "run the same command again");
+    let again = |error: Error| {
+        let error = match error.kind() {
+            Kind::NotEmpty => Error::conflict("a directory has entries that are new or hidden from you, so it stays with them; everything else has moved")
+                .with("path", error.fact("path").unwrap_or(from)),
+            _ => error,
+        };
+        error
+            .with("copies in", to)
+            .with("to resume", "run the same command again")
+    };
     move_entries(client, &top, &entries).await.map_err(again)?;
     let unmark = vec![MARK.to_owned()];
     client

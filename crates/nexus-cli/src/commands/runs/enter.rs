@@ -52,7 +52,12 @@ pub(super) async fn exec(
     let session = flags.session(command)?;
     // Another `exec` may be creating the run at this moment.
     let ended = match (!runs.has(name)).then(|| runs.begin(name, &here()?, None)) {
-        Some(Ok(run)) => first(app, run, runs, session).await?,
+        Some(Ok(run)) => {
+            if !flags.quiet {
+                crate::report::note(&format!("{name} is a new run"));
+            }
+            first(app, run, runs, session).await?
+        }
         Some(Err(error)) if !runs.has(name) => return Err(error),
         _ => match take_or_join(app, runs, name, &session).await? {
             Entered::Taken(run) => start(app, *run, runs, session).await?,
@@ -118,10 +123,14 @@ async fn take_or_join(
         {
             app.exit = Exit::Of(status);
             // If this was the last command, the run is ending, and its first command makes the point.
-            return Ok(Entered::Joined(match mark(label) {
+            let mut summary = match mark(label) {
                 Ok(Reply::Summary(summary)) => summary,
                 _ => runs.look(name)?.summary()?,
-            }));
+            };
+            if status != 0 {
+                summary.notices = runs.look(name)?.notices().to_vec();
+            }
+            return Ok(Entered::Joined(summary));
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -175,7 +184,14 @@ fn print_summary(
     advice: show::Advice,
 ) -> Result<()> {
     match flags.quiet {
-        true => Ok(()),
+        // These say why a command failed.
+        true => {
+            summary
+                .notices
+                .iter()
+                .for_each(|notice| crate::report::warn(notice));
+            Ok(())
+        }
         false => show::ended(app, summary, took, advice),
     }
 }

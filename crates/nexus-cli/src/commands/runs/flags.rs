@@ -82,7 +82,7 @@ enum Mode {
 #[command(next_help_heading = "Limits")]
 struct LimitFlags {
     /// The memory that the run's processes may use, such as 2GiB
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
     max_memory: Option<u64>,
     /// The number of processes and threads that the run may have
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..4_000_000))]
@@ -93,6 +93,11 @@ struct LimitFlags {
     /// The disk space that the run's changes may take
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     max_staged: Option<u64>,
+}
+
+fn memory(text: &str) -> Result<u64, &'static str> {
+    let bytes = Some(parse_size(text)?).filter(|bytes| *bytes >= 8 << 20);
+    bytes.ok_or("no program starts with less than 8MiB; write the unit too, as in 512MiB")
 }
 
 impl Flags {

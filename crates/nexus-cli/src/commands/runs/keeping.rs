@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use nexus_client::{Error, Result};
-use nexus_run::{FileDiff, KeepOptions, OnConflict, Runs, State};
+use nexus_run::{FileDiff, KeepOptions, OnConflict, Places, Runs, State};
 
 use super::show::{self, Direction};
-use super::{drop_run, on_node};
+use super::{drop_run, here, on_node};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::format::{count, printable};
@@ -159,7 +159,7 @@ fn pick(file: &FileDiff, hunks: &[String], style: Style, has_quit: &mut bool) ->
 pub(super) struct Discard {
     #[arg(required_unless_present = "all", value_name = "NAME")]
     names: Vec<String>,
-    /// Drop the runs of all projects, except those in which a command is running
+    /// Drop all runs of this project, except those in which a command is running
     #[arg(long, conflicts_with = "names")]
     all: bool,
     /// Do not ask about commits that exist only in the run, and also delete a run whose keep was
@@ -170,14 +170,8 @@ pub(super) struct Discard {
 
 impl Discard {
     pub(super) async fn run(mut self, app: &mut App, runs: &Runs) -> Result<()> {
-        for run in if self.all { runs.list()? } else { Vec::new() } {
-            match run.state {
-                State::Running => report::note(&format!(
-                    "{} stays, because a command is running in it",
-                    run.name
-                )),
-                _ => self.names.push(run.name),
-            }
+        if self.all {
+            self.names = names_of_project(runs)?;
         }
         for name in &self.names {
             match self.drop(app, runs, name).await {
@@ -244,4 +238,24 @@ impl Discard {
             "the run was not dropped; save its work with `nexus run keep {name} --branch`"
         )))
     }
+}
+
+/// Returns the runs of the current project in which no command is running.
+fn names_of_project(runs: &Runs) -> Result<Vec<String>> {
+    let (here, mut names) = (here()?, Vec::new());
+    let project = Places::of_user()?.project_of(&here).to_owned();
+    for run in runs.list()? {
+        match run.state {
+            _ if run.folder != project && run.folder != here => report::note(&format!(
+                "{} stays, because it is not of this project",
+                run.name
+            )),
+            State::Running => report::note(&format!(
+                "{} stays, because a command is running in it",
+                run.name
+            )),
+            _ => names.push(run.name),
+        }
+    }
+    Ok(names)
 }

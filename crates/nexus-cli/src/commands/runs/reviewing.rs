@@ -75,7 +75,7 @@ impl Review {
         let advice = (!review.omitted.is_empty())
             .then(|| "to see these files, name their path or add --all".to_owned());
         for comment in commits
-            .chain(review.problems.iter().cloned())
+            .chain(review.remarks.iter().cloned())
             .chain(omitted)
             .chain(advice)
         {

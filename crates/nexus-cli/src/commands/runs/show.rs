@@ -294,7 +294,7 @@ pub(super) fn outcome(app: &mut App, name: &str, outcome: &Outcome, way: Directi
             (
                 "markers",
                 &outcome.marked,
-                ": resolve the lines between <<<<<<< (yours) and >>>>>>> (the run's)",
+                ": resolve the lines between <<<<<<< ours (yours) and >>>>>>> theirs (the run's)",
             ),
             (
                 "stays",

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 
 use super::refs::RefMerge;
-use super::{Fetched, Sides, uncommitted};
+use super::{Fetched, Sides, index, uncommitted};
 use crate::failure::Context;
 use crate::git::layout::{Checkout, StateFiles, is_capitals};
 use crate::git::scratch::{Git, Head};
@@ -70,6 +70,14 @@ pub(super) fn decide(
         for git in linked.chain(main.map(|it| it.states[2].clone())) {
             if !following.contains(&git.directory) {
                 refs.fixed.extend(git.head()?.branch);
+                let rebased = ["rebase-merge", "rebase-apply"]
+                    .map(|it| fs::read_to_string(git.directory.join(it).join("head-name")));
+                refs.fixed.extend(
+                    rebased
+                        .into_iter()
+                        .flatten()
+                        .map(|name| name.trim().to_owned()),
+                );
             }
         }
         let mut has_changed = false;
@@ -86,14 +94,51 @@ pub(super) fn decide(
     }
 }
 
-/// Adds the linked working trees that the run created.
-pub(super) fn add_new(sides: &Sides<'_>, own: &StateFiles) -> Result<()> {
-    for (path, state) in own.iter().filter(|(path, _)| path.starts_with("worktrees")) {
-        let git_dir: std::path::PathBuf = path.iter().take(2).collect();
-        if !sides.pinned.directory.join(&git_dir).exists()
-            && !sides.real.directory.join(&git_dir).exists()
-        {
-            sides.scratch.write(&sides.result, path, state)?;
+/// Adds and removes the linked working trees that the run has.
+pub(super) fn merge_linked(
+    sides: &Sides<'_>,
+    [pinned, own]: [&StateFiles; 2],
+    refs: &RefMerge<'_>,
+) -> Result<()> {
+    let is_linked = |path: &&PathBuf| path.parent() == Some(Path::new("worktrees"));
+    for git_dir in pinned
+        .keys()
+        .chain(own.keys())
+        .filter(is_linked)
+        .collect::<BTreeSet<_>>()
+    {
+        let refused = |what: &str, advice: &str| {
+            let name = crate::paths::readable(git_dir.strip_prefix("worktrees").unwrap_or(git_dir));
+            Err(Error::conflict(format!(
+                "the run has {what} the worktree {name}, {advice}"
+            )))
+        };
+        match [&sides.pinned, &sides.own, &sides.real].map(|git| git.checkout(git_dir)) {
+            [None, Some(new), real] => {
+                let branch = new.head()?.branch.map(|name| {
+                    Ok::<_, Error>(refs.will_match(&name)? && !refs.fixed.contains(&name))
+                });
+                if real.is_some() || branch.transpose()? == Some(false) {
+                    return refused(
+                        "added",
+                        "and its name or branch is in use outside; run `git worktree remove` on one side",
+                    );
+                }
+                for (path, state) in own.iter().filter(|(path, _)| path.starts_with(git_dir)) {
+                    sides.scratch.write(&sides.result, path, state)?;
+                }
+            }
+            [Some(old), None, Some(real)] => {
+                if (old.head()?, old.index()?) != (real.head()?, real.index()?) {
+                    return refused(
+                        "removed",
+                        "which has changed outside; remove it there too, or keep other paths only",
+                    );
+                }
+                let directory = sides.result.directory.join(git_dir);
+                fs::remove_dir_all(&directory).could_not("remove a directory", &directory)?;
+            }
+            _ => {}
         }
     }
     Ok(())
@@ -180,7 +225,13 @@ impl<'a> CheckoutMerge<'a> {
         if self.way == Way::Follow || self.own_head == self.real_head {
             self.take_operation(files)?;
         }
-        self.merge_index(files[1])
+        let git_dir = &self.checkout.git_dir;
+        index::merge(
+            self.sides,
+            (git_dir, &self.states),
+            files[1],
+            self.way == Way::Follow,
+        )
     }
 
     /// Takes over the run's changes to files such as `MERGE_HEAD` and `rebase-merge/`.
@@ -218,57 +269,30 @@ impl<'a> CheckoutMerge<'a> {
         Ok(())
     }
 
-    /// Applies the run's changes to the index. If both sides staged a file, the run's version wins only
-    /// if `HEAD` follows the run, because the next commit would otherwise revert the other side's.
-    fn merge_index(&self, own_files: &StateFiles) -> Result<()> {
-        let [pinned, own, real, result] = &self.states;
-        let (pinned, own, real) = (pinned.index()?, own.index()?, real.index()?);
-        if own == pinned {
-            return Ok(());
-        }
-        if real == pinned {
-            // Copying the file also keeps the flags of a sparse checkout and of `git add -N`.
-            let is_index = |path: &Path| {
-                let stem = path.file_stem().unwrap_or_default();
-                path.parent() == Some(&self.checkout.git_dir)
-                    && (stem == "index" || stem == "sharedindex")
-            };
-            let mut files = own_files.iter().filter(|(path, _)| is_index(path));
-            return files.try_for_each(|(path, state)| {
-                self.sides.scratch.write(&self.sides.result, path, state)
-            });
-        }
-        let removal = format!("0 {}\t", "0".repeat(result.empty_tree()?.len()));
-        let (mut removals, mut additions) = (Vec::new(), Vec::new());
-        for path in pinned.keys().chain(own.keys()).collect::<BTreeSet<_>>() {
-            let [pinned, own, real] = [&pinned, &own, &real].map(|index| index.get(path));
-            if own != pinned && own != real && (real == pinned || self.way == Way::Follow) {
-                removals.extend([removal.as_bytes(), path, b"\0"].concat());
-                additions.extend(own.into_iter().flatten());
-            }
-        }
-        removals.append(&mut additions);
-        result
-            .bytes(&["update-index", "-z", "--index-info"], &removals)
-            .map(drop)
-    }
-
     /// Puts the run's commits, and its uncommitted work as a last commit, on a branch.
     fn set_aside(&self, refs: &mut RefMerge<'_>, fetched: &mut Fetched) -> Result<()> {
         let ([pinned, own, ..], run) = (&self.states, self.sides.scratch.run);
-        let files = uncommitted::files(run, &self.checkout.work_tree, &mut fetched.committed)?;
+        let top = &self.checkout.work_tree;
+        fetched.set_aside.push(top.clone());
+        let files = uncommitted::files(run, top, &mut fetched.committed)?;
         if files.is_empty() && self.own_head == pinned.head()? {
             return Ok(());
         }
-        let Some(tip) = uncommitted::commit(
+        let (tip, filtered) = uncommitted::commit(
             self.sides.scratch,
             own,
             self.own_head.commit.as_deref(),
             &files,
-        )?
-        else {
-            return Ok(());
-        };
+        )?;
+        for path in filtered.iter().map(|path| top.join(path)) {
+            path.ancestors()
+                .for_each(|above| _ = fetched.committed.remove(above));
+            fetched.notes.push(format!(
+                "{} needs a git filter, so what is uncommitted of it is not on the branch",
+                run.shown(&path)
+            ));
+        }
+        let Some(tip) = tip else { return Ok(()) };
         if let Some(commit) = &self.real_head.commit
             && own.is_ancestor(&tip, commit)?
         {
@@ -279,15 +303,14 @@ impl<'a> CheckoutMerge<'a> {
             Some(name) => name.trim_start_matches("refs/heads/").to_owned(),
             None => refs.label_branch(&tip)?,
         };
-        let top = &self.checkout.work_tree;
-        let place = (*top != run.state.project).then(|| format!(" in {}", run.shown(top)));
+        let place = (*top != run.state.project).then(|| format!(" -C {}", run.shown(top)));
         let why = if self.as_branch {
             ""
         } else {
             "your checkout has moved on, so its files stay as they are; "
         };
         fetched.notes.push(format!(
-            "{why}the run's work{} is on the branch {branch}; merge it with: git merge {branch}",
+            "{why}the run's work is on the branch {branch}; merge it with: git{} merge {branch}",
             place.unwrap_or_default()
         ));
         fetched.branches.push(branch);

@@ -144,8 +144,20 @@ impl<'a> RefMerge<'a> {
         self.label(HEADS, "", commit)
     }
 
-    /// Points a ref that is named after the run at an object. An existing branch is reused only if it
-    /// can be fast-forwarded.
+    /// Returns whether a commit follows from an old one, apart from the uncommitted work of an earlier keep.
+    fn is_superseded(&self, old: &str, new: &str) -> Result<bool> {
+        let git = &self.sides.result;
+        let subject = git.text(
+            &["log", "-1", "--no-show-signature", "--format=%s", old, "--"],
+            "",
+        )?;
+        let is_work = subject == super::uncommitted::message(self.sides.scratch.run);
+        let base = is_work.then(|| git.query(&["rev-parse", "-q", "--verify", &format!("{old}^")]));
+        git.is_ancestor(base.transpose()?.flatten().as_deref().unwrap_or(old), new)
+    }
+
+    /// Points a ref that is named after the run at an object. An existing branch is reused only if the
+    /// object supersedes it.
     fn label(&mut self, kind: &str, ending: &str, object: &str) -> Result<String> {
         let run = &self.sides.scratch.run.name;
         let is_valid = !run.contains("..") && !run.ends_with('.') && !run.ends_with(".lock");
@@ -163,9 +175,7 @@ impl<'a> RefMerge<'a> {
         for number in 2.. {
             let name = format!("{kind}{short}");
             let is_usable = match self.result.get(&name) {
-                Some(old) => {
-                    old == object || kind == HEADS && self.sides.result.is_ancestor(old, object)?
-                }
+                Some(old) => old == object || kind == HEADS && self.is_superseded(old, object)?,
                 None => !self.is_blocked(&name),
             };
             if is_usable && !self.fixed.contains(&name) {
@@ -181,9 +191,22 @@ impl<'a> RefMerge<'a> {
     }
 
     /// Puts the run's new stashes on top of the real ones.
-    pub(super) fn merge_stashes(&self) -> Result<()> {
-        let known = [self.sides.pinned.stashes()?, self.sides.real.stashes()?].concat();
-        for (commit, message) in self.sides.own.stashes()? {
+    pub(super) fn merge_stashes(&self, fetched: &mut Fetched) -> Result<()> {
+        let [pinned, own, real] = [
+            self.sides.pinned.stashes()?,
+            self.sides.own.stashes()?,
+            self.sides.real.stashes()?,
+        ];
+        for (_, message) in pinned
+            .iter()
+            .filter(|stash| real.contains(stash) && !own.contains(stash))
+        {
+            fetched.notes.push(format!(
+                "the run has dropped a stash, which stays in your list: {message}"
+            ));
+        }
+        let known = [pinned, real].concat();
+        for (commit, message) in own {
             if known.iter().all(|(other, _)| *other != commit) {
                 let arguments = [
                     "update-ref",

@@ -1,7 +1,11 @@
 //! Turns the work that a run has not committed into a commit.
 
 use std::collections::HashSet;
+use std::ffi::OsStr;
+use std::fs::{self, Permissions};
+use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::Result;
@@ -67,34 +71,67 @@ pub(super) fn files(
     Ok(work)
 }
 
-/// Commits `files` on top of `head`, and returns the new commit, or `head` if it already has them.
+/// Commits `files` on top of `head`. Returns the new commit, or `head` if it already has them, and the
+/// files that were left out because they need a filter, which is a program that the run could choose.
 pub(super) fn commit(
     scratch: &Scratch<'_>,
     git: &Git,
     head: Option<&str>,
     files: &[Work],
-) -> Result<Option<String>> {
-    let index = git.directory.join("index-of-work");
-    let with_index = |arguments: &[&str], input: &[u8]| {
-        let output = output(
-            git.command().env("GIT_INDEX_FILE", &index).args(arguments),
+) -> Result<(Option<String>, Vec<PathBuf>)> {
+    let (index, tree) = (
+        git.directory.join("index-of-work"),
+        git.directory.join("work"),
+    );
+    write_files(scratch.run, &tree, files).could_not("copy the run's files for git", &tree)?;
+    let in_tree = |arguments: &[&str], input: &[u8]| {
+        let mut command = git.command();
+        command
+            .env("GIT_INDEX_FILE", &index)
+            .env("GIT_WORK_TREE", &tree)
+            .current_dir(&tree);
+        succeeded(output(
+            command.args(["-c", "core.safecrlf=false"]).args(arguments),
             input,
-        )?;
-        succeeded(output).map(|bytes| as_text(&bytes))
+        )?)
     };
-    let empty = git.empty_tree()?;
-    with_index(&["read-tree", head.unwrap_or(&empty)], b"")?;
-    let before = with_index(&["write-tree", "--missing-ok"], b"")?;
-    with_index(
-        &["update-index", "-z", "--index-info"],
-        &index_lines(scratch.run, git, files, empty.len())?,
+    let list = |paths: &mut dyn Iterator<Item = &Work>| {
+        Vec::from_iter(paths.flat_map(|(path, _)| [path.as_os_str().as_bytes(), b"\0"].concat()))
+    };
+    in_tree(&["read-tree", head.unwrap_or(&git.empty_tree()?)], b"")?;
+    let before = in_tree(&["write-tree", "--missing-ok"], b"")?;
+    let attributes = in_tree(
+        &["check-attr", "-z", "--stdin", "filter"],
+        &list(&mut files.iter().filter(|it| it.1.is_some())),
     )?;
-    let tree = with_index(&["write-tree", "--missing-ok"], b"")?;
-    if tree == before {
-        return Ok(head.map(str::to_owned));
+    let attributes: Vec<_> = attributes.split(|byte| *byte == 0).collect();
+    let filtered = attributes
+        .chunks_exact(3)
+        .filter(|it| it[2] != b"unspecified" && it[2] != b"unset");
+    let filtered: Vec<PathBuf> = filtered.map(|it| OsStr::from_bytes(it[0]).into()).collect();
+    // Removing a `.gitattributes` must not bring a filter to life either.
+    let info = git.repository.join("info");
+    let written =
+        fs::create_dir_all(&info).and_then(|()| fs::write(info.join("attributes"), "* -filter\n"));
+    written.could_not("write a file", &info)?;
+    in_tree(
+        &["update-index", "--force-remove", "-z", "--stdin"],
+        &list(&mut files.iter().filter(|it| it.1.is_none())),
+    )?;
+    let mut added = files
+        .iter()
+        .filter(|(path, now)| now.is_some() && !filtered.contains(path));
+    in_tree(
+        &["update-index", "--add", "--replace", "-z", "--stdin"],
+        &list(&mut added),
+    )?;
+    fs::remove_file(info.join("attributes")).could_not("remove a file", &info)?;
+    let after = in_tree(&["write-tree", "--missing-ok"], b"")?;
+    if after == before {
+        return Ok((head.map(str::to_owned), filtered));
     }
-    let message = format!("Uncommitted work of the run {}", scratch.run.name);
-    let mut arguments = vec!["commit-tree", "--no-gpg-sign", "-m", &message, &tree];
+    let (message, after) = (message(scratch.run), as_text(&after));
+    let mut arguments = vec!["commit-tree", "--no-gpg-sign", "-m", &message, &after];
     arguments.extend(head.into_iter().flat_map(|head| ["-p", head]));
     // The user may have told git no name.
     let anonymous = [
@@ -105,44 +142,32 @@ pub(super) fn commit(
     ];
     let committed = git
         .text(&arguments, "")
-        .or_else(|_| git.text(&[&anonymous[..], &arguments].concat(), ""));
-    committed.map(Some)
+        .or_else(|_| git.text(&[&anonymous[..], &arguments].concat(), ""))?;
+    Ok((Some(committed), filtered))
 }
 
-/// Stores the files as objects, and returns the input for `git update-index --index-info`.
-fn index_lines(run: &Run, git: &Git, files: &[Work], name_length: usize) -> Result<Vec<u8>> {
-    let mut sources = Vec::new();
-    for content in files.iter().filter_map(|(_, now)| now.as_ref()?.content()) {
-        sources.extend([run.contents.path(content).as_os_str().as_bytes(), b"\n"].concat());
-    }
-    // A filter would run a program that the run's `.gitattributes` selects.
-    let stored = as_text(&git.bytes(
-        &["hash-object", "-w", "--no-filters", "--stdin-paths"],
-        &sources,
-    )?);
-    let (mut stored, mut removals, mut additions) = (stored.lines(), Vec::new(), Vec::new());
-    for (path, now) in files {
-        let (lines, object) = match now.as_ref().map(|now| &now.body) {
-            None => (&mut removals, "0".repeat(name_length)),
-            Some(Body::Link(target)) => {
-                let object = git.bytes(
-                    &["hash-object", "-w", "--stdin"],
-                    target.as_os_str().as_bytes(),
+pub(super) fn message(run: &Run) -> String {
+    format!("Uncommitted work of the run {}", run.name)
+}
+
+/// Writes the files to a new working tree. No file is below a link, because that is not so in the run.
+fn write_files(run: &Run, tree: &Path, files: &[Work]) -> io::Result<()> {
+    fs::create_dir(tree)?;
+    for (path, now) in files
+        .iter()
+        .filter_map(|(path, now)| Some((tree.join(path), now.as_ref()?)))
+    {
+        fs::create_dir_all(parent(&path))?;
+        match (&now.body, now.content()) {
+            (Body::Link(target), _) => symlink(target, &path)?,
+            (_, content) => {
+                fs::copy(
+                    run.contents.path(content.ok_or(io::ErrorKind::NotFound)?),
+                    &path,
                 )?;
-                (&mut additions, as_text(&object))
+                fs::set_permissions(&path, Permissions::from_mode(0o600 | now.mode & 0o100))?;
             }
-            Some(_) => (&mut additions, stored.next().unwrap_or_default().to_owned()),
-        };
-        let mode = now.as_ref().and_then(FileState::git_mode).unwrap_or(0);
-        lines.extend(
-            [
-                format!("{mode:o} {object}\t").as_bytes(),
-                path.as_os_str().as_bytes(),
-                b"\0",
-            ]
-            .concat(),
-        );
+        }
     }
-    removals.append(&mut additions);
-    Ok(removals)
+    Ok(())
 }

@@ -61,7 +61,7 @@ fn a_project_only_restricts_and_flags_override() {
         ["a.test", "b.test", "c.test"].map(|host| of(&rules, host, 80)),
         [Allow, Deny, Deny]
     );
-    assert!(rules.local_ports().is_empty() && !rules.opens([10, 0, 0, 1].into(), 80));
+    assert!(rules.local_ports().is_empty() && !rules.opens([10, 0, 0, 1].into(), 80, Ask));
     let rules = NetworkRules::new(
         user(),
         project(),
@@ -103,4 +103,20 @@ fn hosts_are_read_as_people_type_them_or_refused() {
             .len()
             > 40
     );
+}
+
+#[test]
+fn a_written_rule_outranks_a_preset_and_asking_opens_no_private_address() {
+    let run = source(
+        None,
+        &[
+            (Allow, "@packages"),
+            (Deny, "pypi.org, *.npmjs.org, *"),
+            (Ask, "10.0.0.0/8"),
+        ],
+    );
+    let rules = NetworkRules::new(HostRules::default(), HostRules::default(), run);
+    let hosts = ["pypi.org", "registry.npmjs.org", "crates.io"];
+    assert_eq!(hosts.map(|host| of(&rules, host, 443)), [Deny, Deny, Allow]);
+    assert!(!rules.opens([10, 0, 0, 1].into(), 443, Allow));
 }
