@@ -13,13 +13,11 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command};
 
 use nexus_kernel::{Error, Result};
 
 use crate::failure::Context;
-use crate::paths::AnyPath;
 
 pub(crate) mod cgroup;
 pub(crate) mod channel;
@@ -29,6 +27,7 @@ pub(crate) mod layout;
 mod mounts;
 mod netlink;
 pub(crate) mod network;
+pub(crate) mod prefetch;
 
 use cgroup::Cgroups;
 use channel::{Channel, Joining, Message};
@@ -36,6 +35,7 @@ pub use inside::become_sandbox;
 use layout::Layout;
 pub(crate) use mounts::PROGRAM_INSIDE;
 use network::Sockets;
+use prefetch::Prefetch;
 
 /// The program name (`argv[0]`) under which the launcher is started.
 const LAUNCHER: &str = "nexus-run-sandbox";
@@ -145,12 +145,10 @@ impl Handle {
         )
     }
 
-    /// Asks process 1 to read a directory.
-    pub(crate) fn prefetch(&self, directory: &Path) {
+    /// Asks process 1 to read a directory, if there is one to read.
+    pub(crate) fn prefetch(&self, prefetch: Option<Prefetch>) {
         // Sending fails if all processes have exited.
-        let _ = self
-            .0
-            .send(&Message::Prefetch(AnyPath(directory.to_owned())), &[]);
+        let _ = prefetch.map(|prefetch| self.0.send(&Message::Prefetch(prefetch), &[]));
     }
 
     /// Kills all processes, even if they do not respond.

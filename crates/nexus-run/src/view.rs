@@ -63,7 +63,7 @@ pub(crate) struct View {
     owners: Owners,
     callers: Callers,
     repositories: Repositories,
-    lookups: prefetching::Lookups,
+    uses: prefetching::Uses,
     /// The contents that no point refers to, which can be written in place.
     fresh: HashSet<Content>,
     /// A cache of recently used open files.
@@ -138,7 +138,7 @@ impl View {
             owners: Owners::of_process(),
             callers: Callers::default(),
             repositories: Repositories::default(),
-            lookups: prefetching::Lookups::default(),
+            uses: prefetching::Uses::default(),
             fresh: HashSet::new(),
             open: HashMap::new(),
             listings: HashMap::new(),
@@ -276,7 +276,7 @@ impl View {
         };
         self.open.remove(&ino);
         self.listings.remove(&ino);
-        self.lookups.0.remove(&ino);
+        self.uses.0.remove(&ino);
         self.watches.remove(ino);
         if let Some(Body::Staged(content)) = node.orphan.map(|thing| thing.body)
             && self.fresh.remove(&content)

@@ -13,6 +13,7 @@ use rustix::net::{
 use serde::{Deserialize, Serialize};
 
 use super::layout::Layout;
+use super::prefetch::Prefetch;
 use crate::paths::AnyPath;
 
 const MESSAGE_BYTES_MAX: usize = 208 << 10;
@@ -38,7 +39,7 @@ pub(crate) enum Message {
     /// Asks for a connection to a port of the sandbox.
     Dial(u16),
     /// Asks for a directory to be read, which makes the kernel cache its entries.
-    Prefetch(AnyPath),
+    Prefetch(Prefetch),
 }
 
 /// A command that joins a sandbox.

@@ -6,7 +6,6 @@ use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{self, SyncSender};
@@ -20,6 +19,7 @@ use rustix::process::{
 
 use super::channel::{Channel, Joining, Message};
 use super::layout::ResourceLimits;
+use super::prefetch::Prefetch;
 use crate::failure::Context;
 
 /// The number of directories that may wait to be read ahead.
@@ -50,15 +50,9 @@ pub(super) fn run(
     );
     let (others, starting) = (Arc::clone(&joined), joined.lock());
     // The threads come first, because the command may use up the limit of processes.
-    let (prefetch, directories) = mpsc::sync_channel::<PathBuf>(PREFETCHES_MAX);
-    let read = |directory| {
-        std::fs::read_dir(directory)
-            .into_iter()
-            .flatten()
-            .take_while(Result::is_ok)
-            .for_each(drop);
-    };
-    let reader = std::thread::Builder::new().spawn(move || directories.into_iter().for_each(read));
+    let (prefetch, directories) = mpsc::sync_channel::<Prefetch>(PREFETCHES_MAX);
+    let reader =
+        std::thread::Builder::new().spawn(move || directories.into_iter().for_each(Prefetch::run));
     reader.could_not("start a thread", "sandbox")?;
     let listener =
         std::thread::Builder::new().spawn(move || listen(&listening, &others, &prefetch, limits));
@@ -99,7 +93,7 @@ pub(super) fn run(
 fn listen(
     outside: &Channel,
     joined: &Joined,
-    prefetch: &SyncSender<PathBuf>,
+    prefetch: &SyncSender<Prefetch>,
     limits: ResourceLimits,
 ) {
     while let Ok(Some((message, mut files))) = outside.receive() {
@@ -112,7 +106,7 @@ fn listen(
                 }
             }
             // A directory that does not fit into the queue is only slower.
-            (Message::Prefetch(directory), _) => drop(prefetch.try_send(directory.0)),
+            (Message::Prefetch(directory), _) => drop(prefetch.try_send(directory)),
             _ => {}
         }
     }

@@ -210,7 +210,7 @@ impl Filesystem for ViewFilesystem {
             to_list = found.0.and_then(|_| view.count_lookup(directory));
             Ok(found)
         });
-        to_list.inspect(|directory| self.sandbox.prefetch(directory));
+        self.sandbox.prefetch(to_list);
         entry(
             reply,
             found.map(|(found, lasts)| (found.unwrap_or(NOTHING), lasts)),
@@ -412,8 +412,19 @@ impl Filesystem for ViewFilesystem {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let file = match self.serve(request, |view| view.readable(ino)) {
-            Ok(file) => file,
+        let read = |view: &mut View| {
+            // Opening the other files could prompt the user, or be logged as refused.
+            let counts = offset == 0 && !self.checks_opens;
+            Ok((
+                view.readable(ino)?,
+                counts.then(|| view.count_read(ino)).flatten(),
+            ))
+        };
+        let file = match self.serve(request, read) {
+            Ok((file, prefetch)) => {
+                self.sandbox.prefetch(prefetch);
+                file
+            }
             Err(errno) => return reply.error(errno),
         };
         let mut bytes = Vec::with_capacity(size as usize);

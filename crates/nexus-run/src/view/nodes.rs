@@ -2,6 +2,9 @@
 //! counts.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsStr;
+use std::ops::Bound;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +12,7 @@ use std::time::Duration;
 use fuser::{Errno, FileAttr, FileType};
 
 use crate::file_state::{FileState, Stamp};
-use crate::paths::{moved, subtree};
+use crate::paths::moved;
 
 pub(super) type Ino = fuser::INodeNo;
 
@@ -48,9 +51,14 @@ impl Node {
 
 pub(super) struct Nodes {
     nodes: HashMap<Ino, Node>,
-    named: BTreeMap<Arc<Path>, Ino>,
+    /// The inodes by the bytes of their paths, which compare much faster than components.
+    named: BTreeMap<Box<[u8]>, Ino>,
     /// The next fallback number, for an inode whose own number is in use.
     spare: u64,
+}
+
+fn bytes(path: &Path) -> &[u8] {
+    path.as_os_str().as_bytes()
 }
 
 impl Nodes {
@@ -77,12 +85,22 @@ impl Nodes {
     }
 
     pub(super) fn at(&self, path: &Path) -> Option<Ino> {
-        self.named.get(path).copied()
+        self.named.get(bytes(path)).copied()
     }
 
     pub(super) fn below(&self, top: &Path) -> Vec<(Arc<Path>, Ino)> {
-        subtree(&self.named, top)
-            .map(|(path, ino)| (Arc::clone(path), *ino))
+        // Joining an empty name adds a final slash.
+        let start = top.join("");
+        let from = self
+            .named
+            .range::<[u8], _>((Bound::Excluded(bytes(&start)), Bound::Unbounded));
+        let inside = from.take_while(|(path, _)| path.starts_with(bytes(&start)));
+        let all = self
+            .named
+            .get_key_value(bytes(top))
+            .into_iter()
+            .chain(inside);
+        all.map(|(path, ino)| (Path::new(OsStr::from_bytes(path)).into(), *ino))
             .collect()
     }
 
@@ -131,7 +149,7 @@ impl Nodes {
         let node = self.nodes.remove(&ino)?;
         for name in &node.names {
             if self.at(name) == Some(ino) {
-                self.named.remove(name);
+                self.named.remove(bytes(name));
             }
         }
         Some(node)
@@ -144,14 +162,13 @@ impl Nodes {
         if node.orphan.take().is_some() {
             node.names.clear();
         }
-        let path = Arc::from(path);
-        node.names.push(Arc::clone(&path));
-        self.named.insert(path, ino);
+        node.names.push(path.into());
+        self.named.insert(bytes(path).into(), ino);
     }
 
     /// Removes a path from its inode, and returns the inode if it has no names left.
     pub(super) fn unname(&mut self, path: &Path, was: FileState) -> Option<Ino> {
-        let ino = self.named.remove(path)?;
+        let ino = self.named.remove(bytes(path))?;
         let node = self.nodes.get_mut(&ino)?;
         if node.names.len() > 1 {
             node.names.retain(|name| **name != *path);
@@ -163,7 +180,7 @@ impl Nodes {
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) {
         for (old, ino) in self.below(from) {
-            self.named.remove(&old);
+            self.named.remove(bytes(&old));
             self.name(ino, &moved(&old, from, to));
             if let Some(node) = self.nodes.get_mut(&ino) {
                 node.names.retain(|name| *name != old);
