@@ -19,6 +19,9 @@ const PROTOCOLS: &str = "protocols";
 /// The module of those tests that starts the programs in `tests/released`.
 const RELEASED: &str = "released::";
 
+/// The module in which a crate runs its tests again on a real node, below zone mounts.
+const BELOW_MOUNTS: &str = "below_mounts::";
+
 /// Cargo resolves features from the selected packages. This package enables every feature that
 /// `--workspace` does. It has no library, so `--lib` builds nothing from it.
 const ALL_FEATURES: &str = "-p nexus-features";
@@ -86,7 +89,8 @@ impl Selection {
             }
             found = true;
             self.add_target(package, target, part);
-            if package.name == END_TO_END || target.name == PROTOCOLS {
+            let reruns = names.iter().any(|name| name.starts_with(BELOW_MOUNTS));
+            if package.name == END_TO_END || target.name == PROTOCOLS || reruns {
                 let released = names.iter().any(|name| name.starts_with(RELEASED));
                 self.add_programs(workspace, released);
             }

@@ -11,7 +11,8 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 14] = [
+const WIDE: [&str; 15] = [
+    "nexus-fuse/below_mounts::",
     "mount::zones::",
     "doubled_and_lost_messages",
     "a_file_holds_what_random_operations_left_in_it",

@@ -3,6 +3,7 @@
 
 mod allocate;
 mod attributes;
+mod below_mounts;
 mod callers;
 mod coherence;
 mod files;

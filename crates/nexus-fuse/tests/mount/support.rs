@@ -14,6 +14,8 @@ use nexus_fs::{Session, Stores, Zone, ZoneConfig};
 use nexus_fuse::{LocalVolume, Mount, Options};
 use nexus_service_api::{Authorizer, Context, SystemClock};
 use nexus_testkit::authorizer::Open;
+use nexus_tests::Home;
+use nexus_tests::places::node_of_rerun;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -36,10 +38,21 @@ pub(crate) fn local_stores(folder: &Path) -> Stores {
 /// A mounted zone with its own Tokio runtime, so that the test can use the mount as any other
 /// program would. The zone is unmounted on drop, even if the test fails.
 pub(crate) struct Mounted {
-    directory: TempDir,
+    directory: Directory,
     runtime: Runtime,
     zone: Option<Zone>,
     mount: Option<Mount>,
+}
+
+/// The directory that a test works in.
+enum Directory {
+    /// The root of a zone that this process has mounted.
+    Plain(TempDir),
+    /// A directory of another zone, in the FUSE mount of a node.
+    BelowMount {
+        mounted: Box<nexus_tests::Mounted>,
+        _home: Home,
+    },
 }
 
 impl Mounted {
@@ -47,8 +60,22 @@ impl Mounted {
         Self::with(stores, Options::default())
     }
 
+    /// Mounts a new zone in memory. In a test that is [run again](crate::below_mounts), a node mounts
+    /// its zone instead, and the test works below a zone mount.
     pub(crate) fn in_memory() -> Self {
-        Self::new(&memory_stores())
+        if node_of_rerun().is_none() {
+            return Self::new(&memory_stores());
+        }
+        let home = Home::new();
+        Self {
+            directory: Directory::BelowMount {
+                mounted: Box::new(home.mount()),
+                _home: home,
+            },
+            runtime: runtime(),
+            zone: None,
+            mount: None,
+        }
     }
 
     pub(crate) fn with(stores: &Stores, options: Options) -> Self {
@@ -71,7 +98,7 @@ impl Mounted {
             options,
         ));
         Self {
-            directory,
+            directory: Directory::Plain(directory),
             runtime,
             zone: Some(zone),
             mount: Some(mount.expect("these tests mount: as root, with /dev/fuse")),
@@ -79,16 +106,22 @@ impl Mounted {
     }
 
     pub(crate) fn root(&self) -> &Path {
-        self.directory.path()
+        match &self.directory {
+            Directory::Plain(directory) => directory.path(),
+            Directory::BelowMount { mounted, .. } => mounted.root(),
+        }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
+        self.root().join(name)
     }
 
     /// The zone past the mount.
     pub(crate) fn session(&self) -> Session {
-        let zone = self.zone.as_ref().expect("there until it is dropped");
+        let zone = self
+            .zone
+            .as_ref()
+            .expect("the zone should be open in this process");
         zone.session(Context::system())
     }
 
