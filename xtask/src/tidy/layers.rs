@@ -204,9 +204,15 @@ fn may_test_with(package: &str, name: &str) -> bool {
     // A driver's tests compare it with the reference driver.
     let is_compared = package.starts_with(DRIVER) && name == REFERENCE_DRIVER;
     let stands_on_it = name.starts_with(DRIVER) && TESTED_ON_DRIVERS.contains(&package);
-    // The server's tests open the zone that it serves, or start a node that has it.
-    let opens_zone = package == "nexus-server" && [FS, SERVICES, "nexus-tests"].contains(&name);
-    [TESTKIT, TEST_S3, TEST_MODEL].contains(&name) || is_compared || stands_on_it || opens_zone
+    // The server's tests open the zone that it serves.
+    let opens_zone = package == "nexus-server" && [FS, SERVICES].contains(&name);
+    // These crates repeat their suites below the mounts of a real node.
+    let starts_node = ["nexus-server", "nexus-fuse"].contains(&package) && name == "nexus-tests";
+    [TESTKIT, TEST_S3, TEST_MODEL].contains(&name)
+        || is_compared
+        || stands_on_it
+        || opens_zone
+        || starts_node
 }
 
 fn reason(package: &str, dependency: &str) -> &'static str {

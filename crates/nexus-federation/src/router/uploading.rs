@@ -1,18 +1,16 @@
 //! Resumable uploads to a mounted zone. The parts are collected in the caller's own zone, and the
 //! file is written through the mount when the last byte has arrived.
 
-use futures::{FutureExt, stream};
-use nexus_api::{At, Changed, WriteOptions};
+use bytes::Bytes;
+use futures::FutureExt;
+use nexus_api::{At, Batch, BatchStep, Changed, Precondition, WriteOptions};
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{BeginUpload, Body, ContinueUpload, Upload, WriteFile};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 
 use super::Router;
-
-/// The fact that marks the error with which a trial write is abandoned.
-const TRIAL: &str = "trial";
 
 /// Describes an upload for its client.
 #[must_use]
@@ -48,24 +46,22 @@ impl Router {
         ))
     }
 
-    /// Tries a write whose content fails at once. A zone checks a write before it reads the content.
+    /// Checks that a write would be allowed, with a batch that can never be applied: its first step
+    /// is the write, and its second step requires that the file does not exist.
     async fn check_write(&self, who: &Context, path: String, options: WriteOptions) -> Result<()> {
-        let abandoned = Error::invalid("the write was only a trial").with(TRIAL, true);
-        let body = Body::Streamed(Box::pin(stream::iter([Err(abandoned)])));
-        match self
-            .call(
-                who,
-                WriteFile {
-                    path,
-                    body,
-                    options,
-                },
-            )
-            .await
-        {
-            Err(error) if error.kind() == Kind::InvalidArgument && error.fact(TRIAL).is_some() => {
-                Ok(())
-            }
+        let write = |options| BatchStep::Write {
+            path: path.clone(),
+            content: Bytes::new(),
+            options,
+        };
+        let absent = WriteOptions {
+            precondition: Precondition::Absent,
+            ..WriteOptions::default()
+        };
+        let mut trial = Batch::default();
+        trial.steps = vec![write(options), write(absent)];
+        match self.call(who, trial).await {
+            Err(error) if error.fact("step") == Some("1") => Ok(()),
             tried => tried.map(drop),
         }
     }
