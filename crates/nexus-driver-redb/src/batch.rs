@@ -4,10 +4,14 @@ use nexus_kernel::{Error, Revision};
 use redb::{StorageError, WriteTransaction};
 
 use crate::layers::FileRows;
-use crate::layout::{self, FACTS, RECENT, RESERVED_FACT, REVISION_FACT, ROWS, bounds};
+use crate::layout::{
+    self, FACTS, FORMAT, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, RESERVED_FACT, REVISION_FACT,
+    ROWS, WAL_FACTS, bounds,
+};
 use crate::memtable::Memtable;
 use crate::open::Opened;
 use crate::recent::TxnIds;
+use crate::wal::WalFacts;
 use crate::{damage, error};
 
 /// The changes that become durable together.
@@ -15,29 +19,29 @@ pub(crate) struct Batch<'a> {
     /// The memtables to write, oldest first.
     pub(crate) layers: &'a [&'a Memtable],
     pub(crate) ids: &'a [&'a TxnIds],
-    pub(crate) newest: Revision,
-    pub(crate) reserved: &'a Reserved,
+    pub(crate) facts: Facts,
     /// Whether to persist the allocator state (redb's quick repair), so that a restart after a
     /// crash need not scan the whole file. This costs a second flush, and makes the write at least
     /// 50% slower.
     pub(crate) notes_free_pages: bool,
 }
 
-/// The reservation to record: the highest revision that may become visible before the next flush.
-pub(crate) enum Reserved {
-    /// Keeps the reservation that the file already has.
-    AsBefore,
-    UpTo(Revision),
-    /// Clears the reservation. The store is closing, and will resume at the very next revision.
-    Nothing,
+/// What the file records about itself with each batch.
+#[derive(Clone, Copy)]
+pub(crate) struct Facts {
+    pub(crate) newest: Revision,
+    /// The highest revision that may become visible before the next flush.
+    pub(crate) reserved: Revision,
+    /// The log that receives later commits, if there is one.
+    pub(crate) wal: Option<WalFacts>,
 }
 
 /// The reason why a batch did not become durable.
 pub(crate) enum Failure {
     /// The flush barrier failed. Nothing was written, and the write may be retried.
     Barrier(Error),
-    /// The file could not be read or written. If redb had begun to commit, it is unknown whether
-    /// the file changed.
+    /// The file or its log could not be read or written. If the commit had begun, it is unknown
+    /// whether it is durable.
     File {
         error: redb::Error,
         committing: bool,
@@ -60,13 +64,7 @@ impl Batch<'_> {
 
     fn fill(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {
         self.fill_rows(txn)?;
-        let mut facts = txn.open_table(FACTS)?;
-        facts.insert(REVISION_FACT, self.newest.0)?;
-        match self.reserved {
-            Reserved::AsBefore => {}
-            Reserved::UpTo(revision) => drop(facts.insert(RESERVED_FACT, revision.0)?),
-            Reserved::Nothing => drop(facts.remove(RESERVED_FACT)?),
-        }
+        self.facts.store(txn)?;
         if !self.ids.is_empty() {
             let mut recent = txn.open_table(RECENT)?;
             self.ids.iter().try_for_each(|ids| ids.store(&mut recent))?;
@@ -101,6 +99,23 @@ impl Batch<'_> {
     }
 }
 
+impl Facts {
+    fn store(self, txn: &WriteTransaction) -> Result<(), redb::Error> {
+        let mut table = txn.open_table(FACTS)?;
+        table.insert(REVISION_FACT, self.newest.0)?;
+        table.insert(RESERVED_FACT, self.reserved.0)?;
+        table.insert(FORMAT_FACT, self.wal.map_or(FORMAT_WITHOUT_WAL, |_| FORMAT))?;
+        let wal = self.wal.map(|wal| [wal.id, wal.capacity, wal.start]);
+        for (nth, name) in WAL_FACTS.into_iter().enumerate() {
+            match wal {
+                Some(numbers) => table.insert(name, numbers[nth])?,
+                None => table.remove(name)?,
+            };
+        }
+        Ok(())
+    }
+}
+
 impl From<StorageError> for Failure {
     /// Converts the error of a call that did not complete, whose outcome is unknown.
     fn from(error: StorageError) -> Self {
@@ -116,7 +131,7 @@ impl Failure {
         }
     }
 
-    fn during(error: impl Into<redb::Error>) -> Self {
+    pub(crate) fn during(error: impl Into<redb::Error>) -> Self {
         Self::File {
             error: error.into(),
             committing: true,

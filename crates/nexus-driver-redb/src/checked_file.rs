@@ -21,6 +21,11 @@ use redb::{BackendError, StorageBackend};
 
 use crate::format::{self, FLAGS_AT, Header, Link, PAGE_BYTES, Regions, Rows};
 use crate::known_pages::{Found, KnownPages};
+use crate::wal::MARK_BYTES;
+
+/// The offset of the write-ahead log's mark: the second sector of the first page, of which redb
+/// uses only the header.
+const WAL_MARK_AT: u64 = 512;
 
 /// The storage backend that is passed to redb.
 #[derive(Debug)]
@@ -96,6 +101,21 @@ impl Checks {
         let is_whole = format::checksum(&bytes, page.rows) == Some(page.checksum);
         let links = || self.regions()?.links(&bytes, page.rows);
         is_whole.then(links).flatten().ok_or_else(damaged)
+    }
+
+    /// Records how far the write-ahead log is durable, without a flush. Like the flag of a complete
+    /// commit, the mark lets the next start tell damage from a crash.
+    pub(crate) fn set_wal_mark(&self, mark: &[u8; MARK_BYTES]) {
+        if let Err(cause) = self.file.write(WAL_MARK_AT, mark) {
+            tracing::warn!(%cause, "could not mark the end of the write-ahead log; the next start cannot \
+                 distinguish corruption of the last commit from a crash");
+        }
+    }
+
+    pub(crate) fn wal_mark(&self) -> io::Result<[u8; MARK_BYTES]> {
+        let mut mark = [0; MARK_BYTES];
+        self.file.read(WAL_MARK_AT, &mut mark)?;
+        Ok(mark)
     }
 
     fn check(&self, offset: u64, page: &[u8]) -> io::Result<()> {

@@ -1,7 +1,9 @@
 //! The committer, which evaluates each transaction and decides when changes become durable.
 
+mod checkpoints;
 mod group;
 mod in_memory;
+mod logging;
 mod restoring;
 mod rewriting;
 mod syncing;
@@ -18,24 +20,21 @@ use parking_lot::{
 use tokio::sync::watch;
 
 use crate::barrier::Barrier;
-use crate::batch::{Failure, Reserved};
+use crate::batch::Failure;
 use crate::committer::syncing::Syncing;
 use crate::config::RedbConfig;
-use crate::flush::{Flush, Flushed};
-use crate::layers::{FrozenLayers, Shared, View};
+use crate::layers::{Shared, View};
 use crate::memtable::Memtable;
-use crate::open::Progress;
+use crate::progress::Progress;
 use crate::queue::{Closed, Queue};
 use crate::recent::RecentTxnIds;
 use crate::space::DiskSpace;
 use crate::stats::Counters;
+use crate::wal::{Unlogged, Wal, WalPlace};
 
 /// The most buffered bytes that a caller's thread may have to write in addition to its own
 /// transaction.
 const LIGHT_BYTES_MAX: usize = 256 << 10;
-
-/// The delay before a flush is retried after its barrier failed.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The thread in which the committer is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +43,15 @@ pub(crate) enum CommitterThread {
     /// barrier.
     Caller,
     Thread,
+}
+
+/// Whether the committer could serve the requests that it took from the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Served {
+    Yes,
+    /// The requests are back in the queue. They need the committer's own thread, or the end of the
+    /// checkpoint that is in progress.
+    Later,
 }
 
 /// The store's single writer.
@@ -56,18 +64,25 @@ pub(crate) struct Committer {
     recent: RecentTxnIds,
     /// Monitors free disk space. `None` if the store is not backed by a file.
     space: Option<DiskSpace>,
+    /// Where the write-ahead log is created. `None` if the store runs without one.
+    wal_place: Option<WalPlace>,
+    /// The write-ahead log, from the first write to the file until the store is closed.
+    wal: Option<Wal>,
+    unlogged: Unlogged,
     /// The newest revision that readers see.
     visible: Revision,
     /// The newest revision that would survive a power loss.
     durable: Revision,
+    /// The newest revision in the file.
+    stored: Revision,
     /// The highest revision that may become visible without a flush.
     reserved: Revision,
     relaxed_delay_max: Duration,
     relaxed_commits_max: u64,
     memtable_bytes_max: usize,
-    /// The deadline by which the changes in memory must be flushed.
+    /// The deadline by which the changes in memory must be written to the file.
     flush_at: Option<Instant>,
-    /// Whether a [`Flush`] is in progress.
+    /// Whether a checkpoint is in progress.
     flushing: bool,
     syncing: VecDeque<Syncing>,
 }
@@ -85,6 +100,7 @@ impl Committer {
     pub(crate) fn new(
         parts: SharedParts,
         progress: Progress,
+        wal_place: Option<WalPlace>,
         space: Option<DiskSpace>,
         config: &RedbConfig,
     ) -> Self {
@@ -97,8 +113,12 @@ impl Committer {
             newest: watch::Sender::new(began_at),
             recent: progress.recent,
             space,
+            wal_place,
+            wal: None,
+            unlogged: Unlogged::after(began_at),
             visible: began_at,
             durable: began_at,
+            stored: began_at,
             reserved: began_at,
             relaxed_delay_max: config.relaxed_delay_max,
             relaxed_commits_max: config.relaxed_commits_max,
@@ -116,74 +136,28 @@ impl Committer {
 
     /// Commits the relaxed transactions at the head of the queue, and then as many waiting requests
     /// as fit in one group, and responds to them.
-    pub(crate) fn serve_waiting(&mut self, place: CommitterThread) {
+    pub(crate) fn serve_waiting(&mut self, place: CommitterThread) -> Served {
         self.serve_in_memory();
-        if self.flushing || (place == CommitterThread::Caller && !self.is_light()) {
-            return;
-        }
         let group = self.queue.take_group();
-        if place == CommitterThread::Caller && !self.barrier.is_clean() {
-            self.queue.put_back(group);
-        } else if !group.is_empty() {
-            self.serve(group, place);
-        }
-    }
-
-    /// Seals the changes that are due to become durable, and returns the flush that writes them.
-    pub(crate) fn begin_flush(&mut self) -> Option<Flush> {
-        let now = Instant::now();
-        if self.flushing || self.flush_at.is_none_or(|at| at > now) {
-            return None;
-        }
-        // Seal even if no row changed, because the commit's revision must never be reused.
-        if self.view().sealed().is_none() && self.durable < self.visible {
-            self.seal(now);
-        }
-        let sealed = self.view().sealed().map(|sealed| sealed.newest);
-        let has_more = sealed.is_some_and(|newest| newest < self.visible);
-        self.flush_at = has_more.then(|| now + self.relaxed_delay_max);
-        self.queue.set_flush_at(self.flush_at);
-        let view = self.view();
-        view.sealed()?;
-        let flush = Flush {
-            opened: view.opened.clone(),
-            below: view.below.clone(),
-            barrier: self.barrier.clone(),
-            relaxed_commits_max: self.relaxed_commits_max,
-            is_urgent: !self.syncing.is_empty(),
-            started: now,
+        let served = match group.is_empty() {
+            true => Served::Yes,
+            false => self.serve(group, place),
         };
-        drop(view);
-        self.flushing = true;
-        Some(flush)
+        self.serve_syncing();
+        served
     }
 
-    /// Records the result of a flush. An I/O error closes the queue.
-    pub(crate) fn end_flush(&mut self, flushed: Flushed) {
-        self.flushing = false;
-        match flushed.base {
-            Ok(base) => {
-                self.view_mut().below = Arc::new(FrozenLayers::from(base));
-                self.durable = flushed.newest;
-                self.reserved = flushed.reserved;
-                self.counters.synced(flushed.started.elapsed());
-                self.answer_synced();
-                self.flush_for_syncing();
-            }
-            Err(failure) => self.flush_failed(&failure),
-        }
+    /// Returns whether a checkpoint is in progress.
+    pub(crate) fn is_flushing(&self) -> bool {
+        self.flushing
     }
 
-    /// Handles a failed flush. Callers that wait for a later flush also get the error, because
-    /// their flush includes the changes that just failed.
-    fn flush_failed(&mut self, failure: &Failure) {
-        self.refuse_syncing(|| failure.answer());
-        if failure.may_be_tried_again() {
-            self.flush_at = Some(Instant::now() + RETRY_DELAY);
-            self.queue.set_flush_at(self.flush_at);
-        } else {
-            self.stop(&failure.answer());
-        }
+    /// Tells the committer's thread when it has work other than queued requests.
+    pub(crate) fn schedule(&self) {
+        let checkpoint = self.flush_at.filter(|_| !self.flushing);
+        let for_syncing = !self.syncing.is_empty() && (!self.flushing || self.loggable().is_some());
+        let wake_at = for_syncing.then(Instant::now).or(checkpoint);
+        self.queue.set_wake_at(wake_at);
     }
 
     /// Stops accepting requests after an I/O error.
@@ -206,15 +180,13 @@ impl Committer {
         self.refuse_syncing(|| queue.why_closed());
     }
 
-    /// Makes everything durable and clears the reservation, so that the next start resumes at the
-    /// very next revision.
+    /// Writes everything to the file and clears the reservation, so that the next start needs no
+    /// log and resumes at the very next revision.
     fn flush_for_close(&mut self) -> Result<(), Failure> {
-        if self.durable == self.visible && self.reserved <= self.visible {
+        if self.stored == self.visible && self.reserved <= self.visible && self.wal.is_none() {
             return Ok(());
         }
-        self.barrier.flush().map_err(Failure::Barrier)?;
-        self.write(&Memtable::default(), self.visible, Reserved::Nothing)?;
-        Ok(())
+        self.write_and_remove_wal(self.visible)
     }
 
     /// Returns whether the memtables are so small that flushing them takes little longer than an

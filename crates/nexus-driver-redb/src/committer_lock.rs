@@ -4,19 +4,19 @@
 //! as much as a flush. A caller therefore performs in-memory commits itself. While callers arrive
 //! one at a time, a caller also performs the flush, including the requests that were queued
 //! meanwhile. Under load the committer's thread does this work, and callers do not block. That
-//! thread also flushes the memtables, without holding the lock, either on a timer or immediately
-//! when a caller waits in `sync`.
+//! thread also starts the checkpoints, each of which runs in another thread without the lock.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use nexus_kernel::{RestoreStep, Result, Txn};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::committer::{Committer, CommitterThread};
+use crate::committer::{Committer, CommitterThread, Served};
 use crate::config::RedbConfig;
 use crate::evaluate::Verdict;
+use crate::flush::Flush;
 use crate::queue::{Closed, Queue};
 
 /// How long a caller waits for the lock. This is longer than an in-memory commit takes, and shorter
@@ -26,9 +26,8 @@ const PATIENCE: Duration = Duration::from_micros(20);
 /// The lock through which every commit passes.
 pub(crate) struct CommitterLock {
     committer: Mutex<Option<Committer>>,
-    /// Held by the committer's thread during a flush, and while the file is replaced. It is
-    /// acquired before the `committer` lock.
-    file: Mutex<()>,
+    /// Signals the end of a checkpoint.
+    flushed: Condvar,
     queue: Arc<Queue>,
 }
 
@@ -36,7 +35,7 @@ impl CommitterLock {
     pub(crate) fn new(committer: Committer, queue: Arc<Queue>) -> Self {
         Self {
             committer: Mutex::new(Some(committer)),
-            file: Mutex::default(),
+            flushed: Condvar::new(),
             queue,
         }
     }
@@ -45,21 +44,48 @@ impl CommitterLock {
     /// failed.
     pub(crate) fn serve(&self) {
         let _panics = DropCommitterOnPanic(self);
-        while self.queue.wait_for_work() {
-            let _file = self.file.lock();
-            let flush = self.with_committer(|committer| {
-                committer.serve_waiting(CommitterThread::Thread);
-                committer.begin_flush()
-            });
-            if let Some(flush) = flush.flatten() {
-                self.serve_queued();
-                let flushed = flush.run();
-                self.with_committer(|committer| committer.end_flush(flushed));
+        thread::scope(|scope| {
+            while self.queue.wait_for_work() {
+                if let Some(flush) = self.serve_once() {
+                    let thread = thread::Builder::new().name("redb-checkpoint".into());
+                    let started = thread.spawn_scoped(scope, || self.checkpoint(flush));
+                    started.expect("the system can start a thread");
+                }
             }
-        }
+        });
         if let Some(committer) = self.committer.lock().take() {
             committer.finish();
         }
+    }
+
+    /// Does the work that is due in the committer's thread, and returns a checkpoint to run.
+    fn serve_once(&self) -> Option<Flush> {
+        let mut committer = self.committer.lock();
+        if committer.as_mut()?.serve_waiting(CommitterThread::Thread) == Served::Later {
+            self.wait_for_checkpoint(&mut committer);
+        }
+        if let Some((prefix, barrier)) = committer.as_ref()?.begin_sync() {
+            let flushed = MutexGuard::unlocked(&mut committer, || {
+                self.serve_queued();
+                barrier.flush()
+            });
+            committer.as_mut()?.end_sync(prefix, flushed);
+        }
+        committer.as_mut()?.begin_flush()
+    }
+
+    fn checkpoint(&self, flush: Flush) {
+        let _panics = DropCommitterOnPanic(self);
+        let flushed = flush.run();
+        let replaced = self.with_committer(|committer| committer.end_flush(flushed));
+        self.flushed.notify_all();
+        drop(replaced);
+    }
+
+    fn wait_for_checkpoint(&self, committer: &mut MutexGuard<'_, Option<Committer>>) {
+        self.flushed.wait_while(committer, |committer| {
+            committer.as_ref().is_some_and(Committer::is_flushing)
+        });
     }
 
     /// Commits a transaction that needs no flush in the caller's thread. Returns `None` if it needs
@@ -94,18 +120,20 @@ impl CommitterLock {
     /// Replaces the file with a copy that contains no deleted data, and blocks until that is
     /// durable. Returns `None` if the store is closed.
     pub(crate) fn rewrite(&self, config: &RedbConfig) -> Option<Result<()>> {
-        let _file = self.file.lock();
-        self.with_committer(|committer| committer.rewrite(config))
+        let mut committer = self.committer.lock();
+        self.wait_for_checkpoint(&mut committer);
+        Some(committer.as_mut()?.rewrite(config))
     }
 
     /// Serves the requests that were queued while the lock was held, because the committer's thread
-    /// may be busy with a flush.
+    /// may be waiting for the barrier.
     fn serve_queued(&self) {
         if self.queue.len() > 0
             && let Some(mut committer) = self.committer.try_lock()
             && let Some(committer) = committer.as_mut()
         {
             committer.serve_in_memory();
+            committer.schedule();
         }
         // Nothing else would wake the thread for a request that was put back in the queue.
         self.queue.wake();
@@ -114,6 +142,7 @@ impl CommitterLock {
     fn end(&self) {
         self.queue.close(Closed::AfterFailure);
         self.committer.lock().take();
+        self.flushed.notify_all();
     }
 
     fn with_committer<T>(&self, act: impl FnOnce(&mut Committer) -> T) -> Option<T> {

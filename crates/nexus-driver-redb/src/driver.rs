@@ -20,16 +20,19 @@ use crate::config::RedbConfig;
 use crate::layers::{Shared, View};
 use crate::memtable::Memtable;
 use crate::open::{self, Opened};
+use crate::progress::Progress;
 use crate::queue::{Closed, Queue, Request};
 use crate::snapshots::RedbSnapshot;
 use crate::space::DiskSpace;
 use crate::stats::{Counters, RedbStats};
+use crate::wal::WalPlace;
 use crate::{error, reading};
 
 /// The memory that a queued guard or operation takes in addition to its bytes.
 const ITEM_BYTES: usize = 64;
 
-/// A [`Metastore`] in one redb file.
+/// A [`Metastore`] in one redb file. While the store is in use, its newest commits are in a
+/// write-ahead log beside that file, whose name ends in `.wal`.
 ///
 /// Dropping the store closes it as [`close`](Self::close) does, and blocks until it is closed.
 #[derive(nexus_macros::SendSync)]
@@ -53,8 +56,7 @@ impl RedbMetastore {
     /// `Unavailable` if another node has the file open or it cannot be read, `Unsupported` if a
     /// newer version wrote it, `Corrupt` if it is damaged.
     pub fn open(config: &RedbConfig) -> Result<Arc<Self>> {
-        let (opened, file) = (open::file(config)?, Some(config.clone()));
-        Self::start(config, open::progress(&opened)?, opened, file)
+        Self::open_file(config, |progress| progress.revision)
     }
 
     /// Opens the file like [`open`](Self::open), for a caller that keeps its own log and replays,
@@ -65,18 +67,35 @@ impl RedbMetastore {
     ///
     /// The errors of [`open`](Self::open).
     pub fn open_to_replay(config: &RedbConfig) -> Result<Arc<Self>> {
-        let (opened, file) = (open::file(config)?, Some(config.clone()));
-        Self::start(config, open::progress_to_replay(&opened)?, opened, file)
+        Self::open_file(config, |progress| progress.stored)
     }
 
-    /// Opens a database on `backend`, or creates it there; `config.path` is not used.
+    /// Opens a database on `backend`, or creates it there; `config.path` is not used. The store has
+    /// no write-ahead log, so each durable commit is written to the database.
     ///
     /// # Errors
     ///
     /// The errors of [`open`](Self::open).
     pub fn with_backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Arc<Self>> {
         let opened = open::backend(config, backend)?;
-        Self::start(config, open::progress(&opened)?, opened, None)
+        let progress = Progress::recover(&opened, None)?;
+        Self::start(config, progress, opened, None, None)
+    }
+
+    /// Works like [`with_backend`](Self::with_backend), and keeps a write-ahead log on `wal`.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`open`](Self::open).
+    pub fn with_backends(
+        config: &RedbConfig,
+        backend: impl StorageBackend,
+        wal: impl StorageBackend,
+    ) -> Result<Arc<Self>> {
+        let opened = open::backend(config, backend)?;
+        let wal = WalPlace::Backend(Arc::new(wal));
+        let progress = Progress::recover(&opened, Some(&wal))?;
+        Self::start(config, progress, opened, Some(wal), None)
     }
 
     /// Returns the store's current statistics.
@@ -103,10 +122,21 @@ impl RedbMetastore {
         self.queue.check_closed_gracefully()
     }
 
+    fn open_file(config: &RedbConfig, resume_at: fn(&Progress) -> Revision) -> Result<Arc<Self>> {
+        let opened = open::file(config)?;
+        let at = |error: Error| error.with("file", config.path.display());
+        let real_path = config.path.canonicalize();
+        let wal = WalPlace::Beside(real_path.map_err(|cause| at(error::io(&cause)))?);
+        let mut progress = Progress::recover(&opened, Some(&wal)).map_err(at)?;
+        progress.revision = resume_at(&progress);
+        Self::start(config, progress, opened, Some(wal), Some(config.clone()))
+    }
+
     fn start(
         config: &RedbConfig,
-        progress: open::Progress,
+        progress: Progress,
         opened: Opened,
+        wal: Option<WalPlace>,
         file: Option<RedbConfig>,
     ) -> Result<Arc<Self>> {
         let view = View::new(opened, progress.revision, progress.restoring.clone());
@@ -121,7 +151,7 @@ impl RedbMetastore {
             counters: counters.clone(),
         };
         let space = file.is_some().then(|| DiskSpace::new(config));
-        let committer = Committer::new(parts, progress, space, config);
+        let committer = Committer::new(parts, progress, wal, space, config);
         let newest = committer.newest();
         let committer = Arc::new(CommitterLock::new(committer, queue.clone()));
         let thread = thread::Builder::new().name("redb-committer".into());
@@ -299,7 +329,7 @@ impl Metastore for RedbMetastore {
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {
-        // Flush first, because a snapshot shares the file's pages but has to copy the memtable.
+        // Flush first, so that a crash cannot take back what the snapshot shows.
         self.sync().await?;
         let most = self.limits().snapshots_max;
         let (added, checks) = self.look(|view| {

@@ -96,6 +96,21 @@ pub(crate) fn corrupt() -> Error {
     )
 }
 
+pub(crate) fn damaged_wal() -> Error {
+    Error::corrupt(
+        "the metastore's write-ahead log is damaged; restore a copy of the data folder, or \
+         import the latest archive into a new folder with `nexus-node import-zone`",
+    )
+}
+
+pub(crate) fn missing_wal() -> Error {
+    Error::corrupt(
+        "the metastore was not closed, and the `.wal` file with its newest commits is missing; \
+         put that file beside the metastore file, restore a copy of the whole data folder, or \
+         import the latest archive into a new folder with `nexus-node import-zone`",
+    )
+}
+
 /// Returns the error for a flush whose barrier failed.
 pub(crate) fn barrier(cause: &Error) -> Error {
     Error::unavailable(

@@ -1,12 +1,11 @@
-//! A background flush. It runs without the committer's lock, so relaxed commits continue meanwhile.
+//! A checkpoint, which writes the sealed memtable to the file. It runs in a thread of its own,
+//! without the committer's lock, so commits continue meanwhile.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use nexus_kernel::Revision;
-
 use crate::barrier::Barrier;
-use crate::batch::{Batch, Failure, Reserved};
+use crate::batch::{Batch, Facts, Failure};
 use crate::layers::{FileRows, FrozenLayers, Sealed};
 use crate::open::Opened;
 
@@ -15,7 +14,6 @@ pub(crate) struct Flush {
     pub(crate) opened: Arc<Opened>,
     pub(crate) below: Arc<FrozenLayers>,
     pub(crate) barrier: Arc<Barrier>,
-    pub(crate) relaxed_commits_max: u64,
     /// Whether a caller is waiting for this flush.
     pub(crate) is_urgent: bool,
     pub(crate) started: Instant,
@@ -24,8 +22,7 @@ pub(crate) struct Flush {
 /// The result of a flush.
 pub(crate) struct Flushed {
     pub(crate) base: Result<FileRows, Failure>,
-    pub(crate) newest: Revision,
-    pub(crate) reserved: Revision,
+    pub(crate) facts: Facts,
     pub(crate) started: Instant,
 }
 
@@ -34,23 +31,20 @@ impl Flush {
     pub(crate) fn run(self) -> Flushed {
         let sealed = self.below.sealed.as_ref();
         let sealed = sealed.expect("a flush always has a sealed memtable");
-        let reserved = Revision(sealed.newest.0 + self.relaxed_commits_max);
         Flushed {
-            base: self.write(sealed, reserved),
-            newest: sealed.newest,
-            reserved,
+            base: self.write(sealed),
+            facts: sealed.facts,
             started: self.started,
         }
     }
 
-    fn write(&self, sealed: &Sealed, reserved: Revision) -> Result<FileRows, Failure> {
+    fn write(&self, sealed: &Sealed) -> Result<FileRows, Failure> {
         self.barrier.flush().map_err(Failure::Barrier)?;
         let ids: Vec<_> = sealed.ids.iter().collect();
         let batch = Batch {
             layers: &[&sealed.changes],
             ids: &ids,
-            newest: sealed.newest,
-            reserved: &Reserved::UpTo(reserved),
+            facts: sealed.facts,
             notes_free_pages: !self.is_urgent,
         };
         batch.write(&self.opened)

@@ -10,6 +10,7 @@ use redb::{
     StorageError,
 };
 
+use crate::batch::Facts;
 use crate::damage;
 use crate::layout::{self, ROWS, bounds};
 use crate::memtable::Memtable;
@@ -46,7 +47,8 @@ pub(crate) struct FrozenLayers {
 pub(crate) struct Sealed {
     pub(crate) changes: Memtable,
     pub(crate) ids: Option<TxnIds>,
-    pub(crate) newest: Revision,
+    /// What the file records together with these changes.
+    pub(crate) facts: Facts,
 }
 
 /// The rows in the file as of one durable commit.

@@ -8,7 +8,7 @@ use redb::{StorageError, TableDefinition};
 /// its bytes.
 pub(crate) const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
 
-/// The store's metadata: [`FORMAT_FACT`], [`REVISION_FACT`] and [`RESERVED_FACT`].
+/// The store's metadata: [`FORMAT_FACT`], [`REVISION_FACT`], [`RESERVED_FACT`] and [`WAL_FACTS`].
 pub(crate) const FACTS: TableDefinition<'_, &str, u64> = TableDefinition::new("facts");
 
 /// Recent transaction ids, with one row per flush, keyed by that flush's newest revision. See
@@ -25,9 +25,13 @@ pub(crate) const REVISION_FACT: &str = "revision";
 /// The highest revision that may become visible before the next flush. After an unclean shutdown
 /// the store resumes after it, because readers may have seen commits that were lost.
 pub(crate) const RESERVED_FACT: &str = "reserved";
+/// The id, capacity and start of the write-ahead log, while there is one.
+pub(crate) const WAL_FACTS: [&str; 3] = ["wal id", "wal capacity", "wal start"];
 
-/// The layout version that this build reads and writes.
-pub(crate) const FORMAT: u64 = 1;
+/// The layout version of a file that holds all its commits.
+pub(crate) const FORMAT_WITHOUT_WAL: u64 = 1;
+/// The layout version of a file whose newest commits may be in a write-ahead log.
+pub(crate) const FORMAT: u64 = 2;
 
 const REVISION_LEN: usize = 8;
 

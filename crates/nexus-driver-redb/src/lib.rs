@@ -1,14 +1,17 @@
 //! The local [`Metastore`](nexus_kernel::Metastore), stored in one redb file with a single writer.
 //! This crate is meant for users who embed Nexus.
 //!
-//! Relaxed transactions are buffered in a memtable that is layered over the file. Transactions that
-//! must be durable are queued. The committer takes everything in the queue, writes it together with
-//! the memtable in one redb transaction, flushes once, and responds to every caller (group commit).
+//! Transactions are buffered in a memtable that is layered over the file, and a checkpoint writes
+//! the memtable to the file in the background. Transactions that must be durable are queued. The
+//! committer takes everything in the queue, appends it to a write-ahead log, flushes once, and
+//! responds to every caller (group commit).
 //! Readers merge the memtables with a redb snapshot in their own thread.
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | `open` | locking, creating and opening the file; the format check |
+//! | `open` | locking, creating and opening the file |
+//! | `progress` | the format check, and recovery from the write-ahead log |
+//! | `wal` | the write-ahead log |
 //! | `lock` | the lock file that excludes other nodes |
 //! | `checked_file` | detecting corrupt pages and commits that a crash interrupted |
 //! | `known_pages`, `format` | expected page checksums, and where redb stores them |
@@ -28,7 +31,7 @@
 //! | `snapshots` | read snapshots |
 //! | `restore` | restoring another store's state into an empty file |
 //! | `rewrite` | replacing the file with a copy that has no freed pages |
-//! | `flush`, `batch` | writing memtables to the file |
+//! | `flush`, `batch` | checkpoints: writing memtables to the file |
 //! | `barrier` | the flush barrier, which completes before each flush |
 //! | `recent` | recent transaction ids, for recognising retries |
 //! | `space` | keeping the disk from filling up during a flush |
@@ -56,6 +59,7 @@ mod memtable;
 mod merge;
 mod open;
 mod page_cache;
+mod progress;
 mod queue;
 mod ranges;
 mod read_back;
@@ -69,6 +73,7 @@ mod space;
 mod stats;
 #[cfg(test)]
 mod tests;
+mod wal;
 
 pub use config::RedbConfig;
 pub use driver::RedbMetastore;

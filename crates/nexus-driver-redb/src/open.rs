@@ -1,4 +1,4 @@
-//! Locks, creates and opens the database file, and checks its format version.
+//! Locks, creates and opens the database file.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -6,17 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
-use nexus_kernel::{Restoring, Result, Revision};
+use nexus_kernel::Result;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadableDatabase, StorageBackend};
 
 use crate::checked_file::{CheckedFile, Checks};
 use crate::config::RedbConfig;
-use crate::layout::{FACTS, FORMAT, FORMAT_FACT, RECENT, RESERVED_FACT, REVISION_FACT, ROWS};
+use crate::layout::{FACTS, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, ROWS};
 use crate::lock::{LastShutdown, Lock};
-use crate::recent::RecentTxnIds;
-use crate::{damage, error, page_cache, recovery, restore, rewrite};
+use crate::{damage, error, page_cache, recovery, rewrite};
 
 /// An open database, with its lock if it is backed by a file. Dropping it closes the file and then
 /// releases the lock.
@@ -88,14 +87,6 @@ impl Drop for Opened {
     }
 }
 
-/// The state from which the committer resumes.
-pub(crate) struct Progress {
-    /// A revision at least as high as any that a reader has seen.
-    pub(crate) revision: Revision,
-    pub(crate) recent: RecentTxnIds,
-    pub(crate) restoring: Option<Restoring>,
-}
-
 /// Opens the file that `config` names, and creates it if it does not exist.
 pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     let at = |error: nexus_kernel::Error| error.with("file", config.path.display());
@@ -152,32 +143,6 @@ fn open(builder: &Builder, file: impl StorageBackend) -> Result<Opened> {
     })
 }
 
-/// Reads the state to resume from. Fails if the file has an unsupported format version.
-pub(crate) fn progress(opened: &Opened) -> Result<Progress> {
-    let read = damage::caught(|| read_progress(opened.db()));
-    let (format, progress) = read.map_err(error::storage)?;
-    if format != Some(FORMAT) {
-        let found = format.map_or_else(|| "none".to_owned(), |format| format.to_string());
-        let refusal = error::newer_or_older().with("format", found);
-        return Err(refusal.with("supported format", FORMAT));
-    }
-    Ok(progress)
-}
-
-/// Works like `progress`, but returns the revision of the last commit in the file, even if readers
-/// saw later ones.
-pub(crate) fn progress_to_replay(opened: &Opened) -> Result<Progress> {
-    let progress = progress(opened)?;
-    let stored = damage::caught(|| {
-        let facts = opened.db().begin_read()?.open_table(FACTS)?;
-        Ok::<_, redb::Error>(facts.get(REVISION_FACT)?.map_or(0, |fact| fact.value()))
-    });
-    Ok(Progress {
-        revision: Revision(stored.map_err(error::storage)?),
-        ..progress
-    })
-}
-
 /// Opens the existing file. It syncs the folder first, because the process that created the file
 /// may have stopped before doing so.
 fn existing(config: &RedbConfig) -> io::Result<File> {
@@ -217,25 +182,13 @@ fn initialise(db: &Database) -> Result<(), redb::Error> {
     let txn = db.begin_write()?;
     txn.open_table(ROWS)?;
     txn.open_table(RECENT)?;
-    txn.open_table(FACTS)?.insert(FORMAT_FACT, FORMAT)?;
+    txn.open_table(FACTS)?
+        .insert(FORMAT_FACT, FORMAT_WITHOUT_WAL)?;
     Ok(txn.commit()?)
 }
 
 fn is_blank(db: &Database) -> Result<bool, redb::Error> {
     Ok(db.begin_read()?.list_tables()?.next().is_none())
-}
-
-fn read_progress(db: &Database) -> Result<(Option<u64>, Progress), redb::Error> {
-    let txn = db.begin_read()?;
-    let facts = txn.open_table(FACTS)?;
-    let fact = |name| Ok::<_, redb::Error>(facts.get(name)?.map(|fact| fact.value()));
-    let seen = fact(REVISION_FACT)?.max(fact(RESERVED_FACT)?);
-    let progress = Progress {
-        revision: Revision(seen.unwrap_or(0)),
-        recent: RecentTxnIds::load(&txn.open_table(RECENT)?)?,
-        restoring: restore::read(&txn)?,
-    };
-    Ok((fact(FORMAT_FACT)?, progress))
 }
 
 pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {

@@ -39,8 +39,8 @@ pub(crate) struct Queue {
 #[derive(Default)]
 struct State {
     waiting: VecDeque<Waiting>,
-    /// When the next timed flush is due, even if the queue is empty.
-    flush_at: Option<Instant>,
+    /// When the committer's thread has work, even if the queue is empty.
+    wake_at: Option<Instant>,
     closed: Option<Closed>,
 }
 
@@ -123,10 +123,10 @@ impl Queue {
         }
     }
 
-    /// Sets when the next timed flush is due.
-    pub(crate) fn set_flush_at(&self, flush_at: Option<Instant>) {
-        let before = std::mem::replace(&mut self.state.lock().flush_at, flush_at);
-        if flush_at.is_some_and(|at| before.is_none_or(|before| at < before)) {
+    /// Sets when the committer's thread has work, even if the queue is empty.
+    pub(crate) fn set_wake_at(&self, wake_at: Option<Instant>) {
+        let before = std::mem::replace(&mut self.state.lock().wake_at, wake_at);
+        if wake_at.is_some_and(|at| before.is_none_or(|before| at < before)) {
             self.work.notify_one();
         }
     }
@@ -135,7 +135,7 @@ impl Queue {
     pub(crate) fn wait_for_work(&self) -> bool {
         let mut state = self.state.lock();
         loop {
-            match (state.closed, state.flush_at) {
+            match (state.closed, state.wake_at) {
                 _ if !state.waiting.is_empty() => return true,
                 (Some(_), _) => return false,
                 (None, None) => self.work.wait(&mut state),

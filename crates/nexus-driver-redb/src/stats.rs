@@ -13,7 +13,7 @@ pub struct RedbStats {
     pub rejections: u64,
     /// The number of groups committed, in memory or to the file. Each has one or more transactions.
     pub groups: u64,
-    /// The number of flushes to the disk.
+    /// The number of flushes that made commits durable, in the write-ahead log or in the file.
     pub syncs: u64,
     /// The number of transactions in the largest group.
     pub group_max: u64,

@@ -8,11 +8,19 @@ mod power_loss;
 mod restoring;
 mod rewriting;
 mod syncing;
+mod wal;
 
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use nexus_kernel::Result;
 use nexus_testkit::metastore_contract;
+use nexus_testkit::power_loss::SimulatedDisk;
 use tempfile::TempDir;
 
 use super::{RedbConfig, RedbMetastore};
+use crate::open::with_suffix;
 
 metastore_contract!(RedbMetastore::open(&in_folder(&folder())).unwrap());
 
@@ -47,4 +55,41 @@ fn folder() -> TempDir {
 
 fn in_folder(folder: &TempDir) -> RedbConfig {
     RedbConfig::new(folder.path().join("metastore.redb"))
+}
+
+fn on_disk(config: &RedbConfig, disk: SimulatedDisk) -> Result<Arc<RedbMetastore>> {
+    let wal = disk.second_file();
+    RedbMetastore::with_backends(config, disk, wal)
+}
+
+/// The configuration of a store that starts no checkpoint on a timer, so that its files can be
+/// copied while it is open.
+fn without_timer(path: &Path) -> RedbConfig {
+    RedbConfig {
+        relaxed_delay_max: std::time::Duration::from_secs(3600),
+        ..RedbConfig::new(path)
+    }
+}
+
+/// The contents of a store's files: the database, and the write-ahead log if there is one.
+#[derive(Clone)]
+struct Files {
+    database: Vec<u8>,
+    wal: Option<Vec<u8>>,
+}
+
+impl Files {
+    fn read(path: &Path) -> Self {
+        Self {
+            database: fs::read(path).unwrap(),
+            wal: fs::read(with_suffix(path, ".wal")).ok(),
+        }
+    }
+
+    fn write(&self, path: &Path) {
+        fs::write(path, &self.database).unwrap();
+        if let Some(wal) = &self.wal {
+            fs::write(with_suffix(path, ".wal"), wal).unwrap();
+        }
+    }
 }

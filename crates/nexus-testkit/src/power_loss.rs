@@ -26,10 +26,14 @@ const PAGE: usize = 4096;
 ///
 /// [`fail_sync_after`]: Self::fail_sync_after
 #[derive(Clone, Debug)]
-pub struct SimulatedDisk(Arc<Mutex<Disk>>);
+pub struct SimulatedDisk {
+    disk: Arc<Mutex<Disk>>,
+    /// Which of the disk's files this backend reads and writes.
+    file: usize,
+}
 
-#[derive(Debug)]
-struct Disk {
+#[derive(Debug, Default)]
+struct File {
     /// The contents that reads return while the power is on.
     seen: Vec<u8>,
     /// The contents that are certain to survive a power loss.
@@ -38,6 +42,11 @@ struct Disk {
     unsynced: Vec<Change>,
     /// The cached pages that are no longer written to the disk, because a sync of them failed.
     stuck: BTreeSet<usize>,
+}
+
+#[derive(Debug)]
+struct Disk {
+    files: [File; 2],
     /// The number of changes and syncs that remain before the power is cut.
     fuse: Option<u64>,
     /// The number of syncs that remain before one fails.
@@ -67,13 +76,23 @@ impl SimulatedDisk {
     /// Creates an empty disk.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self::holding(Vec::new(), StdRng::seed_from_u64(seed), false)
+        Self::holding(Default::default(), StdRng::seed_from_u64(seed), false)
+    }
+
+    /// Returns a second file on the same disk, such as a write-ahead log. It shares the disk's power
+    /// and faults, but syncing one file does not sync the other.
+    #[must_use]
+    pub fn second_file(&self) -> Self {
+        Self {
+            disk: Arc::clone(&self.disk),
+            file: 1,
+        }
     }
 
     /// Makes all later syncs report success without storing anything. The setting survives
     /// restarts.
     pub fn lie_about_syncs(&self) {
-        self.0.lock().lying = true;
+        self.disk.lock().lying = true;
     }
 
     /// Lets the next `syncs` syncs succeed and makes the following one fail, once.
@@ -83,7 +102,7 @@ impl SimulatedDisk {
     /// pages still return what was written. Later syncs succeed but never store those pages, even
     /// if they are written again.
     pub fn fail_sync_after(&self, syncs: u64) {
-        self.0.lock().syncs_left = Some(syncs);
+        self.disk.lock().syncs_left = Some(syncs);
     }
 
     /// Drops the page cache, so that later reads return what is on the disk. Unsynced data is
@@ -93,13 +112,16 @@ impl SimulatedDisk {
     ///
     /// Fails if the disk has no power.
     pub fn drop_cache(&self) -> io::Result<()> {
-        let mut disk = self.0.lock();
-        let synced = disk.sync();
-        disk.check_power()?;
-        // A disk that lies about syncs keeps the data in its own cache, so reads still return it.
-        if synced.is_err() || !disk.lying {
-            disk.stuck.clear();
-            disk.seen = disk.kept.clone();
+        let mut disk = self.disk.lock();
+        for file in 0..disk.files.len() {
+            let synced = disk.sync(file);
+            disk.check_power()?;
+            // A disk that lies about syncs keeps the data in its own cache, so reads still return it.
+            if synced.is_err() || !disk.lying {
+                let file = &mut disk.files[file];
+                file.stuck.clear();
+                file.seen = file.kept.clone();
+            }
         }
         Ok(())
     }
@@ -107,59 +129,65 @@ impl SimulatedDisk {
     /// Returns the number of syncs that have failed while the power was on.
     #[must_use]
     pub fn failed_syncs(&self) -> u64 {
-        self.0.lock().failed_syncs
+        self.disk.lock().failed_syncs
     }
 
     /// Lets the next `operations` writes, resizes and syncs succeed, and cuts the power during the
     /// following one. An interrupted write may be partly stored, and an interrupted sync has no
     /// effect.
     pub fn lose_power_after(&self, operations: u64) {
-        self.0.lock().fuse = Some(operations);
+        self.disk.lock().fuse = Some(operations);
     }
 
     /// Cancels [`lose_power_after`](Self::lose_power_after) and
     /// [`fail_sync_after`](Self::fail_sync_after).
     pub fn keep_power(&self) {
-        let mut disk = self.0.lock();
+        let mut disk = self.disk.lock();
         disk.fuse = None;
         disk.syncs_left = None;
     }
 
     /// Cuts the power immediately.
     pub fn lose_power(&self) {
-        self.0.lock().powered = false;
+        self.disk.lock().powered = false;
     }
 
     /// Returns whether the disk still has power.
     #[must_use]
     pub fn has_power(&self) -> bool {
-        self.0.lock().powered
+        self.disk.lock().powered
     }
 
     /// Cuts the power and returns a new disk with the contents that a restart could find. The old
     /// disk keeps its state, so repeated calls can return different contents.
     #[must_use]
     pub fn restart(&self) -> Self {
-        let mut disk = self.0.lock();
+        let mut disk = self.disk.lock();
         disk.powered = false;
-        let left = disk.left_over();
+        let Disk { files, random, .. } = &mut *disk;
+        let left = files.each_ref().map(|file| file.left_over(random));
         let random = StdRng::seed_from_u64(disk.random.random());
         Self::holding(left, random, disk.lying)
     }
 
-    fn holding(bytes: Vec<u8>, random: StdRng, lying: bool) -> Self {
-        Self(Arc::new(Mutex::new(Disk {
-            kept: bytes.clone(),
-            seen: bytes,
-            unsynced: Vec::new(),
-            stuck: BTreeSet::new(),
+    fn holding(contents: [Vec<u8>; 2], random: StdRng, lying: bool) -> Self {
+        let disk = Disk {
+            files: contents.map(|bytes| File {
+                kept: bytes.clone(),
+                seen: bytes,
+                ..File::default()
+            }),
             fuse: None,
             syncs_left: None,
             failed_syncs: 0,
             powered: true,
             lying,
             random,
-        })))
+        };
+        Self {
+            disk: Arc::new(Mutex::new(disk)),
+            file: 0,
+        }
     }
 }
 
@@ -187,8 +215,46 @@ impl Disk {
         Err(io::Error::other("the simulated disk has lost its power"))
     }
 
-    fn change(&mut self, change: Change) -> io::Result<()> {
+    fn change(&mut self, file: usize, change: Change) -> io::Result<()> {
         self.burns_through()?;
+        self.files[file].change(change);
+        self.check_power()
+    }
+
+    fn sync(&mut self, file: usize) -> io::Result<()> {
+        if self.burns_through()? {
+            return self.check_power();
+        }
+        if self.fails_this_sync() {
+            self.failed_syncs += 1;
+            self.files[file].lose_what_was_to_be_synced(&mut self.random);
+            return Err(io::Error::other("the simulated disk failed to sync"));
+        }
+        if !self.lying {
+            let file = &mut self.files[file];
+            for change in file.unsynced.drain(..) {
+                change.apply(&mut file.kept);
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&self, file: usize, offset: usize, out: &mut [u8]) -> io::Result<()> {
+        self.check_power()?;
+        let from = self.files[file].seen.get(offset..offset + out.len());
+        out.copy_from_slice(from.ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    fn fails_this_sync(&mut self) -> bool {
+        let left = self.syncs_left.take();
+        self.syncs_left = left.and_then(|left| left.checked_sub(1));
+        left == Some(0)
+    }
+}
+
+impl File {
+    fn change(&mut self, change: Change) {
         change.apply(&mut self.seen);
         match change {
             Change::Write { offset, data } if !self.stuck.is_empty() => {
@@ -207,49 +273,18 @@ impl Disk {
                 self.unsynced.push(change);
             }
         }
-        self.check_power()
-    }
-
-    fn sync(&mut self) -> io::Result<()> {
-        if self.burns_through()? {
-            return self.check_power();
-        }
-        if self.fails_this_sync() {
-            self.lose_what_was_to_be_synced();
-            return Err(io::Error::other("the simulated disk failed to sync"));
-        }
-        if !self.lying {
-            for change in self.unsynced.drain(..) {
-                change.apply(&mut self.kept);
-            }
-        }
-        Ok(())
-    }
-
-    fn read(&self, offset: usize, out: &mut [u8]) -> io::Result<()> {
-        self.check_power()?;
-        let from = self.seen.get(offset..offset + out.len());
-        out.copy_from_slice(from.ok_or(io::ErrorKind::UnexpectedEof)?);
-        Ok(())
-    }
-
-    fn fails_this_sync(&mut self) -> bool {
-        let left = self.syncs_left.take();
-        self.syncs_left = left.and_then(|left| left.checked_sub(1));
-        left == Some(0)
     }
 
     /// Simulates a failed sync: all changes are marked clean, however much of them was stored.
     /// Length changes always survive, because the filesystem records them separately.
-    fn lose_what_was_to_be_synced(&mut self) {
-        self.failed_syncs += 1;
-        let survival = self.survival();
+    fn lose_what_was_to_be_synced(&mut self, random: &mut StdRng) {
+        let survival = Survival::draw(random);
         let mut written = BTreeSet::new();
         for change in self.unsynced.drain(..) {
             match &change {
                 Change::SetLength(_) => change.apply(&mut self.kept),
                 Change::Write { offset, data } => {
-                    change.apply_in_part(&mut self.kept, survival, &mut self.random);
+                    change.apply_in_part(&mut self.kept, survival, random);
                     written.extend(pieces(*offset, data, PAGE).map(|(offset, _)| offset / PAGE));
                 }
             }
@@ -263,22 +298,24 @@ impl Disk {
         self.stuck.extend(lost);
     }
 
-    fn survival(&mut self) -> Survival {
-        match self.random.random_range(0..6) {
-            0 => Survival::Nothing,
-            1 => Survival::Everything,
-            2 | 3 => Survival::SomeWrites,
-            _ => Survival::SomeSectors,
-        }
-    }
-
-    fn left_over(&mut self) -> Vec<u8> {
-        let survival = self.survival();
+    fn left_over(&self, random: &mut StdRng) -> Vec<u8> {
+        let survival = Survival::draw(random);
         let mut left = self.kept.clone();
         for change in &self.unsynced {
-            change.apply_in_part(&mut left, survival, &mut self.random);
+            change.apply_in_part(&mut left, survival, random);
         }
         left
+    }
+}
+
+impl Survival {
+    fn draw(random: &mut StdRng) -> Self {
+        match random.random_range(0..6) {
+            0 => Self::Nothing,
+            1 => Self::Everything,
+            2 | 3 => Self::SomeWrites,
+            _ => Self::SomeSectors,
+        }
     }
 }
 
@@ -334,28 +371,33 @@ fn pieces(offset: usize, data: &[u8], size: usize) -> impl Iterator<Item = (usiz
 
 impl redb::StorageBackend for SimulatedDisk {
     fn len(&self) -> io::Result<u64> {
-        let disk = self.0.lock();
+        let disk = self.disk.lock();
         disk.check_power()?;
-        Ok(disk.seen.len() as u64)
+        Ok(disk.files[self.file].seen.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.lock().read(index(offset), out)
+        self.disk.lock().read(self.file, index(offset), out)
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.lock().change(Change::SetLength(index(length)))
+        self.disk
+            .lock()
+            .change(self.file, Change::SetLength(index(length)))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.lock().sync()
+        self.disk.lock().sync(self.file)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.lock().change(Change::Write {
-            offset: index(offset),
-            data: data.to_vec(),
-        })
+        self.disk.lock().change(
+            self.file,
+            Change::Write {
+                offset: index(offset),
+                data: data.to_vec(),
+            },
+        )
     }
 }
 

@@ -1,19 +1,18 @@
 //! Group commit: transactions that must be durable, and those queued with them, share one flush.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Instant;
 
 use nexus_kernel::{Commit, Durability, Revision, Txn, TxnId};
 use redb::StorageError;
 
-use super::{CloseQueueOnPanic, Committer, CommitterThread};
-use crate::batch::{Batch, Failure, Reserved};
+use super::{CloseQueueOnPanic, Committer, CommitterThread, Served};
+use crate::batch::Failure;
 use crate::evaluate::{Evaluated, Verdict, evaluate};
-use crate::layers::{FileRows, FrozenLayers, Layers};
+use crate::layers::Layers;
 use crate::memtable::Memtable;
 use crate::queue::{Request, Waiting};
-use crate::recent::TxnIds;
+use crate::wal::Prefix;
 
 /// The result of evaluating a group, before it becomes visible.
 struct Group {
@@ -30,10 +29,14 @@ struct Group {
 
 impl Committer {
     /// Commits a group and responds to its requests. An I/O error closes the queue.
-    pub(super) fn serve(&mut self, group: Vec<Waiting>, place: CommitterThread) {
+    pub(super) fn serve(&mut self, group: Vec<Waiting>, place: CommitterThread) -> Served {
         let _panics = CloseQueueOnPanic(self.queue.clone());
         match self.commit(&group, place) {
-            Ok(verdicts) => self.answer(group, verdicts),
+            Ok(Some(verdicts)) => self.answer(group, verdicts),
+            Ok(None) => {
+                self.queue.put_back(group);
+                return Served::Later;
+            }
             Err(failure) => {
                 if !failure.may_be_tried_again() {
                     self.stop(&failure.answer());
@@ -43,58 +46,7 @@ impl Committer {
                 }
             }
         }
-    }
-
-    /// Writes all memtables, and then `changes`, durably to the file.
-    pub(super) fn write(
-        &mut self,
-        changes: &Memtable,
-        newest: Revision,
-        reserved: Reserved,
-    ) -> Result<(), Failure> {
-        let started = Instant::now();
-        let fresh = self.recent.take_fresh(newest);
-        let base = self.write_under(changes, fresh.as_ref(), newest, &reserved)?;
-        let mut view = self.view_mut();
-        view.active = Memtable::default();
-        view.below = Arc::new(FrozenLayers::from(base));
-        view.revision = newest;
-        drop(view);
-        if let Reserved::UpTo(revision) = reserved {
-            self.reserved = revision;
-        }
-        self.visible = newest;
-        self.durable = newest;
-        self.flush_at = None;
-        self.queue.set_flush_at(None);
-        self.counters.synced(started.elapsed());
-        self.answer_synced();
-        self.newest.send_replace(newest);
-        Ok(())
-    }
-
-    fn write_under(
-        &self,
-        changes: &Memtable,
-        fresh: Option<&TxnIds>,
-        newest: Revision,
-        reserved: &Reserved,
-    ) -> Result<FileRows, Failure> {
-        let view = self.view();
-        let sealed = view.sealed();
-        let layers = sealed.map(|sealed| &sealed.changes).into_iter();
-        let layers: Vec<_> = layers.chain([&view.active, changes]).collect();
-        let ids = sealed.and_then(|sealed| sealed.ids.as_ref());
-        let ids: Vec<_> = ids.into_iter().chain(fresh).collect();
-        let batch = Batch {
-            layers: &layers,
-            ids: &ids,
-            newest,
-            reserved,
-            // Skip the second flush, because a caller is waiting.
-            notes_free_pages: false,
-        };
-        batch.write(&view.opened)
+        Served::Yes
     }
 
     fn answer(&self, group: Vec<Waiting>, verdicts: Vec<Verdict>) {
@@ -110,11 +62,17 @@ impl Committer {
         }
     }
 
+    /// Returns the outcome of each transaction, or `None` if the group must be served later.
     fn commit(
         &mut self,
         waiting: &[Waiting],
         place: CommitterThread,
-    ) -> Result<Vec<Verdict>, Failure> {
+    ) -> Result<Option<Vec<Verdict>>, Failure> {
+        // The barrier is checked after the group was taken, so if it is clean, everything that the
+        // group refers to is durable.
+        if place == CommitterThread::Caller && !self.barrier.is_clean() {
+            return Ok(None);
+        }
         let before = self.visible;
         let mut group = Group::after(before);
         for waiting in waiting {
@@ -124,29 +82,67 @@ impl Committer {
             }
         }
         let has_changes = group.newest > self.visible;
-        if has_changes || (group.must_sync && self.durable < self.visible) {
-            // A caller's thread has already found the barrier clean after taking the group, so
-            // everything that the group refers to is durable.
-            if place == CommitterThread::Thread {
-                self.barrier.flush().map_err(Failure::Barrier)?;
-            }
-            self.make_durable(&mut group)?;
+        let must_flush = has_changes || (group.must_sync && self.durable < self.visible);
+        if must_flush && self.make_durable(&mut group, place)? == Served::Later {
+            return Ok(None);
         }
         let applied = (group.newest.0 - before.0) as usize;
         self.counters.evaluated(applied, group.rejected());
-        Ok(group.verdicts)
+        Ok(Some(group.verdicts))
     }
 
-    fn make_durable(&mut self, group: &mut Group) -> Result<(), Failure> {
-        let is_relaxed_in_use = group.has_relaxed || self.durable < self.visible;
-        let reserved = match is_relaxed_in_use {
-            true => Reserved::UpTo(Revision(group.newest.0 + self.relaxed_commits_max)),
-            false => Reserved::AsBefore,
-        };
+    /// Makes a group durable and visible: through the log if it fits there, otherwise by a write to
+    /// the file.
+    fn make_durable(
+        &mut self,
+        group: &mut Group,
+        place: CommitterThread,
+    ) -> Result<Served, Failure> {
+        let is_caller = place == CommitterThread::Caller;
+        let reserves = group.has_relaxed || self.durable < self.visible;
+        let record = self.add_to_unlogged(group);
+        if record.is_none() && (self.flushing || (is_caller && !self.is_light())) {
+            return Ok(Served::Later);
+        }
+        if !is_caller && let Err(cause) = self.barrier.flush() {
+            if let Some((before, _)) = record {
+                self.unlogged.truncate(before);
+            }
+            return Err(Failure::Barrier(cause));
+        }
         for (id, revision) in group.ids.drain() {
             self.recent.remember(id, revision);
         }
-        self.write(&group.changes, group.newest, reserved)
+        let Some((_, record)) = record else {
+            self.create_wal();
+            self.write(&group.changes, self.facts(group.newest, reserves))?;
+            return Ok(Served::Yes);
+        };
+        let started = Instant::now();
+        let is_logged = self.log(record, reserves)?;
+        assert!(is_logged, "the record was made under the same lock");
+        self.show(std::mem::take(&mut group.changes), group.newest, started);
+        self.became_durable(group.newest, started);
+        self.keep_room_in_wal(started);
+        Ok(Served::Yes)
+    }
+
+    /// Adds a group to the unlogged changes, if the log and the memtable have room for it. Returns
+    /// those changes without the group and with it.
+    fn add_to_unlogged(&mut self, group: &Group) -> Option<(Prefix, Prefix)> {
+        let before = self.loggable()?;
+        if self.unlogged.would_be_too_large(&group.changes)
+            || !self.makes_room(group.changes.bytes(), group.started)
+        {
+            return None;
+        }
+        let ids = group.ids.iter().map(|(id, revision)| (*id, *revision));
+        self.unlogged.push(&group.changes, ids, group.newest);
+        let record = self.loggable_until(group.newest);
+        if record.is_none() {
+            self.unlogged.truncate(before);
+        }
+        Some((before, record?))
     }
 
     fn judge(&mut self, txn: &Txn, group: &mut Group) -> Result<(), StorageError> {

@@ -1,6 +1,5 @@
 //! Relaxed commits, which go into the active memtable without writing to the file.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use nexus_kernel::{Commit, Restoring, Revision, Txn, TxnId};
@@ -9,7 +8,7 @@ use redb::StorageError;
 use super::{CloseQueueOnPanic, Committer};
 use crate::batch::Failure;
 use crate::evaluate::{Evaluated, Verdict, evaluate};
-use crate::layers::{FrozenLayers, Layers, Sealed};
+use crate::layers::Layers;
 use crate::memtable::Memtable;
 use crate::space::DiskSpace;
 
@@ -57,22 +56,9 @@ impl Committer {
         space.admit(txn, &view.below.base)
     }
 
-    /// Seals the active memtable and schedules an immediate flush.
-    pub(super) fn seal(&mut self, now: Instant) {
-        let ids = self.recent.take_fresh(self.visible);
-        let mut view = self.view_mut();
-        let sealed = Sealed {
-            changes: std::mem::take(&mut view.active),
-            ids,
-            newest: self.visible,
-        };
-        view.below = Arc::new(FrozenLayers {
-            sealed: Some(sealed),
-            base: view.below.base.clone(),
-        });
-        drop(view);
-        self.flush_at = Some(now);
-        self.queue.set_flush_at(self.flush_at);
+    /// Returns the number of bytes that may be written to the disk without using its reserve.
+    pub(super) fn spare_bytes(&self) -> u64 {
+        self.space.as_ref().map_or(u64::MAX, DiskSpace::spare)
     }
 
     fn try_in_memory(&mut self, txn: &Txn, bytes: usize) -> Result<Option<Verdict>, StorageError> {
@@ -84,7 +70,7 @@ impl Committer {
             self.counters.evaluated(0, 1);
             return Ok(Some(Err(refused)));
         }
-        if !self.makes_room(bytes, now) {
+        if self.visible >= self.reserved || !self.makes_room(bytes, now) {
             return Ok(None);
         }
         let revision = self.visible.next();
@@ -116,17 +102,16 @@ impl Committer {
 
     /// Returns whether `bytes` more may be buffered in memory, which also requires disk space for
     /// them. Seals the active memtable if it is full and the previous one has been flushed.
-    fn makes_room(&mut self, bytes: usize, now: Instant) -> bool {
-        if self.visible >= self.reserved || bytes > self.memtable_bytes_max {
+    pub(super) fn makes_room(&mut self, bytes: usize, now: Instant) -> bool {
+        if bytes > self.memtable_bytes_max {
             return false;
         }
         let view = self.view();
         let in_memory: u64 = view.memtables().map(Memtable::file_bytes).sum();
-        let spare = self.space.as_ref().map_or(u64::MAX, DiskSpace::spare);
         let fits = view.active.bytes() + bytes <= self.memtable_bytes_max;
         let may_seal = view.sealed().is_none();
         drop(view);
-        if in_memory + bytes as u64 > spare {
+        if in_memory + bytes as u64 > self.spare_bytes() {
             return false;
         }
         if !fits && may_seal {
@@ -136,24 +121,34 @@ impl Committer {
     }
 
     fn publish(&mut self, changes: Memtable, revision: Revision, id: Option<TxnId>, now: Instant) {
-        let mut view = self.view_mut();
-        view.active.absorb(changes);
-        view.revision = revision;
-        let may_seal = view.sealed().is_none();
-        drop(view);
-        self.visible = revision;
+        match self.wal {
+            Some(_) => self
+                .unlogged
+                .push(&changes, id.map(|id| (id, revision)), revision),
+            None => self.unlogged.restart(revision),
+        }
         if let Some(id) = id {
             self.recent.remember(id, revision);
         }
         self.counters.evaluated(1, 0);
-        if self.flush_at.is_none() {
-            self.flush_at = Some(now + self.relaxed_delay_max);
-            self.queue.set_flush_at(self.flush_at);
-        }
+        self.show(changes, revision, now);
         let left = self.reserved.0 - revision.0;
-        if may_seal && left <= self.relaxed_commits_max / 2 {
+        if left <= self.relaxed_commits_max / 2 && self.view().sealed().is_none() {
             self.seal(now);
         }
-        self.newest.send_replace(revision);
+    }
+
+    /// Makes the changes up to `newest` visible in the active memtable.
+    pub(super) fn show(&mut self, changes: Memtable, newest: Revision, now: Instant) {
+        let mut view = self.view_mut();
+        view.active.absorb(changes);
+        view.revision = newest;
+        drop(view);
+        self.visible = newest;
+        if self.flush_at.is_none() {
+            self.flush_at = Some(now + self.relaxed_delay_max);
+            self.schedule();
+        }
+        self.newest.send_replace(newest);
     }
 }

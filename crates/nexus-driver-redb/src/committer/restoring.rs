@@ -51,6 +51,8 @@ impl Committer {
         self.view_mut().revision = revision;
         self.visible = revision;
         self.durable = revision;
+        self.stored = revision;
+        self.unlogged.restart(revision);
         self.reserved = revision;
         self.newest.send_replace(revision);
     }

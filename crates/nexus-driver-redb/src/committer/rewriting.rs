@@ -4,13 +4,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Result};
 
 use super::{CloseQueueOnPanic, Committer};
-use crate::batch::{Failure, Reserved};
+use crate::batch::Failure;
 use crate::config::RedbConfig;
 use crate::layers::{FileRows, FrozenLayers};
-use crate::memtable::Memtable;
 use crate::{error, rewrite};
 
 impl Committer {
@@ -34,13 +33,13 @@ impl Committer {
         replaced
     }
 
+    /// Writes everything to the file, and removes the log, which may hold deleted data too.
     fn empty_memtables(&mut self) -> Result<(), Failure> {
-        if self.durable == self.visible && self.view().sealed().is_none() {
+        if self.stored == self.visible && self.wal.is_none() && self.view().sealed().is_none() {
             return Ok(());
         }
-        self.barrier.flush().map_err(Failure::Barrier)?;
-        let reserved = Reserved::UpTo(Revision(self.visible.0 + self.relaxed_commits_max));
-        self.write(&Memtable::default(), self.visible, reserved)
+        let reserves = self.durable < self.visible;
+        self.write_and_remove_wal(self.facts(self.visible, reserves).reserved)
     }
 
     fn check_room_for_a_copy(&mut self) -> Result<()> {

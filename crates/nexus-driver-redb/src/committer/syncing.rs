@@ -1,13 +1,17 @@
 //! Handles callers of `sync`, which wait until everything visible to them is durable. They share
-//! the next flush. That flush does not hold the committer's lock, so relaxed commits continue while
-//! they wait.
+//! the next log record or, if their changes do not fit in one, the next checkpoint. The committer's
+//! lock is not held while they wait for the barrier, so relaxed commits continue meanwhile.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use nexus_kernel::{Error, Revision};
 
-use super::Committer;
+use super::{CloseQueueOnPanic, Committer};
+use crate::barrier::Barrier;
+use crate::batch::Failure;
 use crate::queue::{Request, Waiting};
+use crate::wal::Prefix;
 
 /// A waiting caller of `sync`, and the revision that was visible when it called.
 pub(super) struct Syncing {
@@ -21,22 +25,66 @@ impl Committer {
         let visible = self.visible;
         self.syncing.push_back(Syncing { visible, waiting });
         self.answer_synced();
-        self.flush_for_syncing();
     }
 
-    /// Responds to the `sync` requests whose revisions are now durable.
-    pub(super) fn answer_synced(&mut self) {
-        let durable = self.durable;
-        while let Some(synced) = self.syncing.pop_front_if(|next| next.visible <= durable) {
-            synced.waiting.request.synced(durable);
+    /// Logs what the callers of `sync` wait for, if the barrier is clean. Otherwise it leaves them
+    /// to the committer's thread.
+    pub(super) fn serve_syncing(&mut self) {
+        if self.syncing.is_empty() {
+            return;
+        }
+        match self.loggable().filter(|_| self.barrier.is_clean()) {
+            Some(prefix) => self.end_sync(prefix, Ok(())),
+            None => self.schedule(),
         }
     }
 
-    /// Schedules an immediate flush if any `sync` request is waiting.
-    pub(super) fn flush_for_syncing(&mut self) {
-        if !self.syncing.is_empty() {
-            self.flush_at = Some(Instant::now());
-            self.queue.set_flush_at(self.flush_at);
+    /// Returns the changes that the callers of `sync` wait for, and the barrier that must complete
+    /// before [`end_sync`](Self::end_sync) logs them.
+    pub(crate) fn begin_sync(&self) -> Option<(Prefix, Arc<Barrier>)> {
+        self.syncing.front()?;
+        Some((self.loggable()?, self.barrier.clone()))
+    }
+
+    /// Logs changes whose barrier has ended, and responds to their callers. An I/O error closes the
+    /// queue.
+    pub(crate) fn end_sync(&mut self, prefix: Prefix, barrier: nexus_kernel::Result<()>) {
+        let _panics = CloseQueueOnPanic(self.queue.clone());
+        if self.queue.check_closed_gracefully().is_err() {
+            // A write failed while the barrier was awaited.
+            let queue = Arc::clone(&self.queue);
+            return self.refuse_syncing(|| queue.why_closed());
+        }
+        let started = Instant::now();
+        let barrier = barrier.map_err(Failure::Barrier);
+        match barrier.and_then(|()| self.log(prefix, true)) {
+            Ok(true) => {
+                self.became_durable(prefix.newest, started);
+                self.keep_room_in_wal(started);
+            }
+            Ok(false) => {}
+            Err(failure) => self.flush_failed(&failure),
+        }
+        self.schedule();
+    }
+
+    /// Records that a flush which began at `started` has made `revision` durable.
+    pub(super) fn became_durable(&mut self, revision: Revision, started: Instant) {
+        if revision > self.durable {
+            self.durable = revision;
+            self.counters.synced(started.elapsed());
+        }
+        if self.durable == self.visible {
+            self.unlogged.restart(self.visible);
+        }
+        self.answer_synced();
+    }
+
+    /// Responds to the `sync` requests whose revisions are now durable.
+    fn answer_synced(&mut self) {
+        let durable = self.durable;
+        while let Some(synced) = self.syncing.pop_front_if(|next| next.visible <= durable) {
+            synced.waiting.request.synced(durable);
         }
     }
 

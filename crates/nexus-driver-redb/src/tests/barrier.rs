@@ -17,8 +17,9 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, oneshot};
 
+use super::on_disk;
 use super::power_loss::Running;
-use crate::{RedbConfig, RedbMetastore};
+use crate::RedbConfig;
 
 /// After power loss at any moment, every surviving commit still has its content. The barrier fails
 /// at random.
@@ -89,7 +90,7 @@ async fn what_waits_for_a_failing_barrier_is_tried_again() {
         relaxed_delay_max: Duration::from_millis(1),
         ..RedbConfig::new("")
     };
-    let store = RedbMetastore::with_backend(&config, disk.clone()).unwrap();
+    let store = on_disk(&config, disk.clone()).unwrap();
     let shared: Store = store.clone();
     write(&shared, [add("n", 1)]).await;
     applied(&shared, relaxed()).await;
@@ -106,13 +107,13 @@ async fn what_waits_for_a_failing_barrier_is_tried_again() {
     barrier.fail(false);
     until(|| barrier.is_clean()).await;
     store.close().await.unwrap();
-    let store: Store = RedbMetastore::with_backend(&config, disk.restart()).unwrap();
+    let store: Store = on_disk(&config, disk.restart()).unwrap();
     assert_eq!(counter(&store, "n").await, committed);
 }
 
 #[tokio::test]
 async fn a_close_behind_a_failing_barrier_says_that_not_everything_is_durable() {
-    let store = RedbMetastore::with_backend(&lazy(), SimulatedDisk::new(1)).unwrap();
+    let store = on_disk(&lazy(), SimulatedDisk::new(1)).unwrap();
     for _ in 0..2 {
         applied(&(store.clone() as Store), relaxed()).await;
     }
@@ -141,7 +142,7 @@ impl FlushBarrier for Threads {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_worker_of_a_runtime_waits_for_the_barrier() {
-    let store = RedbMetastore::with_backend(&lazy(), SimulatedDisk::new(1)).unwrap();
+    let store = on_disk(&lazy(), SimulatedDisk::new(1)).unwrap();
     let threads = Arc::<Threads>::default();
     store.set_barrier(threads.clone());
     let writer = tokio::spawn(async move {
@@ -185,7 +186,7 @@ async fn relaxed_commits_go_on_beside_a_flush_until_they_fill_the_memory() {
         memtable_bytes_max: 10_000,
         ..RedbConfig::new("")
     };
-    let store = RedbMetastore::with_backend(&config, SimulatedDisk::new(1)).unwrap();
+    let store = on_disk(&config, SimulatedDisk::new(1)).unwrap();
     let shared: Store = store.clone();
     applied(&shared, relaxed()).await;
     let barrier = Arc::<Stuck>::default();

@@ -9,7 +9,7 @@ use nexus_testkit::metastore::support::{Store, add, bytes, delete, put, txn, wri
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::{folder, in_folder};
+use super::{Files, folder, in_folder, without_timer};
 use crate::{RedbConfig, RedbMetastore};
 
 /// The number of seeds for a cleanly closed file and for an unclosed file, which redb checks in
@@ -70,17 +70,23 @@ impl Damage {
 }
 
 /// A file that was closed, or one whose store was stopped.
-async fn whole(path: &Path, closed: bool) -> Vec<u8> {
-    let store = RedbMetastore::open(&RedbConfig::new(path)).unwrap();
+async fn whole(path: &Path, closed: bool) -> Files {
+    // The small memtable sends most of the commits to the database.
+    let config = RedbConfig {
+        memtable_bytes_max: 4000,
+        ..without_timer(path)
+    };
+    let store = RedbMetastore::open(&config).unwrap();
     for n in 0..40 {
         let rows = (0..10).map(|row| put(format!("k/{:04}", row * 40 + n), vec![7; 300]));
         let txn = txn([], rows.chain([add("n", 1)]).collect::<Vec<_>>());
         let _ = store.commit(txn).await.unwrap();
     }
+    let _ = store.commit(txn([], [add("n", 1)])).await.unwrap();
     if closed {
         store.close().await.unwrap();
     }
-    fs::read(path).unwrap()
+    Files::read(path)
 }
 
 /// Does what a node does; answers what it was told.
@@ -108,7 +114,7 @@ async fn work(store: &RedbMetastore) -> Result<[Vec<Entry>; 2], Error> {
     Ok([first.entries, last.entries])
 }
 
-fn told(error: &Error, why: &str) {
+pub(super) fn told(error: &Error, why: &str) {
     assert_eq!(error.kind(), Kind::Corrupt, "{why}: {error:?}");
     assert!(error.message().contains("import-zone"), "{why}: {error:?}");
 }
@@ -123,16 +129,16 @@ async fn a_damaged_file_is_told_and_never_served() {
         let path = folder.path().join(format!("whole-{closed}"));
         let whole = whole(&path, closed).await;
         let undamaged = RedbConfig::new(folder.path().join(format!("undamaged-{closed}")));
-        fs::write(&undamaged.path, &whole).unwrap();
+        whole.write(&undamaged.path);
         let written = work(&RedbMetastore::open(&undamaged).unwrap()).await;
         let written = written.unwrap();
         for seed in 0..damages {
             let mut random = StdRng::seed_from_u64(seed);
-            let damage = Damage::draw(&mut random, whole.len());
-            let mut bytes = whole.clone();
-            damage.apply(&mut bytes, &mut random);
+            let damage = Damage::draw(&mut random, whole.database.len());
+            let mut files = whole.clone();
+            damage.apply(&mut files.database, &mut random);
             let config = RedbConfig::new(folder.path().join(format!("{closed}-{seed}")));
-            fs::write(&config.path, bytes).unwrap();
+            files.write(&config.path);
             let why = format!("closed: {closed}, seed {seed}, {damage:?}");
             match RedbMetastore::open(&config) {
                 Err(error) => {
@@ -163,8 +169,15 @@ async fn a_damaged_file_is_told_and_never_served() {
 #[tokio::test]
 async fn no_acknowledged_commit_is_taken_back_for_damage() {
     let folder = folder();
-    let config = in_folder(&folder);
-    let store: Store = RedbMetastore::open(&config).unwrap();
+    let mut config = without_timer(&folder.path().join("direct"));
+    config.memtable_bytes_max = 0;
+    damage_the_last_commit(&config, 97).await;
+    damage_the_last_commit(&without_timer(&folder.path().join("logged")), 1).await;
+}
+
+/// Damages what the last commit changed: each such byte of the header, and each `step`th other one.
+async fn damage_the_last_commit(config: &RedbConfig, step: usize) {
+    let store: Store = RedbMetastore::open(config).unwrap();
     write(
         &store,
         (0..100)
@@ -172,20 +185,23 @@ async fn no_acknowledged_commit_is_taken_back_for_damage() {
             .collect::<Vec<_>>(),
     )
     .await;
-    let before = fs::read(&config.path).unwrap();
+    let before = Files::read(&config.path);
     write(&store, [put("new", "acknowledged")]).await;
-    let killed = fs::read(&config.path).unwrap();
-    let changed = (0..killed.len()).filter(|at| killed[*at] != before[*at]);
+    let killed = Files::read(&config.path);
+    let length = killed.database.len();
+    let joined = |files: &Files| [&files.database[..], files.wal.as_ref().unwrap()].concat();
+    let (before, killed) = (joined(&before), joined(&killed));
+    let changed = (0..killed.len()).filter(|at| killed[*at] != *before.get(*at).unwrap_or(&0));
     let changed: Vec<_> = changed.collect();
-    // All that differs in the header, and some of each page.
     let header = changed.iter().filter(|at| **at < PAGE);
-    let pages = changed.iter().filter(|at| **at >= PAGE).step_by(97);
+    let pages = changed.iter().filter(|at| **at >= PAGE).step_by(step);
     let mut damages = 0;
     for at in header.chain(pages) {
-        let config = RedbConfig::new(folder.path().join(format!("{at}")));
-        let mut damaged = killed.clone();
-        damaged[*at] = !damaged[*at];
-        fs::write(&config.path, damaged).unwrap();
+        let config = RedbConfig::new(config.path.with_extension(at.to_string()));
+        let mut database = killed.clone();
+        database[*at] = !database[*at];
+        let wal = Some(database.split_off(length));
+        Files { database, wal }.write(&config.path);
         match RedbMetastore::open(&config) {
             Err(error) => told(&error, &format!("byte {at}")),
             Ok(store) => assert_eq!(

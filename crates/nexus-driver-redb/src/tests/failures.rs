@@ -7,7 +7,7 @@ use nexus_testkit::metastore::support::{
 use nexus_testkit::power_loss::SimulatedDisk;
 use tokio::task::JoinSet;
 
-use super::{folder, in_folder};
+use super::{folder, in_folder, on_disk};
 use crate::{RedbConfig, RedbMetastore};
 
 fn config() -> RedbConfig {
@@ -18,7 +18,7 @@ fn config() -> RedbConfig {
 #[tokio::test]
 async fn after_a_failed_write_the_outcome_is_unknown_and_the_store_stops() {
     let disk = SimulatedDisk::new(1);
-    let store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+    let store = on_disk(&config(), disk.clone()).unwrap();
     let waiter = tokio::spawn({
         let store = store.clone();
         async move { store.changed(Revision(7)).await }
@@ -45,7 +45,7 @@ async fn after_a_failed_write_the_outcome_is_unknown_and_the_store_stops() {
 async fn a_failed_flush_is_told_to_everyone_in_the_group() {
     for operations in 0..30 {
         let disk = SimulatedDisk::new(operations);
-        let store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+        let store = on_disk(&config(), disk.clone()).unwrap();
         disk.lose_power_after(operations);
         let mut writers = JoinSet::new();
         for _ in 0..20 {
@@ -59,7 +59,7 @@ async fn a_failed_flush_is_told_to_everyone_in_the_group() {
             .filter(|ok| *ok)
             .count();
         drop(store);
-        let store = RedbMetastore::with_backend(&config(), disk.restart()).unwrap();
+        let store = on_disk(&config(), disk.restart()).unwrap();
         let survived = counter(&(store as Store), "n").await;
         assert!(
             survived >= acknowledged as i64,
@@ -75,7 +75,7 @@ async fn a_revision_that_was_seen_is_never_given_to_another_commit() {
     let mut disk = SimulatedDisk::new(5);
     let mut seen = Revision::ZERO;
     for crash in 0..20 {
-        let store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+        let store = on_disk(&config(), disk.clone()).unwrap();
         for n in 0..crash % 4 {
             let durability = [Durability::Sync, Durability::Relaxed][usize::from(n > 0)];
             let bump = Txn {
@@ -94,7 +94,7 @@ async fn a_revision_that_was_seen_is_never_given_to_another_commit() {
 #[tokio::test]
 async fn a_revision_that_a_power_loss_took_back_counts_as_reached() {
     let disk = SimulatedDisk::new(1);
-    let store: Store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+    let store: Store = on_disk(&config(), disk.clone()).unwrap();
     let kept = write(&store, [put("a", "1")]).await;
     let relaxed = |value: &'static str| Txn {
         durability: Durability::Relaxed,
@@ -103,7 +103,7 @@ async fn a_revision_that_a_power_loss_took_back_counts_as_reached() {
     applied(&store, relaxed("2")).await;
     let lost = applied(&store, relaxed("3")).await;
     disk.lose_power();
-    let store: Store = RedbMetastore::with_backend(&config(), disk.restart()).unwrap();
+    let store: Store = on_disk(&config(), disk.restart()).unwrap();
     let value = store.get(b"a", Freshness::AtLeast(lost)).await.unwrap();
     assert!(value.unwrap().revision < lost);
     let now = store.changed(Revision::ZERO).await.unwrap();
@@ -118,7 +118,7 @@ async fn a_revision_that_a_power_loss_took_back_counts_as_reached() {
 #[tokio::test]
 async fn a_close_that_cannot_make_everything_durable_says_so() {
     let disk = SimulatedDisk::new(1);
-    let store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+    let store = on_disk(&config(), disk.clone()).unwrap();
     let relaxed = Txn {
         durability: Durability::Relaxed,
         ..txn([], [put("a", "1")])
@@ -177,9 +177,9 @@ async fn concurrent_writers_lose_nothing_acknowledged_to_a_power_loss() {
     const WRITERS: usize = 6;
     let mut disk = SimulatedDisk::new(7);
     let mut promised = [0; WRITERS];
-    drop(RedbMetastore::with_backend(&config(), disk.clone()).unwrap());
+    drop(on_disk(&config(), disk.clone()).unwrap());
     for crash in 0..60 {
-        let store = RedbMetastore::with_backend(&config(), disk.clone()).unwrap();
+        let store = on_disk(&config(), disk.clone()).unwrap();
         let shared: Store = store.clone();
         let mut sum = 0;
         for (writer, promised) in promised.iter_mut().enumerate() {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use nexus_kernel::{Error, Kind, Metastore, Revision, Txn, TxnId};
+use nexus_kernel::{Durability, Error, Kind, Metastore, Revision, Txn, TxnId};
 use nexus_testkit::metastore::support::{Store, add, applied, bytes, counter, put, txn, write};
 
 use super::{folder, in_folder};
@@ -36,7 +36,7 @@ async fn a_relaxed_commit_is_durable_once_the_store_is_dropped() {
     let folder = folder();
     let config = in_folder(&folder);
     let relaxed = Txn {
-        durability: nexus_kernel::Durability::Relaxed,
+        durability: Durability::Relaxed,
         ..txn([], [put("a", "1")])
     };
     for n in 1..4 {
@@ -142,7 +142,7 @@ fn a_file_of_a_newer_format_is_refused_and_left_alone() {
     set_format(FORMAT + 1);
     let refused = refusal(&config);
     assert_eq!(refused.kind(), Kind::Unsupported);
-    assert_eq!(refused.fact("format"), Some("2"));
+    assert_eq!(refused.fact("format"), Some("3"));
     set_format(FORMAT);
     assert!(RedbMetastore::open(&config).is_ok());
 }
@@ -205,33 +205,29 @@ fn a_store_may_be_dropped_while_others_wait_for_changes() {
 
 /// A store that was killed while nobody waited for its last flush starts without a walk through its file.
 #[tokio::test]
-async fn the_flush_of_relaxed_commits_spares_the_next_start_the_walk() {
-    for (durability, walks) in [
-        (nexus_kernel::Durability::Relaxed, false),
-        (nexus_kernel::Durability::Sync, true),
-    ] {
+async fn a_checkpoint_spares_the_next_start_the_walk() {
+    for durability in [Durability::Relaxed, Durability::Sync] {
         let folder = folder();
         let config = RedbConfig {
             relaxed_delay_max: std::time::Duration::ZERO,
             ..in_folder(&folder)
         };
         let store = RedbMetastore::open(&config).unwrap();
-        // The first relaxed commit makes room for others, with a flush that its caller waits for.
-        for _ in 0..2 {
-            let before = store.stats().syncs;
+        // The first commit is written to the file while its caller waits.
+        for walks in [true, false] {
             let bump = Txn {
                 durability,
                 ..txn([], [add("n", 1)])
             };
             applied(&(store.clone() as Store), bump).await;
-            while store.stats().syncs == before {
+            while store.stats().memtable_bytes > 0 {
                 tokio::task::yield_now().await;
             }
+            let killed = folder.path().join("killed.redb");
+            fs::copy(&config.path, &killed).unwrap();
+            let mut builder = redb::Builder::new();
+            builder.set_repair_callback(redb::RepairSession::abort);
+            assert_eq!(builder.open(&killed).is_err(), walks, "{durability:?}");
         }
-        let killed = folder.path().join("killed.redb");
-        fs::copy(&config.path, &killed).unwrap();
-        let mut builder = redb::Builder::new();
-        builder.set_repair_callback(redb::RepairSession::abort);
-        assert_eq!(builder.open(&killed).is_err(), walks, "{durability:?}");
     }
 }

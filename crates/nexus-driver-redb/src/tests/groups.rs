@@ -9,7 +9,7 @@ use nexus_testkit::metastore::support::{Store, add, applied, counter, put, txn};
 use nexus_testkit::power_loss::SimulatedDisk;
 use tokio::task::JoinSet;
 
-use super::{folder, in_folder};
+use super::{folder, in_folder, on_disk};
 use crate::{RedbConfig, RedbMetastore};
 
 fn relaxed(txn: Txn) -> Txn {
@@ -118,12 +118,12 @@ async fn so_many_relaxed_commits_may_be_lost_and_no_more() {
             relaxed_commits_max: 10,
             ..RedbConfig::new("")
         };
-        let store: Store = RedbMetastore::with_backend(&config, disk.clone()).unwrap();
+        let store: Store = on_disk(&config, disk.clone()).unwrap();
         for _ in 0..commits {
             applied(&store, relaxed(txn([], [add("n", 1)]))).await;
         }
         let after_power_loss = disk.restart();
-        let store: Store = RedbMetastore::with_backend(&config, after_power_loss).unwrap();
+        let store: Store = on_disk(&config, after_power_loss).unwrap();
         let survived = counter(&store, "n").await;
         assert!(survived + 10 >= commits as i64, "{survived} of {commits}");
         let next = applied(&store, txn([], [add("n", 1)])).await;
@@ -139,7 +139,7 @@ async fn a_relaxed_commit_becomes_durable_by_itself() {
         relaxed_delay_max: Duration::from_millis(5),
         ..RedbConfig::new("")
     };
-    let store = RedbMetastore::with_backend(&config, disk.clone()).unwrap();
+    let store = on_disk(&config, disk.clone()).unwrap();
     for _ in 0..2 {
         applied(&(store.clone() as Store), relaxed(txn([], [add("n", 1)]))).await;
     }
@@ -148,7 +148,7 @@ async fn a_relaxed_commit_becomes_durable_by_itself() {
     }
     let after_power_loss = disk.restart();
     drop(store);
-    let store: Store = RedbMetastore::with_backend(&config, after_power_loss).unwrap();
+    let store: Store = on_disk(&config, after_power_loss).unwrap();
     assert_eq!(counter(&store, "n").await, 2);
 }
 

@@ -140,7 +140,7 @@ impl Machine {
             0 => self.disk.fail_sync_after(self.random.random_range(0..15)),
             _ => self.disk.lose_power_after(self.random.random_range(0..150)),
         }
-        for _ in 0..self.random.random_range(1..10) {
+        for _ in 0..self.random.random_range(1..14) {
             self.commit_a_group(&mut running)?;
             match self.random.random_range(0..4) {
                 0 | 1 => running.begin_flush(),

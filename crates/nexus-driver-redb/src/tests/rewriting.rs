@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use nexus_kernel::{Durability, KeyRange, Kind, Op, Scan, Txn};
 use nexus_testkit::metastore::support::{Store, add, applied, bytes, counter, put, txn, write};
 
-use super::{folder, in_folder};
+use super::{Files, folder, in_folder};
 use crate::{RedbConfig, RedbMetastore};
 
 fn open(config: &RedbConfig) -> Store {
@@ -14,7 +14,8 @@ fn open(config: &RedbConfig) -> Store {
 }
 
 fn holds(config: &RedbConfig, text: &str) -> bool {
-    String::from_utf8_lossy(&fs::read(&config.path).unwrap()).contains(text)
+    let Files { database, wal } = Files::read(&config.path);
+    String::from_utf8_lossy(&[database, wal.unwrap_or_default()].concat()).contains(text)
 }
 
 #[tokio::test]

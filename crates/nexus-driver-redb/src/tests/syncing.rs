@@ -8,7 +8,8 @@ use nexus_testkit::metastore::support::{Store, add, applied, counter, txn};
 use nexus_testkit::power_loss::SimulatedDisk;
 
 use super::barrier::Stuck;
-use crate::{RedbConfig, RedbMetastore};
+use super::on_disk;
+use crate::RedbConfig;
 
 fn relaxed() -> Txn {
     Txn {
@@ -21,7 +22,7 @@ fn relaxed() -> Txn {
 async fn relaxed_commits_go_on_while_others_wait_for_a_flush() {
     let disk = SimulatedDisk::new(1);
     let config = RedbConfig::new("");
-    let store = RedbMetastore::with_backend(&config, disk.clone()).unwrap();
+    let store = on_disk(&config, disk.clone()).unwrap();
     let shared: Store = store.clone();
     for _ in 0..2 {
         applied(&shared, relaxed()).await;
@@ -49,6 +50,6 @@ async fn relaxed_commits_go_on_while_others_wait_for_a_flush() {
     assert_eq!(second.await.unwrap().unwrap(), Revision(10));
     let restarted = disk.restart();
     drop((store, shared));
-    let store: Store = RedbMetastore::with_backend(&config, restarted).unwrap();
+    let store: Store = on_disk(&config, restarted).unwrap();
     assert_eq!(counter(&store, "n").await, 10);
 }

@@ -8,7 +8,6 @@ use nexus_kernel::{Commit, Entry, KeyRange, Limits, Page, Revision, Scan, Txn};
 use nexus_testkit::metastore::TestBarrier;
 use nexus_testkit::power_loss::SimulatedDisk;
 use parking_lot::RwLock;
-use redb::{ReadableDatabase, ReadableTable};
 use tokio::sync::oneshot;
 
 use super::now;
@@ -17,9 +16,10 @@ use crate::committer::{Committer, CommitterThread, SharedParts};
 use crate::config::RedbConfig;
 use crate::flush::Flush;
 use crate::layers::{Shared, View};
-use crate::layout::{FACTS, REVISION_FACT};
 use crate::open;
+use crate::progress::Progress;
 use crate::queue::{Closed, Queue, Request};
+use crate::wal::{Prefix, WalPlace};
 
 /// The state in which a store stopped.
 pub(crate) struct End {
@@ -35,6 +35,8 @@ pub(crate) struct Running {
     barrier: Arc<Barrier>,
     /// A flush that has started but is not yet written.
     flush: Option<Flush>,
+    /// The changes of a `sync` whose barrier has ended, and that are not yet logged.
+    sync: Option<(Prefix, nexus_kernel::Result<()>)>,
     /// The last revision that the file holds.
     pub(crate) survived: Revision,
     /// The revision from which the store continues.
@@ -44,9 +46,9 @@ pub(crate) struct Running {
 impl Running {
     pub(crate) fn open(disk: &SimulatedDisk, config: &RedbConfig) -> nexus_kernel::Result<Self> {
         let opened = open::backend(config, disk.clone())?;
-        let progress = open::progress(&opened)?;
-        let revision = progress.revision;
-        let survived = read_revision(opened.db());
+        let wal = WalPlace::Backend(Arc::new(disk.second_file()));
+        let progress = Progress::recover(&opened, Some(&wal))?;
+        let (revision, survived) = (progress.revision, progress.stored);
         let view = View::new(opened, revision, None).map_err(crate::error::storage)?;
         let view = Arc::new(RwLock::new(Some(view)));
         let queue = Arc::new(Queue::new(config));
@@ -58,11 +60,12 @@ impl Running {
             counters: Arc::default(),
         };
         Ok(Self {
-            committer: Committer::new(parts, progress, None, config),
+            committer: Committer::new(parts, progress, Some(wal), None, config),
             queue,
             view,
             barrier,
             flush: None,
+            sync: None,
             survived,
             revision,
         })
@@ -86,6 +89,11 @@ impl Running {
 
     /// Begins what the thread would begin now.
     pub(crate) fn begin_flush(&mut self) {
+        if let Some((prefix, barrier)) = self.sync.take() {
+            self.committer.end_sync(prefix, barrier);
+        }
+        let sync = self.committer.begin_sync();
+        self.sync = sync.map(|(prefix, barrier)| (prefix, barrier.flush()));
         self.flush = self.flush.take().or_else(|| self.committer.begin_flush());
     }
 
@@ -140,11 +148,4 @@ impl Running {
         };
         self.scan(&Scan::forward(all, 10_000)).entries
     }
-}
-
-fn read_revision(db: &redb::Database) -> Revision {
-    let snapshot = db.begin_read().unwrap();
-    let facts = snapshot.open_table(FACTS).unwrap();
-    let revision = ReadableTable::get(&facts, REVISION_FACT).unwrap();
-    Revision(revision.map_or(0, |revision| revision.value()))
 }

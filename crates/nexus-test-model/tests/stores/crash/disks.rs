@@ -172,11 +172,11 @@ impl Disks {
             relaxed_delay_max: Duration::from_secs(3600),
             ..RedbConfig::new("")
         };
-        let disk = Powered {
-            disk: disk.clone(),
+        let powered = |disk| Powered {
+            disk,
             power: self.power.clone(),
         };
-        RedbMetastore::with_backend(&config, disk)
+        RedbMetastore::with_backends(&config, powered(disk.clone()), powered(disk.second_file()))
     }
 }
 
