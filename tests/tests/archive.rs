@@ -522,3 +522,16 @@ fn a_zone_of_format_7_opens_with_its_mount() {
     );
     assert!(node.cli().ok(["verify"]).contains("all is well"));
 }
+
+#[test]
+fn a_zone_of_format_8_opens_with_its_deltas() {
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-8.archive");
+    let home = Home::new();
+    imported(&import(&home, Path::new(archive), &["--json"]));
+    let node = home.start();
+    let log: String = (0..220).map(|line| format!("line {line:04}\n")).collect();
+    assert_eq!(node.http().read("/log.txt").ok().text(), log);
+    let data = ["a".repeat(300_000), "b".repeat(1_000), "a".repeat(249_000)];
+    assert!(node.http().read("/data.bin").ok().text() == data.concat());
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
+}

@@ -96,7 +96,9 @@ const FORMAT_VERSION: u32 = 1;
 /// - Format 5 lacks service rows, so its readers would find no API keys.
 const FORMAT_VERSION_EXTENDED: u32 = 6;
 /// The storage format of a zone that has had a mount point, whose kind older versions cannot read.
-const FORMAT_VERSION_NEWEST: u32 = 7;
+const FORMAT_VERSION_MOUNTS: u32 = 7;
+/// The storage format of a zone that has had a delta, which older versions would take for a blob.
+const FORMAT_VERSION_NEWEST: u32 = 8;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -270,6 +272,11 @@ pub fn newest_format(hash: HashAlgorithm) -> Op {
 
 /// Returns the operation that upgrades a zone to the format that mount points require.
 pub fn format_with_mounts(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_MOUNTS, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that deltas require.
+pub fn format_with_deltas(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_NEWEST, hash)
 }
 
