@@ -11,10 +11,10 @@ use nexus_kernel::{Durability, Entry, Error, KeyRange, Op, Result, Revision};
 use nexus_service_api::Action;
 use nexus_tree::Compiled;
 
+use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
 use crate::log::ChangeKind;
-use crate::maintenance::chunks;
 use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, place};
 use crate::resolve::not_found;
 use crate::retention::Released;
@@ -220,20 +220,13 @@ impl Session {
     /// until the next `gc`.
     async fn drop_contents(&self, stored: &HashSet<(Etag, u32)>) -> Result<()> {
         let view = self.zone.view(At::Latest).await?;
-        let mut blobs = Vec::new();
-        for (etag, place) in stored {
-            match *place {
-                place::CHUNKS => blobs.extend(
-                    chunks(&view, etag)
-                        .await?
-                        .into_iter()
-                        .map(|(_, chunk)| chunk),
-                ),
-                _ => blobs.push(*etag),
-            }
+        let mut dependencies = Dependencies::default();
+        for content in stored {
+            dependencies.add(&view, *content).await?;
         }
-        if stored.iter().any(|(_, place)| *place == place::CHUNKS) {
-            self.release_manifests().await?;
+        let blobs = dependencies.blobs(&view).await?;
+        if stored.iter().any(|(_, place)| *place != place::BLOB) {
+            self.release_unused().await?;
         }
         for blob in blobs {
             self.collect(blob, false).await?;

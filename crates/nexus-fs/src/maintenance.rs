@@ -13,8 +13,7 @@ use crate::content::{BLOB_PREFIX, blob_key, parse_blob_key};
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
-pub(crate) use crate::manifests::chunks;
-use crate::manifests::{PAGE, manifest_release, page};
+use crate::manifests::{PAGE, chunks, manifest_release, page};
 use crate::records::{self, InodeRecord, place};
 use crate::retention::{CollectionMode, PathResolver};
 use crate::session::Session;
@@ -72,7 +71,7 @@ impl Session {
         let now = self.zone.config.clock.now();
         let compacted = self.collect_history(now, mode).await?;
         if !dry_run {
-            self.release_manifests().await?;
+            self.release_unused().await?;
         }
         let report = GcReport {
             rows: compacted.report.rows,
@@ -151,8 +150,9 @@ impl Session {
         content.objects.delete(&blob_key(etag)).await
     }
 
-    /// Removes unreferenced manifests and releases their references to chunks.
-    pub(crate) async fn release_manifests(&self) -> Result<()> {
+    /// Removes unreferenced deltas and manifests, and releases their references to blobs.
+    pub(crate) async fn release_unused(&self) -> Result<()> {
+        crate::deltas::release_all(&self.zone).await?;
         let view = self.zone.view(At::Latest).await?;
         let mut range = keys::all_manifest_references();
         while let Some((entries, next)) = page(&view, &range).await? {
@@ -307,28 +307,16 @@ impl Session {
             return Ok(Some("it has no content hash"));
         };
         let view = self.zone.view(At::Latest).await?;
-        let count = match record.place {
+        match record.place {
             place::INLINE => {
                 let whole = Etag::of(etag.algorithm, &record.inline) == etag;
-                return Ok((!whole).then_some("its content is damaged"));
+                Ok((!whole).then_some("its content is damaged"))
             }
             // The attached store is responsible for this content.
-            place::EXTERNAL => return Ok(None),
-            place::BLOB => view.get(&keys::references(&etag)).await?,
-            _ => {
-                let size: u64 = chunks(&view, &etag)
-                    .await?
-                    .iter()
-                    .map(|(size, _)| u64::from(*size))
-                    .sum();
-                if size != record.size {
-                    return Ok(Some("its list of chunks is not complete"));
-                }
-                view.get(&keys::manifest_references(&etag)).await?
-            }
-        };
-        let counted = count.is_some_and(|count| !is_zero(&count));
-        Ok((!counted).then_some("its content has no reference count"))
+            place::EXTERNAL => Ok(None),
+            place::DELTA => check_deltas(&view, record).await,
+            place => check_stored(&view, (etag, place), record.size).await,
+        }
     }
 
     async fn check_dentries(&self, entries: Vec<nexus_kernel::Entry>) -> Result<Vec<String>> {
@@ -353,6 +341,42 @@ impl Session {
     }
 }
 
+/// Checks the deltas of a content, and the blob or manifest below them.
+async fn check_deltas(view: &View<'_>, record: &InodeRecord) -> Result<Option<&'static str>> {
+    let layers = match view.tree.content.verify_layers(record).await {
+        Ok(layers) => layers,
+        Err(error) if matches!(error.kind(), Kind::Corrupt | Kind::NotFound) => {
+            return Ok(Some(
+                "a stored change that it consists of is damaged or missing",
+            ));
+        }
+        Err(error) => return Err(error),
+    };
+    if let Some(newest) = layers.deltas.first()
+        && let Some(problem) = check_stored(view, (newest.id, place::DELTA), record.size).await?
+    {
+        return Ok(Some(problem));
+    }
+    check_stored(view, layers.base, layers.base_size).await
+}
+
+/// Checks that a blob, manifest or delta is counted, and that a manifest lists `size` bytes.
+async fn check_stored(
+    view: &View<'_>,
+    (etag, place): (Etag, u32),
+    size: u64,
+) -> Result<Option<&'static str>> {
+    if place == place::CHUNKS {
+        let listed = chunks(view, &etag).await?;
+        if listed.iter().map(|(size, _)| u64::from(*size)).sum::<u64>() != size {
+            return Ok(Some("its list of chunks is not complete"));
+        }
+    }
+    let count = view.get(&keys::content_references(&etag, place)).await?;
+    let counted = count.is_some_and(|count| !is_zero(&count));
+    Ok((!counted).then_some("its content has no reference count"))
+}
+
 /// Returns whether an inode exists, bypassing the cache.
 async fn has_inode(view: &View<'_>, ino: u64) -> Result<bool> {
     match view.get(&keys::inode(ino)).await? {
@@ -363,4 +387,12 @@ async fn has_inode(view: &View<'_>, ino: u64) -> Result<bool> {
 
 pub(crate) fn is_zero(count: &Value) -> bool {
     count.bytes.iter().all(|byte| *byte == 0)
+}
+
+/// Returns the value of a reference count.
+pub(crate) fn number(count: &Value) -> i64 {
+    count
+        .bytes
+        .first_chunk()
+        .map_or(0, |bytes| i64::from_be_bytes(*bytes))
 }

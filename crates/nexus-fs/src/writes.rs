@@ -1,16 +1,13 @@
 //! The `Session` methods that change files: write, append, remove, rename, copy, link and batch.
 
 use nexus_macros::compile_once;
-use nexus_tree::Compiled;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
+use bytes::Bytes;
 use nexus_kernel::{ByteStream, Durability, Error, Kind, Result};
 
 use crate::Etag;
 use crate::attached::is_unsupported_in_store;
-use crate::cache::CachedInode;
 use crate::content::{CONTENT_BYTES_MAX, Stored};
 use crate::lineage::Source;
 use crate::path;
@@ -18,8 +15,7 @@ use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::Step;
 use crate::types::{
-    Changed, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes, Stat,
-    WriteOptions,
+    Changed, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes, WriteOptions,
 };
 
 /// The maximum number of attempts of a read-modify-write that races with other writers.
@@ -144,26 +140,10 @@ impl Session {
         options: WriteOptions,
     ) -> Result<Changed> {
         path::normalize(path)?;
-        self.stream_in(path, body, options, None).await
-    }
-
-    fn stream_in<'a>(
-        &'a self,
-        path: &'a str,
-        body: ByteStream,
-        options: WriteOptions,
-        set: Option<SetAttributes>,
-    ) -> Compiled<'a, Changed> {
-        Box::pin(async move {
-            self.check_write(path, &options).await?;
-            let content = self.zone.content.store_stream(body, options.durability);
-            let content = content.await?;
-            let extra = Extra {
-                set,
-                ..Extra::default()
-            };
-            self.write_stored(path, content, options, extra).await
-        })
+        self.check_write(path, &options).await?;
+        let content = self.zone.content.store_stream(body, options.durability);
+        self.write_stored(path, content.await?, options, Extra::default())
+            .await
     }
 
     /// Checks a write before its content is stored, so that a refused write costs almost nothing.
@@ -203,7 +183,8 @@ impl Session {
     }
 
     /// Appends to a file, creating it if necessary. Concurrent appends are all applied, in some
-    /// order. The whole content is rebuilt, so this costs as much as reading the file.
+    /// order. The cost depends on the size of `content`, except that a zone with SHA-256 etags
+    /// hashes the whole file.
     ///
     /// # Errors
     ///
@@ -214,7 +195,7 @@ impl Session {
         content: Bytes,
         options: WriteOptions,
     ) -> Result<Changed> {
-        self.rewrite(path, options, None, |stat| {
+        self.rewrite(path, options, None, &|stat| {
             let size = stat.map_or(0, |stat| stat.size);
             Ok((size, content.clone()))
         })
@@ -262,77 +243,11 @@ impl Session {
             durability,
             ..WriteOptions::default()
         };
-        self.rewrite(path, options, others, |stat| {
+        self.rewrite(path, options, others, &|stat| {
             stat.ok_or_else(|| not_found(path))?;
             Ok((size, Bytes::new()))
         })
         .await
-    }
-
-    /// Replaces a file with a prefix of itself, padded with zeros if needed, followed by a tail.
-    async fn rewrite(
-        &self,
-        path: &str,
-        options: WriteOptions,
-        set: Option<SetAttributes>,
-        edit: impl Fn(Option<&Stat>) -> Result<(u64, Bytes)> + Send + Sync,
-    ) -> Result<Changed> {
-        let asked = &options.precondition;
-        let path = path::normalize(path)?;
-        let _alone = self.zone.rewriting.lock(path).await;
-        for _ in 0..REWRITES_MAX {
-            self.caller.check_may_continue()?;
-            let before = match self.read_base(|at| self.file(path, at)).await? {
-                Ok(file) => Some(file),
-                Err(error) if error.kind() == Kind::NotFound => None,
-                Err(error) => return Err(error),
-            };
-            let (keep, tail) = edit(before.as_ref().map(|(stat, _)| stat))?;
-            let etag = before.as_ref().and_then(|(stat, _)| stat.etag);
-            let precondition = match (etag, asked) {
-                (Some(etag), Precondition::None | Precondition::Exists) => Precondition::Etag(etag),
-                (None, Precondition::None) => Precondition::Absent,
-                (_, asked) => asked.clone(),
-            };
-            let own = precondition != *asked;
-            let body = self.beginning(before, keep, tail).await?;
-            let options = WriteOptions {
-                precondition,
-                ..options.clone()
-            };
-            match self.stream_in(path, body, options, set).await {
-                Err(error)
-                    if own && matches!(error.kind(), Kind::Conflict | Kind::AlreadyExists) =>
-                {
-                    tokio::task::yield_now().await;
-                }
-                result => return result,
-            }
-        }
-        Err(busy(path))
-    }
-
-    /// Streams the first `keep` bytes of a file, padded with zeros, and then `tail`.
-    async fn beginning(
-        &self,
-        file: Option<(Stat, Arc<CachedInode>)>,
-        keep: u64,
-        tail: Bytes,
-    ) -> Result<ByteStream> {
-        let (size, head): (u64, ByteStream) = match file {
-            Some((stat, inode)) => {
-                let range = 0..keep.min(stat.size);
-                (
-                    stat.size,
-                    self.zone.tree.content.stream(&inode.record, range).await?,
-                )
-            }
-            None => (0, Box::pin(futures::stream::empty())),
-        };
-        let tail = futures::stream::once(async move { Ok(tail) });
-        Ok(Box::pin(
-            head.chain(zeros(keep.saturating_sub(size))).chain(tail),
-        ))
     }
 
     /// Creates a directory.
@@ -577,15 +492,4 @@ impl BatchStep {
 /// Returns the error for a write that lost the race on every attempt.
 pub(crate) fn busy(path: &str) -> Error {
     Error::conflict("too many concurrent writes to this file; try again").with("path", path)
-}
-
-/// Streams `count` zero bytes.
-fn zeros(count: u64) -> impl futures::Stream<Item = Result<Bytes>> + Send {
-    const PIECE: usize = 256 << 10;
-    let piece = BytesMut::zeroed(PIECE).freeze();
-    futures::stream::unfold(count, move |left| {
-        let take = usize::try_from(left).unwrap_or(PIECE).min(PIECE);
-        let piece = piece.slice(..take);
-        async move { (left > 0).then(|| (Ok(piece), left - take as u64)) }
-    })
 }

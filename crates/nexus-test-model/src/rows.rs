@@ -12,6 +12,7 @@ const FILE: u32 = 0;
 const DIRECTORY: u32 = 1;
 const BLOB: u32 = 1;
 const CHUNKS: u32 = 2;
+const DELTA: u32 = 4;
 
 #[derive(Clone, PartialEq, Message)]
 struct Inode {
@@ -23,6 +24,8 @@ struct Inode {
     version: u64,
     #[prost(uint32, tag = "5")]
     place: u32,
+    #[prost(bytes = "bytes", tag = "6")]
+    inline: Bytes,
     #[prost(uint32, tag = "11")]
     links: u32,
     #[prost(uint64, tag = "15")]
@@ -63,6 +66,16 @@ struct ManifestPage {
 struct Chunk {
     #[prost(bytes = "bytes", tag = "1")]
     etag: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Delta {
+    #[prost(bytes = "bytes", tag = "1")]
+    parent: Bytes,
+    #[prost(uint32, tag = "2")]
+    parent_place: u32,
+    #[prost(message, repeated, tag = "8")]
+    blobs: Vec<Chunk>,
 }
 
 type Name = (u64, String);
@@ -330,7 +343,8 @@ impl Check {
         self.problems.extend(problems);
     }
 
-    /// A content is counted once for each version of a file that has it.
+    /// A content is counted once for each version of a file that has it, and once for each delta
+    /// or manifest that refers to it.
     fn references(&mut self) {
         let mut expected: BTreeMap<Bytes, i64> = BTreeMap::new();
         for (tag, etag) in self.versions() {
@@ -344,8 +358,25 @@ impl Check {
                 *expected.entry(counter(b'c', &chunk.etag)).or_default() += 1;
             }
         }
+        let deltas: BTreeSet<Bytes> = self.tagged(b'D').map(|row| row.key.slice(1..)).collect();
+        for row in self.tagged(b'D') {
+            let delta = Delta::decode(row.value.bytes.clone()).unwrap();
+            let parent = counter(counter_tag(delta.parent_place).unwrap(), &delta.parent);
+            let blobs = delta.blobs.iter().map(|blob| counter(b'c', &blob.etag));
+            for key in blobs.chain([parent]) {
+                *expected.entry(key).or_default() += 1;
+            }
+        }
+        let with_count: BTreeSet<Bytes> = self.tagged(b'F').map(|row| row.key.slice(1..)).collect();
+        self.expect(deltas == with_count, || {
+            format!("the deltas are {deltas:?}, counts exist for {with_count:?}")
+        });
         let mut counted: BTreeMap<Bytes, i64> = BTreeMap::new();
-        for row in self.tagged(b'c').chain(self.tagged(b'f')) {
+        for row in self
+            .tagged(b'c')
+            .chain(self.tagged(b'f'))
+            .chain(self.tagged(b'F'))
+        {
             let count = i64::from_be_bytes(row.value.bytes[..].try_into().unwrap());
             if count != 0 {
                 counted.insert(row.key.clone(), count);
@@ -374,14 +405,26 @@ impl Check {
         }
         let mut versions = BTreeMap::new();
         for (ino, inode) in states.into_iter().filter(|(_, inode)| inode.kind == FILE) {
-            let tag = match inode.place {
-                BLOB => b'c',
-                CHUNKS => b'f',
-                _ => continue,
+            let Some(tag) = counter_tag(inode.place) else {
+                continue;
             };
-            versions.insert((ino, inode.version), (tag, inode.etag));
+            let counted = if inode.place == DELTA {
+                inode.inline
+            } else {
+                inode.etag
+            };
+            versions.insert((ino, inode.version), (tag, counted));
         }
         versions.into_values().collect()
+    }
+}
+
+fn counter_tag(place: u32) -> Option<u8> {
+    match place {
+        BLOB => Some(b'c'),
+        CHUNKS => Some(b'f'),
+        DELTA => Some(b'F'),
+        _ => None,
     }
 }
 

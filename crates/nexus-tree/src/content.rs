@@ -3,7 +3,8 @@
 //! A content is identified by its hash, the etag. Small contents are stored inline in the inode. A
 //! content of up to [`WHOLE_BYTES_MAX`] is one blob. A larger one is split into content-defined
 //! chunks (FastCDC, Xia et al. 2020), so that a change in the middle leaves most chunks shared, and
-//! a manifest in the metastore lists the chunks.
+//! a manifest in the metastore lists the chunks. A small change to a stored content is kept as a
+//! [`Delta`] on top of it (see `change`).
 //!
 //! A blob always becomes durable before the commit that references it. For a `Sync` commit this
 //! happens before the commit is sent. For a `Relaxed` commit it happens when the metastore flushes
@@ -29,16 +30,26 @@ use crate::keys;
 
 mod attached;
 mod barrier;
+mod change;
 mod chunk_reader;
 mod chunker;
+mod consolidate;
+mod delta;
+mod extents;
+mod layers;
+mod outline;
 mod pins;
 mod reader;
+mod rehash;
 mod upload;
 
 use barrier::RelaxedPuts;
 pub use chunk_reader::ChunkReader;
 pub use chunker::Chunk;
 pub use chunker::ChunkSizes;
+pub use delta::Delta;
+pub use extents::Change;
+pub use layers::Layers;
 pub use pins::Pinned;
 pub use reader::collect;
 pub use upload::{Placement, Stored, Upload};
@@ -47,6 +58,8 @@ pub use upload::{Placement, Stored, Upload};
 pub const WHOLE_BYTES_MAX: usize = 1 << 20;
 /// Key prefix of all blobs in the object store.
 pub const BLOB_PREFIX: &str = "b/";
+/// The cache of deltas is this many times smaller than the cache of blobs.
+const DELTA_CACHE_SHARE: u64 = 8;
 
 #[derive(Clone)]
 struct ByBytes;
@@ -76,6 +89,8 @@ pub struct ContentStore {
     relaxed: Arc<RelaxedPuts>,
     metastore: Arc<dyn Metastore>,
     cache: Cache<Etag, Bytes, ByBytes>,
+    deltas: Cache<Etag, Arc<Delta>, delta::ByMemory>,
+    outlines: outline::RecentOutlines,
     pub pins: pins::Pins,
     /// The oldest readable revision.
     floor: Floor,
@@ -102,6 +117,8 @@ impl ContentStore {
             damaged: Mutex::default(),
             metastore,
             cache: Cache::with_weighter(entries, bytes, ByBytes),
+            deltas: Cache::with_weighter(entries, bytes / DELTA_CACHE_SHARE, delta::ByMemory),
+            outlines: outline::RecentOutlines::default(),
             pins: pins::Pins::default(),
             floor,
             algorithm: config.hash,

@@ -24,6 +24,8 @@
 //! | `c` | etag | the reference count of a blob (signed counter) |
 //! | `f` | etag | the reference count of a manifest (signed counter) |
 //! | `n` | etag, offset | one page of the chunk list of a large content |
+//! | `D` | id | a [`Delta`](crate::content::Delta); the id is the hash of the value |
+//! | `F` | id | the reference count of a delta (signed counter) |
 //! | `o` | ino | an unlinked inode that is still open |
 //! | `q` | directory ino, revision | a detached tree that awaits purging; empty while it is intact |
 //! | `b` | owner, 0 | the number of change feed cursors that a principal has |
@@ -54,8 +56,6 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use nexus_kernel::{KeyRange, Revision, STAMP_LEN};
 
-use crate::etag::Etag;
-
 pub const NEXT_INO: &[u8] = b"vnext-ino";
 pub const FORMAT: &[u8] = b"vformat";
 /// Rewritten by every change that moves or detaches a directory, so that a commit can detect that
@@ -78,11 +78,17 @@ pub const COLLECTING: &[u8] = b"vcollecting";
 /// commits with a deletion may use a store's reserved space on a full disk.
 pub const ROOM: &[u8] = b"vroom";
 
+mod contents;
 mod cursors;
 mod history;
 mod locks;
 mod services;
 
+pub use contents::{
+    DELTA_COUNT_TAG, MANIFEST_TAG, all_delta_references, all_manifest_references, all_references,
+    content_references, delta, delta_references, manifest, manifest_page, manifest_references,
+    parse_references, references,
+};
 pub use cursors::{all_cursors, cursor, cursor_owner, cursors, parse_cursor};
 pub use history::{
     all_retention, all_snapshots, numbered_snapshot, own_pin, parse_snapshot, pin, pinned_revision,
@@ -98,7 +104,6 @@ pub use services::{
 
 pub const LOG_TAG: u8 = b'l';
 const LOG_MORE_TAG: u8 = b'L';
-pub const MANIFEST_TAG: u8 = b'f';
 pub const PURGE_TAG: u8 = b'q';
 
 struct Key(BytesMut);
@@ -439,43 +444,6 @@ pub fn parse_former_name(key: &[u8]) -> Option<(u64, u64, &str)> {
     let (parent, name) = rest.split_first_chunk::<8>()?;
     let name = std::str::from_utf8(name).ok()?;
     Some((u64::from_be_bytes(*ino), u64::from_be_bytes(*parent), name))
-}
-
-/// Returns the key of a blob's reference count.
-pub fn references(etag: &Etag) -> Bytes {
-    etag_key(b'c', etag, 0).done()
-}
-
-/// Returns the key of a manifest's reference count. It is separate from the blob's count, because a
-/// content with one chunk has the same etag as that chunk.
-pub fn manifest_references(etag: &Etag) -> Bytes {
-    etag_key(MANIFEST_TAG, etag, 0).done()
-}
-
-pub fn all_manifest_references() -> KeyRange {
-    KeyRange::prefix(&b"f"[..])
-}
-
-/// Extracts the etag from the key of a reference count.
-pub fn parse_references(key: &[u8]) -> nexus_kernel::Result<Etag> {
-    Etag::from_bytes(key.get(1..).unwrap_or_default())
-}
-
-pub fn all_references() -> KeyRange {
-    KeyRange::prefix(&b"c"[..])
-}
-
-pub fn manifest_page(etag: &Etag, offset: u64) -> Bytes {
-    etag_key(b'n', etag, 8).number(offset).done()
-}
-
-/// Returns the range of all pages of a manifest.
-pub fn manifest(etag: &Etag) -> KeyRange {
-    KeyRange::prefix(etag_key(b'n', etag, 0).done())
-}
-
-fn etag_key(tag: u8, etag: &Etag, more: usize) -> Key {
-    Key::tag(tag, 33 + more).bytes(&etag.to_bytes())
 }
 
 pub fn orphan(ino: u64) -> Bytes {

@@ -9,6 +9,7 @@ use prost::Message;
 use crate::errors::collected;
 pub use crate::errors::unreadable;
 use crate::etag::{Etag, HashAlgorithm};
+use crate::keys;
 use crate::types::{FileKind, Ino, Stat};
 
 /// An inode.
@@ -25,10 +26,11 @@ pub struct InodeRecord {
     #[prost(uint64, tag = "4")]
     pub version: u64,
     /// Where the content is stored: 0 in `inline`, 1 in the blob named by the etag, 2 in the chunks
-    /// that the etag's manifest lists, 3 only in the attached store that `external` refers to.
+    /// that the etag's manifest lists, 3 only in the attached store that `external` refers to, 4
+    /// in the [delta](crate::content::Delta) whose id is in `inline`.
     #[prost(uint32, tag = "5")]
     pub place: u32,
-    /// The content itself, or a symbolic link's target.
+    /// The content itself, a symbolic link's target, or the id of a delta.
     #[prost(bytes = "bytes", tag = "6")]
     pub inline: Bytes,
     #[prost(uint32, tag = "7")]
@@ -169,6 +171,10 @@ impl Ended {
 pub struct ManifestPage {
     #[prost(message, repeated, tag = "1")]
     pub chunks: Vec<ChunkRecord>,
+    /// The BLAKE3 subtree hashes, 32 bytes each, of the groups of 256 KiB that begin in this page.
+    /// They only save work, and may be absent.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub group_hashes: Bytes,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -284,6 +290,7 @@ pub mod place {
     pub const BLOB: u32 = 1;
     pub const CHUNKS: u32 = 2;
     pub const EXTERNAL: u32 = 3;
+    pub const DELTA: u32 = 4;
 }
 
 /// The kind of a mount point (`DT_MOUNT`). It behaves as a directory that is always empty, and
@@ -389,13 +396,20 @@ impl InodeRecord {
         Etag::from_bytes(&self.etag).map(Some)
     }
 
-    /// Returns the etag of the content's blob or manifest, or `None` if the content is inline or in
-    /// an attached store.
+    /// Returns the etag of the content's blob or manifest, or the id of its delta. Returns `None`
+    /// if the content is inline or in an attached store.
     pub fn stored_content(&self) -> Result<Option<Etag>> {
         match self.place {
             place::INLINE | place::EXTERNAL => Ok(None),
+            place::DELTA => Etag::from_bytes(&self.inline).map(Some),
             _ => self.content_etag(),
         }
+    }
+
+    /// Returns the row key of the content's reference count, if it has one.
+    pub fn content_references(&self) -> Result<Option<Bytes>> {
+        let stored = self.stored_content()?;
+        Ok(stored.map(|etag| keys::content_references(&etag, self.place)))
     }
 
     /// Returns whether the content had this etag while it existed only in an attached store.

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use crate::cache::CachedDentry;
 use crate::callbacks::Removal;
 use crate::caller::Caller;
-use crate::content::Pinned;
+use crate::content::{Delta, Pinned};
 use crate::forks::is_forked;
 use crate::keys;
 use crate::metadata::KEYS_MAX;
@@ -149,6 +149,8 @@ pub struct Tx<'a> {
     other_names: BTreeMap<(u64, u64, String), bool>,
     /// The manifests of written contents, by etag.
     manifests: BTreeMap<Bytes, Manifest>,
+    /// The deltas of written contents by id, each with whether the store lacks its row.
+    deltas: BTreeMap<Bytes, (Arc<Delta>, bool)>,
     pinned: Vec<Arc<Pinned>>,
     removals: Vec<Removal>,
     /// Open inodes that lose their last name.
@@ -213,6 +215,7 @@ impl<'a> Tx<'a> {
             empty: BTreeSet::new(),
             other_names: BTreeMap::new(),
             manifests: BTreeMap::new(),
+            deltas: BTreeMap::new(),
             pinned: Vec::new(),
             removals: Vec::new(),
             orphans: Vec::new(),

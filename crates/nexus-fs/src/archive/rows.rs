@@ -8,7 +8,7 @@ use nexus_archive::{HashAlgorithm as ArchiveHash, Header};
 use nexus_kernel::{Entry, Error, Result, Revision};
 use prost::Message;
 
-use crate::content::CONTENT_BYTES_MAX;
+use crate::content::{CONTENT_BYTES_MAX, Delta};
 use crate::etag::{Etag, HashAlgorithm};
 use crate::forks::pins::MergedRecord;
 use crate::forks::{PartRecord, in_part, is_forked};
@@ -104,8 +104,9 @@ impl ZoneRows {
                 .ok_or("the inode number is missing")
                 .and_then(metadata_key),
             b'p' => number_then(key).and_then(|(_, name)| child(name).map(drop)),
-            b'c' | b'f' => self.etag(key).and_then(|()| count(value)),
+            b'c' | b'f' | b'F' => self.etag(key).and_then(|()| count(value)),
             b'n' => self.chunk_list(key, value),
+            b'D' => self.delta(key, value),
             b'o' => number(key).map(drop),
             b'q' => self.stamped(key).and_then(number).map(drop),
             b's' => text(key),
@@ -281,6 +282,13 @@ impl ZoneRows {
             .try_for_each(|chunk| self.etag(&chunk.etag))
     }
 
+    /// Checks a delta. Its key is the hash of its value, so deltas cannot form a cycle.
+    fn delta(&self, key: &[u8], value: &Bytes) -> Result<(), Reason> {
+        self.etag(key)?;
+        let id = Etag::from_bytes(key).map_err(|_| "the content hash is invalid")?;
+        Delta::decode(id, value.clone()).map(drop)
+    }
+
     fn fact(&mut self, row: &Entry, key: &[u8], value: &Bytes) -> Result<()> {
         let checked = match &*row.key {
             keys::FORMAT => {
@@ -330,7 +338,12 @@ fn inode(value: &Bytes) -> Result<(), Reason> {
         }
         place::EXTERNAL if record.external.is_none() => Err("the external content names no store"),
         place::EXTERNAL => Ok(()),
-        place::INLINE | place::BLOB | place::CHUNKS if record.size <= CONTENT_BYTES_MAX => Ok(()),
+        place::DELTA if record.stored_content().is_err() => Err("the id of the delta is invalid"),
+        place::INLINE | place::BLOB | place::CHUNKS | place::DELTA
+            if record.size <= CONTENT_BYTES_MAX =>
+        {
+            Ok(())
+        }
         _ => Err("the content has an unknown storage location or is too large"),
     }
 }

@@ -1,5 +1,5 @@
-//! Finds the files that still hold erased content, because they are copies of an erased file or
-//! were derived from one.
+//! Finds the files that still hold erased content, because they are copies of an erased file,
+//! were derived from one, or are stored as a change to one.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -7,6 +7,7 @@ use nexus_kernel::{Result, Revision};
 
 use super::finding::{path_now, states};
 use super::{PAGE, all};
+use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::keys;
 use crate::records::{self, Ended, InodeRecord};
@@ -15,12 +16,13 @@ use crate::view::View;
 /// The length of the tag and inode number with which the row keys of current and past states start.
 const INODE_KEY_BYTES: usize = 9;
 
-/// Returns the paths of at most `most` such files. This reads every current and past inode of the
-/// zone.
+/// Returns the paths of at most `most` such files. `contents` are the etags of the erased versions,
+/// and `stored` is what they consist of. This reads every current and past inode of the zone.
 pub(super) async fn of(
     view: View<'_>,
     files: &BTreeMap<u64, String>,
     contents: &HashSet<Etag>,
+    stored: &Dependencies,
     most: usize,
 ) -> Result<BTreeSet<String>> {
     // Maps each copy to a revision in which it had a path.
@@ -48,7 +50,9 @@ pub(super) async fn of(
             let is_same = state
                 .content_etag()?
                 .is_some_and(|etag| contents.contains(&etag));
-            if is_same && !files.contains_key(&ino) {
+            if !files.contains_key(&ino)
+                && (is_same || Dependencies::of(&view, &state).await?.overlaps(stored))
+            {
                 copies.insert(ino, since);
             }
         }

@@ -103,13 +103,14 @@ impl Session {
         // count.
         self.gc(false).await?;
         for _ in 0..RELEASE_ATTEMPTS {
+            let deltas = self.unused(keys::all_delta_references()).await?;
             let manifests = self.unused(keys::all_manifest_references()).await?;
             let blobs = self.unused(keys::all_references()).await?;
-            if manifests.is_empty() && blobs.is_empty() {
+            if deltas.is_empty() && manifests.is_empty() && blobs.is_empty() {
                 return Ok(());
             }
             tokio::time::sleep(RELEASE_PAUSE).await;
-            self.release_manifests().await?;
+            self.release_unused().await?;
             for blob in blobs {
                 self.collect(blob, false).await?;
             }

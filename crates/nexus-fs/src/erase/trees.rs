@@ -11,6 +11,7 @@ use nexus_tree::Compiled;
 
 use super::finding::{Found, states};
 use super::{Erased, Erasure, all, copies, is_open};
+use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::log::ChangeKind;
 use crate::parts::Parts;
@@ -210,7 +211,7 @@ async fn drop_metadata(tx: &mut Tx<'_>, ino: u64) -> Result<()> {
 /// Summarises the contents of the files, and lists the other files that hold the same contents.
 async fn describe(view: View<'_>, found: &Found, revision: Revision) -> Result<TreeErasure> {
     let (mut report, mut contents) = (EraseReport::default(), HashSet::<Etag>::new());
-    let mut since = i64::MAX;
+    let (mut since, mut stored) = (i64::MAX, Dependencies::default());
     for ino in found.files.keys() {
         let mut states = states(view, *ino).await?;
         since = states
@@ -222,10 +223,18 @@ async fn describe(view: View<'_>, found: &Found, revision: Revision) -> Result<T
             report.versions += 1;
             report.bytes += state.size;
             contents.extend(state.content_etag()?);
+            stored.add_content(&view, &state).await?;
         }
     }
     let paths: BTreeSet<&String> = found.files.values().collect();
-    let mut copies = copies::of(view, &found.files, &contents, TreeErasure::LISTED_MAX).await?;
+    let mut copies = copies::of(
+        view,
+        &found.files,
+        &contents,
+        &stored,
+        TreeErasure::LISTED_MAX,
+    )
+    .await?;
     copies.extend(found.elsewhere.iter().cloned());
     report.files = found.files.len() as u64;
     report.paths = paths

@@ -302,7 +302,11 @@ impl OpenFile {
         let session = Session::new(zone, state.writer.clone());
         let mut tx = Tx::begin(&session.caller, attempt);
         let record = tx.inode(self.ino).await?.ok_or_else(|| gone(self.ino))?;
-        if record.etag != before.record.etag {
+        // The same bytes in another form count as a change, because `content` may build on the
+        // earlier form.
+        if (&record.etag, record.content_references()?)
+            != (&before.record.etag, before.record.content_references()?)
+        {
             return Ok(None);
         }
         let mut record = record.clone();

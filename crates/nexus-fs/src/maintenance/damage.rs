@@ -6,11 +6,12 @@ use bytes::Bytes;
 use nexus_archive::DamagedFile;
 use nexus_kernel::{Entry, KeyRange, Result, Revision};
 
-use super::{chunks, page};
+use super::page;
+use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
-use crate::records::{self, Ended, InodeRecord, place};
+use crate::records::{self, Ended, InodeRecord};
 use crate::retention::PathResolver;
 use crate::shared::Shared;
 use crate::types::{At, FileKind};
@@ -138,15 +139,8 @@ pub(super) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<I
 }
 
 async fn blobs_of(view: &View<'_>, record: &InodeRecord) -> Result<Vec<Etag>> {
-    let (FileKind::File, Ok(Some(etag))) = (record.file_kind(), record.content_etag()) else {
+    if record.file_kind() != FileKind::File {
         return Ok(Vec::new());
-    };
-    Ok(match record.place {
-        place::BLOB => vec![etag],
-        place::CHUNKS => {
-            let chunks = chunks(view, &etag).await?;
-            chunks.into_iter().map(|(_, chunk)| chunk).collect()
-        }
-        _ => Vec::new(),
-    })
+    }
+    Dependencies::of(view, record).await?.blobs(view).await
 }

@@ -4,20 +4,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use nexus_kernel::{Guard, Kind, Op, Result, Value};
+use nexus_kernel::{Guard, Kind, Op, Result};
 use tokio::sync::OwnedRwLockWriteGuard;
 
 use crate::content::blob_key;
+use crate::deltas::{self, RELEASE_SHARE};
 use crate::etag::Etag;
 use crate::keys;
+use crate::maintenance::number;
 use crate::manifests::{chunks, manifest_release};
-use crate::records::{InodeRecord, place};
+use crate::records::InodeRecord;
 use crate::shared::Shared;
 use crate::types::At;
-
-/// Releasing manifests may use one in this many of a transaction's items. A few large files can
-/// have more chunks than fit in one transaction.
-const RELEASE_SHARE: usize = 4;
 
 /// The amount by which each content's reference count decreases, by the row key of the count.
 #[derive(Default)]
@@ -49,11 +47,7 @@ impl Blobs {
 impl Released {
     /// Releases the content of a version whose last state is being removed.
     pub(crate) fn version(&mut self, record: &InodeRecord) -> Result<()> {
-        if let Some(etag) = record.stored_content()? {
-            let key = match record.place {
-                place::CHUNKS => keys::manifest_references(&etag),
-                _ => keys::references(&etag),
-            };
+        if let Some(key) = record.content_references()? {
             *self.0.entry(key).or_default() += 1;
         }
         Ok(())
@@ -65,7 +59,8 @@ impl Released {
         }
     }
 
-    /// Returns operations that only decrement the counts, without deleting any manifest.
+    /// Returns operations that only decrement the counts, without deleting any manifest or
+    /// delta.
     pub(crate) fn into_ops(self) -> impl Iterator<Item = Op> {
         self.0.into_iter().map(|(key, count)| Op::Add(key, -count))
     }
@@ -74,13 +69,15 @@ impl Released {
         self.0.len()
     }
 
-    /// Decrements the counts. A manifest with no remaining references is deleted immediately,
-    /// together with its references to chunks. If a writer is using it or the transaction is full,
-    /// it is left for `gc`.
-    pub(super) async fn into_release(self, zone: &Shared) -> Result<Release> {
+    /// Decrements the counts. A manifest or delta with no remaining references is deleted
+    /// immediately, together with its own references. If a writer is using it or the transaction is
+    /// full, it is left for `gc`.
+    pub(super) async fn into_release(mut self, zone: &Shared) -> Result<Release> {
         let mut release = Release::default();
         let view = zone.view(At::Latest).await?;
         let enough = zone.metastore.limits().txn_items_max / RELEASE_SHARE;
+        let removal = deltas::remove_unused(&view, &mut self.0, enough).await?;
+        (release.guards, release.ops) = (removal.guards, removal.ops);
         for (key, count) in self.0 {
             if key.first() == Some(&keys::MANIFEST_TAG) && release.ops.len() < enough {
                 let etag = keys::parse_references(&key)?;
@@ -106,6 +103,8 @@ impl Released {
     /// Counts the blobs that would have no references left.
     pub(super) async fn blobs(mut self, zone: &Shared) -> Result<Blobs> {
         let view = zone.view(At::Latest).await?;
+        deltas::remove_unused(&view, &mut self.0, usize::MAX).await?;
+        self.0.retain(|key, _| !deltas::is_count(key));
         let is_manifest = |key: &Bytes| key.first() == Some(&keys::MANIFEST_TAG);
         let manifests: Vec<Bytes> = self
             .0
@@ -142,11 +141,4 @@ impl Released {
         }
         Ok(blobs)
     }
-}
-
-fn number(count: &Value) -> i64 {
-    count
-        .bytes
-        .first_chunk()
-        .map_or(0, |bytes| i64::from_be_bytes(*bytes))
 }

@@ -302,7 +302,7 @@ fn set_contents(record: &mut InodeRecord, contents: &Contents) {
     record.place = contents.place;
     record.size = contents.size;
     record.inline = match contents.place {
-        place::INLINE => contents.inline.clone(),
+        place::INLINE | place::DELTA => contents.inline.clone(),
         _ => Bytes::new(),
     };
     record.modified = contents.modified;

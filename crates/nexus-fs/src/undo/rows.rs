@@ -74,7 +74,8 @@ impl InodeRows {
         all.find_map(|(ino, states)| {
             let had = |span: &&Span<Known<InodeRecord>>| {
                 let record = span.value.value();
-                record.and_then(Contents::of).as_ref() == Some(contents)
+                let then = record.and_then(Contents::of);
+                then.is_some_and(|then| then == *contents && then.is_stored_like(contents))
             };
             Some((ino, states.iter().rev().find(had)?.end?))
         })

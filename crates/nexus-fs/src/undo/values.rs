@@ -21,20 +21,21 @@ pub(super) struct Contents {
 }
 
 /// Ignores the author. An undo makes its caller the author of the content that it restores, and a
-/// later undo must still recognise that content as the earlier one.
+/// later undo must still recognise that content as the earlier one. Also ignores the form in which
+/// the bytes are stored.
 impl PartialEq for Contents {
     fn eq(&self, other: &Self) -> bool {
         let Self {
             etag,
-            place,
-            inline,
+            place: _,
+            inline: _,
             size,
             modified,
             author: _,
             external,
         } = self;
-        (etag, place, inline) == (&other.etag, &other.place, &other.inline)
-            && (size, modified, external) == (&other.size, &other.modified, &other.external)
+        (etag, size, modified, external)
+            == (&other.etag, &other.size, &other.modified, &other.external)
     }
 }
 
@@ -61,6 +62,11 @@ impl Contents {
             external: self.external.clone(),
             ..InodeRecord::default()
         }
+    }
+
+    /// Returns whether equal contents also use the same blob, manifest or delta.
+    pub(super) fn is_stored_like(&self, other: &Self) -> bool {
+        (self.place, &self.inline) == (other.place, &other.inline)
     }
 
     /// Returns whether a record has the same bytes.

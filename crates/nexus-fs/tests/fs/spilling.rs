@@ -37,11 +37,22 @@ fn small() -> ZoneConfig {
 
 /// An object store that counts the bytes written, the bytes read and the flushes that a caller
 /// waits for.
-struct Counting {
+pub(crate) struct Counting {
     inner: Arc<dyn ObjectStore>,
-    put: AtomicU64,
-    read: AtomicU64,
+    pub put: AtomicU64,
+    pub read: AtomicU64,
     flushes: AtomicU64,
+}
+
+impl Counting {
+    pub(crate) fn over(inner: Arc<dyn ObjectStore>) -> Arc<Layered<Self>> {
+        Arc::new(Layered(Self {
+            inner,
+            put: AtomicU64::new(0),
+            read: AtomicU64::new(0),
+            flushes: AtomicU64::new(0),
+        }))
+    }
 }
 
 #[async_trait]
@@ -74,12 +85,7 @@ impl Layer for Counting {
 
 async fn counting(config: ZoneConfig) -> (Arc<Layered<Counting>>, Zone, Session) {
     let memory = memory_stores();
-    let objects = Arc::new(Layered(Counting {
-        inner: memory.objects,
-        put: AtomicU64::new(0),
-        read: AtomicU64::new(0),
-        flushes: AtomicU64::new(0),
-    }));
+    let objects = Counting::over(memory.objects);
     let stores = Stores {
         metastore: memory.metastore,
         objects: objects.clone(),
@@ -161,6 +167,11 @@ async fn adding_to_a_large_file_that_stays_open_costs_what_is_added() {
     handle.write(0, content.clone().into()).await.unwrap();
     handle.fsync().await.unwrap();
     objects.take();
+    // The first addition reads the last 256 KiB to hash them, which here is the whole file.
+    content.push(b'\n');
+    handle.write(0, Bytes::from("\n")).await.unwrap();
+    handle.fsync().await.unwrap();
+    assert!(objects.take().1 <= 100_000);
     for _ in 0..200 {
         let line = noise(random, 100);
         content.extend_from_slice(&line);

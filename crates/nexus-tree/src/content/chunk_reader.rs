@@ -34,6 +34,8 @@ struct Position {
     /// The current and prefetched chunks of a sequential reader. They are held here because the
     /// cache may evict them too early.
     kept: VecDeque<(Etag, Bytes)>,
+    /// Whether prefetching is turned off.
+    reads_little: bool,
 }
 
 impl Position {
@@ -57,10 +59,11 @@ impl Position {
 pub(super) struct Page {
     pub content: Etag,
     pub chunks: Vec<Located>,
+    pub group_hashes: Bytes,
 }
 
 impl Page {
-    fn holds(&self, content: &Etag, at: u64) -> bool {
+    pub(super) fn holds(&self, content: &Etag, at: u64) -> bool {
         let first = self.chunks.first().map_or(u64::MAX, |chunk| chunk.offset);
         let end = self.chunks.last().map_or(0, Located::end);
         self.content == *content && (first..end).contains(&at)
@@ -76,11 +79,17 @@ impl ChunkReader {
         record: &InodeRecord,
         range: Range<u64>,
     ) -> Result<Bytes> {
-        if record.place != place::CHUNKS {
-            return store.bytes(record, range).await;
-        }
-        let content = record.content_etag()?.ok_or_else(|| unreadable("chunks"))?;
-        let bytes = self.gather(store, content, range.clone()).await;
+        let bytes = match record.place {
+            place::CHUNKS => {
+                let content = record.content_etag()?.ok_or_else(|| unreadable("chunks"))?;
+                self.gather(store, content, range.clone()).await
+            }
+            place::DELTA => {
+                let layers = store.layers(record).await?;
+                Box::pin(layers.read(store, self, range.clone())).await
+            }
+            _ => return store.bytes(record, range).await,
+        };
         if range.end == record.size {
             // A reader that has reached the end no longer needs the chunks.
             self.0.lock().kept.clear();
@@ -88,7 +97,13 @@ impl ChunkReader {
         bytes
     }
 
-    async fn gather(
+    /// Turns prefetching on or off. It is on in a new reader.
+    pub(super) fn prefetch(&self, is_on: bool) {
+        self.0.lock().reads_little = !is_on;
+    }
+
+    /// Reads a range of the content that a manifest lists.
+    pub(super) async fn gather(
         &self,
         store: &Arc<ContentStore>,
         content: Etag,
@@ -135,7 +150,8 @@ impl ChunkReader {
             position.kept.clear();
             return;
         }
-        for chunk in page.chunks.iter().skip(index + 1).take(AHEAD) {
+        let ahead = if position.reads_little { 0 } else { AHEAD };
+        for chunk in page.chunks.iter().skip(index + 1).take(ahead) {
             if chunk.offset < position.asked {
                 continue;
             }

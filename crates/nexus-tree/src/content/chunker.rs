@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use fastcdc::v2020::FastCDC;
 
-use crate::etag::{Etag, HashAlgorithm, Hasher};
+use crate::etag::{Etag, HashAlgorithm};
+use crate::records::ChunkRecord;
 
 /// The sizes that control chunking. Values other than the default are for tests. The stored format
 /// does not depend on them, but contents chunked with different sizes share no chunks.
@@ -47,14 +48,23 @@ pub struct Chunk {
     pub bytes: Bytes,
 }
 
-/// Splits chunks off the start of `window` and adds them to the hash `whole`. Returns only the
+impl Chunk {
+    pub(super) fn record(&self) -> ChunkRecord {
+        ChunkRecord {
+            etag: Bytes::copy_from_slice(&self.etag.to_bytes()),
+            size: u32::try_from(self.bytes.len()).expect("a chunk has a few MiB"),
+        }
+    }
+}
+
+/// Splits chunks off the start of `window` and shows their bytes to `each`. Returns only the
 /// chunks whose boundaries later bytes cannot change, or all chunks if `end` is true.
 pub(crate) fn cut(
     sizes: ChunkSizes,
     algorithm: HashAlgorithm,
-    whole: &mut Hasher,
     mut window: Bytes,
     end: bool,
+    mut each: impl FnMut(&[u8]),
 ) -> Vec<Chunk> {
     let cutter = FastCDC::new(
         &window,
@@ -69,7 +79,7 @@ pub(crate) fn cut(
     }
     let chunks = lengths.into_iter().map(|length| {
         let bytes = window.split_to(length);
-        whole.update(&bytes);
+        each(&bytes);
         let etag = Etag::of(algorithm, &bytes);
         Chunk { etag, bytes }
     });

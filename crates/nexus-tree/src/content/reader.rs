@@ -14,7 +14,7 @@ use super::{ContentStore, blob_key};
 use crate::etag::Etag;
 use crate::floor::Floor;
 use crate::keys;
-use crate::records::{self, InodeRecord, ManifestPage, place, unreadable};
+use crate::records::{self, ChunkRecord, InodeRecord, ManifestPage, place, unreadable};
 
 /// The number of chunks to prefetch.
 const READ_AHEAD: usize = 3;
@@ -32,6 +32,13 @@ impl Located {
         self.offset + u64::from(self.size)
     }
 
+    pub(super) fn record(&self) -> ChunkRecord {
+        ChunkRecord {
+            etag: Bytes::copy_from_slice(&self.etag.to_bytes()),
+            size: self.size,
+        }
+    }
+
     /// Returns the part of this chunk's `bytes` that overlaps a range of the content.
     pub(super) fn part(&self, bytes: &Bytes, range: Range<u64>) -> Result<Bytes> {
         if bytes.len() as u64 != u64::from(self.size) {
@@ -47,7 +54,7 @@ impl Located {
 impl ContentStore {
     /// Reads a range of an inode's content into memory. The range must be within the content.
     pub async fn bytes(self: &Arc<Self>, record: &InodeRecord, range: Range<u64>) -> Result<Bytes> {
-        if record.place != place::CHUNKS {
+        if ![place::CHUNKS, place::DELTA].contains(&record.place) {
             return self.small(record, &range).await;
         }
         let size = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
@@ -62,6 +69,9 @@ impl ContentStore {
     ) -> Result<ByteStream> {
         if record.place == place::EXTERNAL {
             return self.stream_from_elsewhere(record, range).await;
+        }
+        if record.place == place::DELTA {
+            return Ok(self.layers(record).await?.stream(Arc::clone(self), range));
         }
         if record.place != place::CHUNKS {
             let bytes = self.small(record, &range).await?;
@@ -121,7 +131,7 @@ async fn fetch(store: &ContentStore, chunk: Located, range: Range<u64>) -> Resul
 
 #[nexus_macros::declare_send]
 impl ContentStore {
-    /// Reads a range of a content that is not chunked.
+    /// Reads a range of a content that has neither chunks nor deltas.
     fn small<'a>(&'a self, record: &'a InodeRecord, range: &'a Range<u64>) -> Compiled<'a, Bytes> {
         Box::pin(async move {
             if record.place == place::INLINE {
@@ -159,7 +169,22 @@ impl ContentStore {
         Ok(Page {
             content: *content,
             chunks: chunks.collect::<Result<_>>()?,
+            group_hashes: manifest.group_hashes,
         })
+    }
+
+    /// Returns all manifest pages of a content of this size.
+    pub(super) async fn all_pages(&self, content: &Etag, size: u64) -> Result<Vec<Page>> {
+        let (mut pages, mut at) = (Vec::new(), 0);
+        while at < size {
+            let page = self.page(content, at).await?;
+            if !page.holds(content, at) {
+                return Err(unreadable("manifest").with("etag", content));
+            }
+            at = page.chunks.last().map_or(size, Located::end);
+            pages.push(page);
+        }
+        Ok(pages)
     }
 
     /// Streams the chunk list of a content, starting at the manifest page that covers the start of

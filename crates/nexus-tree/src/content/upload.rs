@@ -9,17 +9,18 @@ use futures::stream::{FuturesUnordered, TryStreamExt};
 use nexus_kernel::{ByteStream, Durability, Error, Result};
 
 use super::chunker::{Chunk, cut};
+use super::delta::Delta;
+use super::outline::{Outline, OutlineHasher, groups_before};
 use super::pins::Pinned;
 use super::{CONTENT_BYTES_MAX, ContentStore};
 use crate::compute::compute;
-use crate::etag::{Etag, Hasher};
-use crate::keys;
+use crate::etag::Etag;
 use crate::records::{self, ChunkRecord, ExternalRecord, InodeRecord, ManifestPage, place};
 
 /// The number of chunks that one upload stores concurrently.
 const UPLOADS_MAX: usize = 4;
 /// The number of chunks in one manifest page.
-const PAGE_CHUNKS: usize = 4096;
+const PAGE_CHUNKS: usize = 256;
 
 /// A content that has been stored and is waiting for the commit that references it.
 pub struct Stored {
@@ -27,8 +28,8 @@ pub struct Stored {
     pub size: u64,
     pub placement: Placement,
     pub(crate) pinned: Vec<Arc<Pinned>>,
-    /// The row key of the content's reference count, if nothing else protects the content from
-    /// collection until the commit.
+    /// The row key of the reference count of an existing content that this one is or builds on, if
+    /// nothing else protects that content from collection until the commit.
     pub(crate) counted: Option<Bytes>,
 }
 
@@ -37,8 +38,10 @@ pub enum Placement {
     Blob,
     /// The manifest pages, each with the offset of its first byte.
     Chunks(Vec<(u64, ManifestPage)>),
-    /// The content is shared with an existing inode, whose `place` code this is.
-    Shared(u32),
+    /// A delta whose row the commit writes.
+    Delta(Arc<Delta>),
+    /// The content is shared with an existing inode, whose `place` and `inline` fields these are.
+    Shared(u32, Bytes),
     /// The content exists only in an attached store.
     Elsewhere(ExternalRecord),
 }
@@ -119,7 +122,7 @@ impl ContentStore {
         })
     }
 
-    async fn put_all(&self, chunks: &[Chunk]) -> Result<()> {
+    pub(super) async fn put_all(&self, chunks: &[Chunk]) -> Result<()> {
         let mut puts = FuturesUnordered::new();
         for Chunk { etag, bytes } in chunks {
             if puts.len() >= UPLOADS_MAX {
@@ -140,7 +143,7 @@ impl ContentStore {
 /// content.
 pub struct Upload {
     /// The running hash of the stored bytes.
-    whole: Hasher,
+    whole: OutlineHasher,
     chunks: Vec<ChunkRecord>,
     size: u64,
     pinned: Vec<Arc<Pinned>>,
@@ -150,7 +153,7 @@ pub struct Upload {
 impl Upload {
     pub fn new(store: &ContentStore) -> Self {
         Self {
-            whole: Hasher::new(store.algorithm),
+            whole: OutlineHasher::new(store.algorithm),
             chunks: Vec::new(),
             size: 0,
             pinned: Vec::new(),
@@ -181,7 +184,7 @@ impl Upload {
     pub async fn push(&mut self, store: &ContentStore, window: Bytes) -> Result<Vec<Chunk>> {
         let (whole, chunks, pinned) = self.put_chunks(store, window, false).await?;
         self.whole = whole;
-        self.chunks.extend(chunks.iter().map(record));
+        self.chunks.extend(chunks.iter().map(Chunk::record));
         if !chunks.is_empty() {
             self.size += chunks
                 .iter()
@@ -215,14 +218,18 @@ impl Upload {
         if durability == Durability::Sync {
             store.sync().await?;
         }
-        let etag = whole.finish();
+        let (etag, outline) = whole.finish();
         store.pins.pin(&mut pinned, &etag).await;
-        let chunks = self.chunks.iter().cloned().chain(last.iter().map(record));
+        let chunks = self
+            .chunks
+            .iter()
+            .cloned()
+            .chain(last.iter().map(Chunk::record));
         let pinned = self.pinned.iter().cloned().chain([Arc::new(pinned)]);
         Ok(Stored {
             etag,
             size,
-            placement: Placement::Chunks(pages(&chunks.collect::<Vec<_>>())),
+            placement: Placement::Chunks(pages(&chunks.collect::<Vec<_>>(), &outline)),
             pinned: pinned.collect(),
             counted: None,
         })
@@ -233,10 +240,10 @@ impl Upload {
         store: &ContentStore,
         window: Bytes,
         end: bool,
-    ) -> Result<(Hasher, Vec<Chunk>, Pinned)> {
+    ) -> Result<(OutlineHasher, Vec<Chunk>, Pinned)> {
         let (sizes, algorithm, mut whole) = (store.sizes, store.algorithm, self.whole.clone());
         let cut = compute(move || {
-            let chunks = cut(sizes, algorithm, &mut whole, window, end);
+            let chunks = cut(sizes, algorithm, window, end, |bytes| whole.update(bytes));
             (whole, chunks)
         });
         let (whole, chunks) = cut.await?;
@@ -249,34 +256,27 @@ impl Upload {
     }
 }
 
-fn check_size(size: u64) -> Result<()> {
+pub(super) fn check_size(size: u64) -> Result<()> {
     if size <= CONTENT_BYTES_MAX {
         return Ok(());
     }
     Err(Error::limit("a file can be at most 64 GiB; split it").with("bytes_max", CONTENT_BYTES_MAX))
 }
 
-fn record(chunk: &Chunk) -> ChunkRecord {
-    ChunkRecord {
-        etag: Bytes::copy_from_slice(&chunk.etag.to_bytes()),
-        size: u32::try_from(chunk.bytes.len()).expect("a chunk has a few MiB"),
-    }
-}
-
-fn pages(chunks: &[ChunkRecord]) -> Vec<(u64, ManifestPage)> {
+/// Divides a chunk list into pages. Each page has the hashes of the groups that begin within it.
+pub(super) fn pages(chunks: &[ChunkRecord], outline: &Outline) -> Vec<(u64, ManifestPage)> {
     let mut offset = 0;
     let mut pages = Vec::new();
     for chunks in chunks.chunks(PAGE_CHUNKS) {
-        pages.push((
-            offset,
-            ManifestPage {
-                chunks: chunks.to_vec(),
-            },
-        ));
-        offset += chunks
-            .iter()
-            .map(|chunk| u64::from(chunk.size))
-            .sum::<u64>();
+        let size: u64 = chunks.iter().map(|chunk| u64::from(chunk.size)).sum();
+        let groups = groups_before(offset)..groups_before(offset + size);
+        let hashes: Vec<_> = groups.filter_map(|at| outline.get(at).copied()).collect();
+        let page = ManifestPage {
+            chunks: chunks.to_vec(),
+            group_hashes: hashes.into_flattened().into(),
+        };
+        pages.push((offset, page));
+        offset += size;
     }
     pages
 }
@@ -293,7 +293,7 @@ impl Stored {
                 let object = record.external.clone();
                 Placement::Elsewhere(object.ok_or_else(|| records::unreadable("file content"))?)
             }
-            place => Placement::Shared(place),
+            place => Placement::Shared(place, record.inline.clone()),
         };
         Ok(Self {
             etag,
@@ -307,11 +307,7 @@ impl Stored {
     /// Returns the content of a historical state, which may be collected before the commit.
     pub fn of_the_past(record: &InodeRecord) -> Result<Self> {
         let mut stored = Self::shared(record)?;
-        stored.counted = match stored.placement {
-            Placement::Shared(place::CHUNKS) => Some(keys::manifest_references(&stored.etag)),
-            Placement::Shared(_) => Some(keys::references(&stored.etag)),
-            _ => None,
-        };
+        stored.counted = record.content_references()?;
         Ok(stored)
     }
 }

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::etag::HashAlgorithm;
+use crate::etag::{Etag, HashAlgorithm};
 
 /// Generates names that `path::check_name` accepts and that are often prefixes of one another.
 fn name() -> impl Strategy<Value = String> {
@@ -57,6 +57,8 @@ fn every_kind_of_row_has_a_tag_of_its_own() {
         references(&etag),
         manifest_references(&etag),
         manifest_page(&etag, 0),
+        delta(&etag),
+        delta_references(&etag),
         orphan(1),
         purge_entry(1),
         setting("a"),

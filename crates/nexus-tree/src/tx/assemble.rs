@@ -6,12 +6,13 @@ use bytes::Bytes;
 use nexus_kernel::{Durability, Guard, Op, Result, Revision, Txn};
 
 use super::{Manifest, Slot, Tx};
+use crate::content::Delta;
 use crate::etag::Etag;
 use crate::forks::{WHITEOUT, is_forked};
 use crate::keys;
 use crate::log;
 use crate::records::{self, Ended, InodeRecord, LogRecord, place};
-use crate::tree::newest_format;
+use crate::tree::{format_with_deltas, newest_format};
 
 impl Tx<'_> {
     /// Builds the metastore transaction. It has no operations if nothing changes.
@@ -219,20 +220,24 @@ impl Tx<'_> {
     }
 
     /// Adds one reference for each content that this transaction leaves in a file, and writes the
-    /// manifests that do not exist yet.
+    /// manifests and deltas that do not exist yet.
     fn assemble_contents(&self, txn: &mut Txn) -> Result<()> {
         let mut counts: BTreeMap<Bytes, i64> = BTreeMap::new();
         let mut manifests: BTreeSet<&Bytes> = BTreeSet::new();
+        let mut deltas: BTreeSet<&Bytes> = BTreeSet::new();
         for record in self.inodes.values().flat_map(Slot::new_contents) {
-            let Some(etag) = record.stored_content()? else {
+            let Some(count) = record.content_references()? else {
                 continue;
             };
-            if record.place == place::CHUNKS {
-                manifests.insert(&record.etag);
-                *counts.entry(keys::manifest_references(&etag)).or_default() += 1;
-            } else {
-                *counts.entry(keys::references(&etag)).or_default() += 1;
+            *counts.entry(count).or_default() += 1;
+            match record.place {
+                place::CHUNKS => _ = manifests.insert(&record.etag),
+                place::DELTA => _ = deltas.insert(&record.inline),
+                _ => {}
             }
+        }
+        for (delta, is_new) in deltas.into_iter().filter_map(|id| self.deltas.get(id)) {
+            assemble_delta(delta, *is_new, txn, &mut counts);
         }
         for etag in manifests {
             if let Some(manifest) = self.manifests.get(etag) {
@@ -288,6 +293,23 @@ fn was_directory(slot: &Slot<InodeRecord>) -> bool {
 
 fn ended(prefix: Bytes, since: Revision, record: Bytes) -> Op {
     Op::PutStamped(prefix, records::encode(&Ended::new(since, record)))
+}
+
+fn assemble_delta(delta: &Delta, is_new: bool, txn: &mut Txn, counts: &mut BTreeMap<Bytes, i64>) {
+    let key = keys::delta(&delta.id);
+    if !is_new {
+        txn.guards.push(Guard::Present(key));
+        return;
+    }
+    txn.guards.push(Guard::Absent(key.clone()));
+    txn.ops.push(Op::Put(key, delta.row.clone()));
+    for count in delta.references() {
+        *counts.entry(count).or_default() += 1;
+    }
+    // The first delta of a chain raises the format for all later ones.
+    if delta.parent.1 != place::DELTA {
+        txn.ops.push(format_with_deltas(delta.id.algorithm));
+    }
 }
 
 fn assemble_manifest(

@@ -1,5 +1,7 @@
 //! Assigns stored content to a file in a transaction.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use nexus_kernel::{Guard, Result};
 
@@ -32,7 +34,17 @@ impl Tx<'_> {
                 record.inline = bytes.clone();
             }
             Placement::Blob => record.place = place::BLOB,
-            Placement::Shared(place) => record.place = *place,
+            Placement::Shared(place, inline) => {
+                record.place = *place;
+                record.inline = inline.clone();
+            }
+            Placement::Delta(delta) => {
+                record.place = place::DELTA;
+                record.inline = Bytes::copy_from_slice(&delta.id.to_bytes());
+                let is_new = self.view().get(&keys::delta(&delta.id)).await?.is_none();
+                let placed = (Arc::clone(delta), is_new);
+                self.deltas.insert(record.inline.clone(), placed);
+            }
             Placement::Elsewhere(object) => {
                 record.place = place::EXTERNAL;
                 record.external = Some(object.clone());

@@ -81,23 +81,24 @@ impl Tx<'_> {
         (!on_record.contains(&replaced)).then(|| self.caller.intent("delete", &change.path, size))
     }
 
-    /// Returns the content of a write. Returns `None` for chunked content, whose manifest is not
-    /// stored yet, and for content that the same commit replaces.
+    /// Returns the content of a write. Returns `None` for a content larger than one blob, and for
+    /// content that the same commit replaces.
     async fn content_of(&self, at: usize) -> Result<Option<Bytes>> {
-        let change = &self.changes[at];
+        let (change, store) = (&self.changes[at], &self.tree().content);
         let record = self.loaded_inode(change.ino).filter(|record| {
-            change.kind == ChangeKind::FileWrite.code()
-                && record.etag == change.etag
-                && [place::INLINE, place::BLOB].contains(&record.place)
+            let is_small = match record.place {
+                place::DELTA => record.size <= store.sizes.whole_bytes_max as u64,
+                place => [place::INLINE, place::BLOB].contains(&place),
+            };
+            change.kind == ChangeKind::FileWrite.code() && record.etag == change.etag && is_small
         });
-        match record {
-            Some(record) => self
-                .tree()
-                .content
-                .bytes(record, 0..record.size)
-                .await
-                .map(Some),
-            None => Ok(None),
+        let Some(record) = record else {
+            return Ok(None);
+        };
+        let written = self.deltas.get(&record.inline);
+        match written.filter(|_| record.place == place::DELTA) {
+            Some((delta, _)) => store.bytes_of_delta(delta).await.map(Some),
+            None => store.bytes(record, 0..record.size).await.map(Some),
         }
     }
 

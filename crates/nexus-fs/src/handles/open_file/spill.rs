@@ -3,8 +3,9 @@
 //! When a file grows at its end, complete chunks are spilled to the store and only the tail stays
 //! in memory. Later versions reuse those chunks, so appending to a large open file costs only what
 //! is appended. A change earlier in the file, or a version by another writer, invalidates the
-//! upload. The content must then be assembled again, which costs as much as reading and writing all
-//! of it.
+//! upload. A draft that is entirely in memory needs no upload: it is stored as a change to the
+//! file's content. Otherwise the content must be assembled again, which costs as much as reading
+//! all of it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,15 +14,15 @@ use nexus_kernel::{Durability, Result};
 
 use super::{in_background, read_parts};
 use crate::cache::CachedInode;
-use crate::content::{Chunk, ChunkReader, Stored};
-use crate::handles::draft::Draft;
+use crate::content::{Change, Chunk, ChunkReader, Placement, Stored};
+use crate::handles::draft::{Draft, Part};
 use crate::handles::file_state::{OpenFile, Progress};
 use crate::shared::Shared;
 
 /// The next part of a draft to upload.
 struct Step {
     inode: Arc<CachedInode>,
-    window: Vec<super::Part>,
+    window: Vec<Part>,
 }
 
 /// Returns the most memory that a file growing at its end uses, besides data being uploaded.
@@ -51,6 +52,18 @@ pub(super) async fn store(
 ) -> Result<Stored> {
     let (store, record, reader) = (&zone.content, &inode.record, &ChunkReader::default());
     let size = draft.size(record.size);
+    // An upload in progress stores a large addition as chunks, without a delta in between.
+    let uploads = progress.is_some() && draft.memory() > store.sizes.whole_bytes_max;
+    if !uploads
+        && let Some(change) = as_change(draft, record.size)
+        && let Some(stored) = store
+            .store_change(record, change, Durability::Relaxed)
+            .await?
+    {
+        // A delta keeps the uploaded chunks referenced, but a new manifest may not.
+        progress.take_if(|_| matches!(stored.placement, Placement::Chunks(_)));
+        return Ok(stored);
+    }
     if size <= store.sizes.whole_bytes_max as u64 {
         *progress = None;
         let parts = draft.parts(0..size, record.size);
@@ -74,6 +87,20 @@ pub(super) async fn store(
             Durability::Relaxed,
         )
         .await
+}
+
+/// Describes a draft over a content of `stored` bytes, unless a part of it has been spilled.
+fn as_change(draft: &Draft, stored: u64) -> Option<Change> {
+    let mut change = Change::default();
+    for part in draft.parts(0..draft.size(stored), stored) {
+        match part {
+            Part::Stored(range) => change.keep(range.end - range.start),
+            Part::Written(bytes) => change.write(bytes),
+            Part::Zeros(length) => change.zeros(length),
+            Part::Spilled(_) => return None,
+        }
+    }
+    Some(change)
 }
 
 impl OpenFile {

@@ -135,6 +135,10 @@ fn forged_rows() -> Vec<(&'static str, Entry)> {
         ),
         ("a short time", row(numbered(b"t", 3, b""), &[1][..])),
         ("a count of nothing", row(&b"c\x01abc"[..], &[0; 8][..])),
+        (
+            "a delta under another hash than its own",
+            row([&b"D\x01"[..], &[7; 32]].concat(), &b""[..]),
+        ),
         ("metadata of no key", row(numbered(b"x", 1, b""), &b""[..])),
         (
             "an ended value of a later revision",

@@ -1,0 +1,180 @@
+//! Follows the references of deltas, to find what a content depends on and to remove the deltas
+//! that nothing uses any more.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nexus_kernel::{Durability, Guard, Kind, Op, Result};
+
+use crate::content::Delta;
+use crate::etag::Etag;
+use crate::keys;
+use crate::maintenance::{is_zero, number};
+use crate::manifests::{chunks, page};
+use crate::records::{InodeRecord, place};
+use crate::shared::Shared;
+use crate::types::At;
+use crate::view::View;
+
+/// Removing deltas or manifests may use one in this many of a transaction's items. A few large
+/// files can have more chunks than fit in one transaction.
+pub(crate) const RELEASE_SHARE: usize = 4;
+
+/// A set of blobs, manifests and deltas, each with its [`place`].
+#[derive(Default)]
+pub(crate) struct Dependencies(HashSet<(Etag, u32)>);
+
+impl Dependencies {
+    pub(crate) async fn of(view: &View<'_>, record: &InodeRecord) -> Result<Self> {
+        let mut all = Self::default();
+        all.add_content(view, record).await?;
+        Ok(all)
+    }
+
+    pub(crate) async fn add_content(
+        &mut self,
+        view: &View<'_>,
+        record: &InodeRecord,
+    ) -> Result<()> {
+        match record.stored_content() {
+            Ok(Some(etag)) => self.add(view, (etag, record.place)).await,
+            // Verification reports a record that cannot be read.
+            Ok(None) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Adds a blob, a manifest, or a delta with everything below it that can still be found.
+    pub(crate) async fn add(&mut self, view: &View<'_>, mut next: (Etag, u32)) -> Result<()> {
+        while self.0.insert(next)
+            && let (id, place::DELTA) = next
+            && let Some(delta) = readable(view, &id).await?
+        {
+            self.0
+                .extend(delta.blobs.iter().map(|blob| (*blob, place::BLOB)));
+            next = delta.parent;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        !self.0.is_disjoint(&other.0)
+    }
+
+    /// Returns the blobs, including the chunks of the manifests.
+    pub(crate) async fn blobs(&self, view: &View<'_>) -> Result<Vec<Etag>> {
+        let mut blobs = Vec::new();
+        for (etag, place) in &self.0 {
+            match *place {
+                place::DELTA => {}
+                place::CHUNKS => {
+                    let listed = chunks(view, etag).await?;
+                    blobs.extend(listed.into_iter().map(|(_, chunk)| chunk));
+                }
+                _ => blobs.push(*etag),
+            }
+        }
+        Ok(blobs)
+    }
+}
+
+/// Returns a delta unless it is gone or damaged. Damage must not stop an erasure or a collection.
+async fn readable(view: &View<'_>, id: &Etag) -> Result<Option<Arc<Delta>>> {
+    match view.tree.content.delta(id).await {
+        Ok(delta) => Ok(Some(delta)),
+        Err(error) if matches!(error.kind(), Kind::NotFound | Kind::Corrupt) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// The guards and operations that remove deltas.
+#[derive(Default)]
+pub(crate) struct Removal {
+    pub guards: Vec<Guard>,
+    pub ops: Vec<Op>,
+    /// Whether more deltas could have been removed in a larger transaction.
+    is_cut_short: bool,
+}
+
+/// Removes the deltas that have no references left after `decrements`, which is keyed by the rows
+/// of reference counts. Their own references are added to `decrements`, so their parents may be
+/// removed too. The caller must apply the remaining decrements in the same transaction.
+///
+/// No pin is needed: a writer that builds on a delta is guarded by the delta's count, and changes
+/// it.
+pub(crate) async fn remove_unused(
+    view: &View<'_>,
+    decrements: &mut BTreeMap<Bytes, i64>,
+    items_max: usize,
+) -> Result<Removal> {
+    let mut removal = Removal::default();
+    let mut waiting: Vec<Bytes> = decrements
+        .keys()
+        .filter(|key| is_count(key))
+        .cloned()
+        .collect();
+    let mut items = 0;
+    while let Some(key) = waiting.pop() {
+        if items >= items_max {
+            removal.is_cut_short = true;
+            break;
+        }
+        let Some(decrement) = decrements.get(&key).copied() else {
+            continue;
+        };
+        let Some(count) = view
+            .get(&key)
+            .await?
+            .filter(|count| number(count) == decrement)
+        else {
+            continue;
+        };
+        let id = keys::parse_references(&key)?;
+        let delta = readable(view, &id).await?;
+        view.tree.content.forget_delta(&id);
+        decrements.remove(&key);
+        removal
+            .ops
+            .extend([Op::Delete(keys::delta(&id)), Op::Delete(key.clone())]);
+        removal.guards.push(Guard::RevisionIs(key, count.revision));
+        items += 3;
+        for held in delta.iter().flat_map(|delta| delta.references()) {
+            if is_count(&held) {
+                waiting.push(held.clone());
+            }
+            *decrements.entry(held).or_default() += 1;
+            items += 1;
+        }
+    }
+    Ok(removal)
+}
+
+/// Returns whether a row key is that of a delta's reference count.
+pub(crate) fn is_count(key: &[u8]) -> bool {
+    key.first() == Some(&keys::DELTA_COUNT_TAG)
+}
+
+/// Removes all deltas whose reference count is zero, and those that only they refer to.
+pub(crate) async fn release_all(zone: &Shared) -> Result<()> {
+    let view = zone.view(At::Latest).await?;
+    let items_max = zone.metastore.limits().txn_items_max / RELEASE_SHARE;
+    let mut again = true;
+    while std::mem::take(&mut again) {
+        let mut range = keys::all_delta_references();
+        while let Some((entries, next)) = page(&view, &range).await? {
+            range.start = next;
+            let unused = entries.into_iter().filter(|entry| is_zero(&entry.value));
+            let mut decrements = unused.map(|entry| (entry.key, 0)).collect();
+            let mut removal = remove_unused(&view, &mut decrements, items_max).await?;
+            if removal.ops.is_empty() {
+                continue;
+            }
+            let rest = decrements.into_iter().filter(|(_, by)| *by > 0);
+            removal.ops.extend(rest.map(|(key, by)| Op::Add(key, -by)));
+            // After a conflict, the deltas of this page wait for the next collection.
+            let committed = zone.commit_rows(removal.guards, removal.ops, Durability::Sync);
+            again |= committed.await?.is_some() && removal.is_cut_short;
+        }
+    }
+    Ok(())
+}
