@@ -13,16 +13,18 @@ use crate::session::Session;
 use crate::types::{Changed, Precondition, SetAttributes, Stat, WriteOptions};
 use crate::writes::{Extra, REWRITES_MAX, busy};
 
+/// Given the file as it is now, returns the length of the prefix to keep and the new tail.
+type Edit<'a> = dyn Fn(Option<&Stat>) -> Result<(u64, Bytes)> + Send + Sync + 'a;
+
 #[compile_once]
 impl Session {
     /// Replaces a file with a prefix of itself, padded with zeros if needed, followed by a tail.
-    /// `edit` returns the length of the prefix and the tail.
     pub(crate) async fn rewrite(
         &self,
         path: &str,
         options: WriteOptions,
         set: Option<SetAttributes>,
-        edit: &(dyn Fn(Option<&Stat>) -> Result<(u64, Bytes)> + Send + Sync),
+        edit: &Edit<'_>,
     ) -> Result<Changed> {
         let asked = &options.precondition;
         let path = path::normalize(path)?;

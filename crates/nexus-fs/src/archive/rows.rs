@@ -98,11 +98,7 @@ impl ZoneRows {
                 let was = ended(value, self.end)?;
                 was.map_or(Ok(()), |was| metadata(&was))
             }),
-            b'm' => key
-                .split_last_chunk::<8>()
-                .and_then(|(key, _)| key.strip_suffix(&[0]))
-                .ok_or("the inode number is missing")
-                .and_then(metadata_key),
+            b'm' => metadata_index(key),
             b'p' => number_then(key).and_then(|(_, name)| child(name).map(drop)),
             b'c' | b'f' | b'F' => self.etag(key).and_then(|()| count(value)),
             b'n' => self.chunk_list(key, value),
@@ -418,6 +414,13 @@ fn service_row(key: &[u8]) -> Result<(), Reason> {
 fn metadata_of(key: &[u8]) -> Result<(), Reason> {
     let (_, key) = number_then(key)?;
     metadata_key(key)
+}
+
+fn metadata_index(key: &[u8]) -> Result<(), Reason> {
+    key.split_last_chunk::<8>()
+        .and_then(|(key, _)| key.strip_suffix(&[0]))
+        .ok_or("the inode number is missing")
+        .and_then(metadata_key)
 }
 
 fn metadata_key(key: &[u8]) -> Result<(), Reason> {

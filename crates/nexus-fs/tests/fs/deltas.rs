@@ -149,7 +149,7 @@ impl Bench {
     async fn keep_versions(&self, versions: u64) {
         let limits = RetentionLimits {
             max_age: None,
-            max_versions: Some(versions.try_into().unwrap()),
+            max_versions: Some(versions),
         };
         self.files.set_retention("/**", limits).await.unwrap();
     }

@@ -208,7 +208,7 @@ impl ContentStore {
             [] => {}
             [only] => {
                 self.put_blob(&only.etag, only.bytes.clone(), durability)
-                    .await?
+                    .await?;
             }
             _ => {
                 self.put_all(blobs).await?;

@@ -48,6 +48,8 @@ fn numbered(tag: &[u8], ino: u64, rest: &[u8]) -> Vec<u8> {
 
 /// No record.
 const GARBAGE: &[u8] = &[0xFF];
+/// The key of a delta.
+const DELTA: &[u8] = b"D\x010123456789abcdef0123456789abcdef";
 /// A name of inode 1.
 const DENTRY: &[u8] = &[8, 1];
 
@@ -135,10 +137,7 @@ fn forged_rows() -> Vec<(&'static str, Entry)> {
         ),
         ("a short time", row(numbered(b"t", 3, b""), &[1][..])),
         ("a count of nothing", row(&b"c\x01abc"[..], &[0; 8][..])),
-        (
-            "a delta under another hash than its own",
-            row([&b"D\x01"[..], &[7; 32]].concat(), &b""[..]),
-        ),
+        ("a delta under another hash", row(DELTA, &b""[..])),
         ("metadata of no key", row(numbered(b"x", 1, b""), &b""[..])),
         (
             "an ended value of a later revision",

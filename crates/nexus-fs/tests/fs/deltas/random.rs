@@ -135,7 +135,6 @@ impl Run {
 }
 
 async fn run(config: ZoneConfig, typical: usize, steps: usize, seed: u64) {
-    println!("seed {seed}");
     let mut run = Run {
         bench: Bench::new(config).await,
         rng: StdRng::seed_from_u64(seed),
