@@ -8,7 +8,13 @@ use crate::shell::{Cargo, run as command};
 /// Builds the programs and the benchmark in release mode, and runs the benchmark. The first
 /// argument may name a single group: `bench mount` means `bench --only mount`. With no other
 /// arguments, `bench permissions` also benchmarks the permission engine against other engines.
+/// `bench peers` runs the program in `tests/peers` instead.
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
+    if let [first, options @ ..] = arguments
+        && first == "peers"
+    {
+        return peers(cargo, options);
+    }
     cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
     if group.is_none_or(|group| group.contains("knowledge")) {
@@ -20,4 +26,20 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
         rivals::measure(cargo)?;
     }
     Ok(())
+}
+
+/// Compares Nexus with JuiceFS, MinIO and etcd.
+fn peers(cargo: Cargo, options: &[String]) -> Result<()> {
+    let options = options.iter().map(String::as_str);
+    let has = |name| {
+        options
+            .clone()
+            .any(|word| word.split('=').next() == Some(name))
+    };
+    // Building Nexus takes many minutes, so skip it if the user supplies it or only wants help.
+    if !(has("--node") && has("--nexus") || has("--help") || has("-h")) {
+        cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
+    }
+    let words = cargo.words("run --quiet -p nexus-peers").chain(["--"]);
+    command("cargo", words.chain(options))
 }

@@ -131,7 +131,7 @@ mod tests {
         ] {
             assert!(build.contains(built), "{built}: {build}");
         }
-        for only_checked in ["nexus-bench", "nexus-nemesis", "conformance"] {
+        for only_checked in ["nexus-bench", "nexus-nemesis", "nexus-peers", "conformance"] {
             assert!(!build.contains(only_checked), "{only_checked}: {build}");
         }
     }

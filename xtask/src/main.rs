@@ -62,7 +62,7 @@ enum Command {
     Promises { words: Vec<String> },
     /// Run the benchmarks of docs/PERFORMANCE.md in release builds. They take a few minutes after the build.
     Bench {
-        /// What to measure and how; `--help` lists it.
+        /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

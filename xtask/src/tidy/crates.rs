@@ -20,6 +20,7 @@ fn folder(package: &Package) -> Option<Finding> {
         "nexus-tests" => "tests/Cargo.toml".to_owned(),
         "nexus-bench" => "tests/bench/Cargo.toml".to_owned(),
         "nexus-nemesis" => "tests/nemesis/Cargo.toml".to_owned(),
+        "nexus-peers" => "tests/peers/Cargo.toml".to_owned(),
         "nexus-features" => "tests/features/Cargo.toml".to_owned(),
         name => format!("crates/{name}/Cargo.toml"),
     };

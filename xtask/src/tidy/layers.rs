@@ -82,7 +82,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
         TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
-        KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" => &[],
+        KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" | "nexus-peers" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API | TYPES => &[KERNEL, API],

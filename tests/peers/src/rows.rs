@@ -1,0 +1,28 @@
+//! The groups of rows of the table.
+
+mod change;
+mod disk;
+mod git;
+mod large;
+mod mounts;
+mod put;
+mod small;
+
+use anyhow::Result;
+
+use crate::options::Group;
+use crate::report::Report;
+use crate::site::Site;
+
+pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<()> {
+    let measure = match group {
+        Group::Git => git::measure,
+        Group::Small => small::measure,
+        Group::Large => large::measure,
+        Group::Put => put::single,
+        Group::Cluster => put::cluster,
+        Group::Disk => disk::measure,
+        Group::Change => change::measure,
+    };
+    measure(site, report)
+}

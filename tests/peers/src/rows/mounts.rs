@@ -1,0 +1,80 @@
+//! Runs one workload on the mounts of Nexus and JuiceFS, and adds the rows that compare them.
+
+use anyhow::{Context, Result};
+
+use crate::report::{Report, Unit};
+use crate::rounds::alternate;
+use crate::site::Site;
+use crate::volume::System::{self, JuiceFsAlways, JuiceFsEverysec, Nexus, NexusRelaxed};
+use crate::volume::{Network, Volume};
+
+/// The two modes of Nexus with the peers that promise as much, and the default with the faster peer.
+const PAIRS: [(System, System); 3] = [
+    (NexusRelaxed, JuiceFsEverysec),
+    (Nexus, JuiceFsAlways),
+    (Nexus, JuiceFsEverysec),
+];
+
+/// The comparison of mounts at one delay.
+pub(super) struct Comparison<'site> {
+    site: &'site Site,
+    network: Network,
+}
+
+impl<'site> Comparison<'site> {
+    /// Returns a comparison for each chosen delay.
+    pub(super) fn all(site: &'site Site, on_minio: bool) -> impl Iterator<Item = Self> {
+        site.options.delays.iter().map(move |&delay| Self {
+            site,
+            network: Network { delay, on_minio },
+        })
+    }
+
+    /// Returns the count or size of a workload at this delay.
+    pub(super) fn scaled(&self, full: usize) -> usize {
+        let divisor = match self.network.delay {
+            0 => 1,
+            delay => 2 + 2 * delay as usize,
+        };
+        self.site.options.shrunk(full / divisor)
+    }
+
+    /// Runs `workload` on a new volume of each system in each round. It returns one value for each
+    /// name in `figures`.
+    pub(super) fn run<const SYSTEMS: usize, const FIGURES: usize>(
+        &self,
+        report: &mut Report,
+        systems: [System; SYSTEMS],
+        (figures, unit): ([String; FIGURES], Unit),
+        workload: impl Fn(&Volume<'_>) -> Result<[f64; FIGURES]>,
+    ) -> Result<()> {
+        let options = &self.site.options;
+        let (rounds, delay) = match self.network.delay {
+            0 => (options.rounds, String::new()),
+            delay => (options.delayed_rounds, format!(", {delay} ms of delay")),
+        };
+        let medians = alternate(rounds, systems, |system| {
+            Volume::start(self.site, system, self.network)
+                .and_then(|volume| workload(&volume))
+                .with_context(|| format!("{}{delay}", system.name()))
+        })?;
+        let of = |system| Some(medians[systems.iter().position(|one| *one == system)?]);
+        let storage = match self.network.on_minio {
+            true => "MinIO",
+            false => "a local folder",
+        };
+        for (index, figure) in figures.iter().enumerate() {
+            for (nexus, peer) in PAIRS {
+                if let (Some(ours), Some(theirs)) = (of(nexus), of(peer)) {
+                    let what = format!("{}{delay}: {figure}", nexus.name());
+                    let peer = format!("{} on {storage}", peer.name());
+                    report.versus(&what, unit, ours[index], &peer, theirs[index]);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Every system, with Nexus and JuiceFS in turn.
+pub(super) const ALL: [System; 4] = [Nexus, JuiceFsAlways, NexusRelaxed, JuiceFsEverysec];

@@ -1,0 +1,141 @@
+//! A filesystem of Nexus or JuiceFS that can be mounted several times, with or without delay.
+
+use std::fs::{self, File, Metadata};
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use rustix::fs::{Advice, fadvise};
+
+use crate::mount::Mount;
+use crate::proxy::Proxy;
+use crate::servers::juicefs::{self, JuiceFs};
+use crate::servers::nexus::Nexus;
+use crate::site::Site;
+
+/// A filesystem with its durability setting.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum System {
+    Nexus,
+    NexusRelaxed,
+    JuiceFsAlways,
+    JuiceFsEverysec,
+}
+
+impl System {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Nexus => "`nexus mount`",
+            Self::NexusRelaxed => "`nexus mount --relaxed`",
+            Self::JuiceFsAlways => "JuiceFS (`always`)",
+            Self::JuiceFsEverysec => "JuiceFS (`everysec`)",
+        }
+    }
+}
+
+/// The connection between a mount and its servers.
+#[derive(Clone, Copy)]
+pub(crate) struct Network {
+    /// The milliseconds that are added to a round trip.
+    pub(crate) delay: u32,
+    /// Whether JuiceFS's data crosses the network too, to MinIO. Otherwise only its metadata does.
+    pub(crate) on_minio: bool,
+}
+
+pub(crate) struct Volume<'site> {
+    site: &'site Site,
+    system: System,
+    delay: u32,
+    servers: Servers,
+}
+
+enum Servers {
+    Nexus(Nexus),
+    JuiceFs(JuiceFs),
+}
+
+impl<'site> Volume<'site> {
+    pub(crate) fn start(site: &'site Site, system: System, network: Network) -> Result<Self> {
+        let juicefs = |appendfsync| JuiceFs::start(site, appendfsync, network.on_minio);
+        let servers = match system {
+            System::Nexus | System::NexusRelaxed => Servers::Nexus(Nexus::single(site)?),
+            System::JuiceFsAlways => Servers::JuiceFs(juicefs("always")?),
+            System::JuiceFsEverysec => Servers::JuiceFs(juicefs("everysec")?),
+        };
+        Ok(Self {
+            site,
+            system,
+            delay: network.delay,
+            servers,
+        })
+    }
+
+    /// Runs `work` on the root of a fresh mount, whose caches are empty.
+    pub(crate) fn mounted<T>(&self, work: impl FnOnce(&Path) -> Result<T>) -> Result<T> {
+        let mut proxies = Vec::new();
+        let mut route = |server: SocketAddr| -> Result<SocketAddr> {
+            if self.delay == 0 {
+                return Ok(server);
+            }
+            let proxy = Proxy::start(server, Duration::from_millis(self.delay.into()))?;
+            Ok(proxies.push_mut(proxy).address)
+        };
+        let mount = match &self.servers {
+            Servers::Nexus(nexus) => {
+                let relaxed = self.system == System::NexusRelaxed;
+                let command = nexus.mount(self.site, route(nexus.address)?, relaxed);
+                Mount::start(self.site, "nexus-mount", command)?
+            }
+            Servers::JuiceFs(volume) => {
+                let minio = volume.minio.as_ref().map(|minio| route(minio.address));
+                let minio = minio.transpose()?;
+                let command = juicefs::mount(self.site, route(volume.redis)?, minio);
+                Mount::start(self.site, "juicefs-mount", command)?
+            }
+        };
+        rustix::fs::sync();
+        let result = work(mount.root())?;
+        mount.finish()?;
+        Ok(result)
+    }
+
+    /// Removes the server's files from the page cache, so that the next read comes from the disk.
+    pub(crate) fn evict(&self) -> Result<()> {
+        let folder = match &self.servers {
+            Servers::Nexus(nexus) => nexus.folder(),
+            Servers::JuiceFs(volume) => volume.folder(),
+        };
+        rustix::fs::sync();
+        let evicted = walk(folder, &mut |path, metadata| {
+            if metadata.is_file() {
+                fadvise(File::open(path)?, 0, None, Advice::DontNeed)?;
+            }
+            Ok(())
+        });
+        evicted.with_context(|| format!("could not evict {} from the cache", folder.display()))
+    }
+}
+
+/// Visits everything below the folder of a running server, and skips what the server removes.
+pub(crate) fn walk(
+    folder: &Path,
+    visit: &mut impl FnMut(&Path, &Metadata) -> io::Result<()>,
+) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        let visited = fs::symlink_metadata(&path).and_then(|metadata| {
+            visit(&path, &metadata)?;
+            if metadata.is_dir() {
+                walk(&path, visit)?;
+            }
+            Ok(())
+        });
+        match visited {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
