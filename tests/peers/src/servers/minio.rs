@@ -39,8 +39,6 @@ impl Minio {
             ("MINIO_UPDATE", "off"),
             ("MINIO_CALLHOME_ENABLE", "off"),
             ("MINIO_BROWSER", "off"),
-            // Without this, MinIO refuses a folder on the disk of the operating system.
-            ("MINIO_CI_CD", "on"),
         ]);
         command.args(["server", "--address", &address.to_string()]);
         let mut process = Process::start(site, "minio", command.arg(folder.path()))?;
