@@ -156,10 +156,13 @@ fn verify_finds_damage_of_the_metastore() {
     let node = home.start();
     let cli = node.cli();
     cli.ok_with_input(["write", "/payroll.txt"], b"x");
-    nexus_tests::Polling::by_process().until("a checkpoint has written the commit to the file", || {
-        let metrics = node.http().get("/metrics").ok().text();
-        metrics.contains("\nnexus_metastore_memtable_bytes 0\n")
-    });
+    nexus_tests::Polling::by_process().until(
+        "a checkpoint has written the commit to the file",
+        || {
+            let metrics = node.http().get("/metrics").ok().text();
+            metrics.contains("\nnexus_metastore_memtable_bytes 0.0\n")
+        },
+    );
     let path = home.data().join("metastore.redb");
     let held = fs::read(&path).expect("it is there");
     let file = fs::File::options().write(true).open(&path);

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::process::Command;
 
+use nexus_tests::{Polling, sh};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;
 
@@ -41,19 +42,20 @@ pub(super) fn may_mount() -> bool {
     probe.output().is_ok_and(|output| output.status.success())
 }
 
+/// Returns the path by which this process reaches a path in the node's mount namespace.
+fn as_seen_by(node: &Node<'_>, path: &Path) -> PathBuf {
+    format!("/proc/{}/root{}", node.process().id(), path.display()).into()
+}
+
 /// A file next to the data folder that occupies disk space until it is removed.
 pub(super) struct Ballast(PathBuf);
 
 impl Ballast {
     /// Leaves `left` bytes of room.
     pub(super) fn new(node: &Node<'_>, home: &Home, left: u64) -> Self {
-        let root = format!(
-            "/proc/{}/root{}",
-            node.process().id(),
-            home.folder().display()
-        );
-        let path = Path::new(&root).join("ballast");
-        let disk = rustix::fs::statvfs(root.as_str()).expect("the disk is there");
+        let root = as_seen_by(node, home.folder());
+        let path = root.join("ballast");
+        let disk = rustix::fs::statvfs(&root).expect("the disk is there");
         let mut size = disk.f_bavail * disk.f_frsize - left;
         let mut file = File::create(&path).expect("there is room");
         while size > 0 {
@@ -99,6 +101,16 @@ fn a_full_disk_is_told_keeps_what_there_is_and_is_over_once_there_is_room() {
         (before, 404)
     );
     node.cli().ok(["gc"]);
+    // The store removes the files in the background, which would make room beside the ballast.
+    let objects = as_seen_by(&node, &home.data().join("objects"));
+    Polling::by_process().until("only the blobs of /kept are left", || {
+        let sizes = sh(
+            &objects,
+            "find blobs staged -type f -printf '%s\\n' 2>/dev/null || true",
+        );
+        let sizes = sizes.lines().filter_map(|size| size.parse::<usize>().ok());
+        sizes.sum::<usize>() <= kept.len()
+    });
 
     let ballast = Ballast::new(&node, &home, RESERVE / 2);
     for content in [Random::new(4).content(10), Random::new(4).content(50_000)] {
