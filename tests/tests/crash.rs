@@ -4,7 +4,7 @@ use std::iter;
 
 use nexus_client::{Client, Revision};
 use nexus_test_s3::Server;
-use nexus_tests::{Cluster, Home, Node, Random, run, widened};
+use nexus_tests::{Cluster, Home, Node, Random, run, sh, widened};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -152,4 +152,16 @@ async fn collect_garbage(client: &Client) {
     client.gc(false).await.expect("there may be garbage");
     let left = client.gc(true).await.expect("nothing runs beside it");
     assert_eq!(left.blobs, 0);
+}
+
+#[test]
+fn the_write_ahead_log_of_store_format_2_is_replayed() {
+    let home = Home::new();
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/store-format-2.tar.gz");
+    let unpack = format!("tar -xzf '{sample}' --no-same-owner; cat key");
+    home.knows_admin_key(&sh(home.folder(), &unpack));
+    let node = home.start();
+    assert_eq!(node.cli().ok(["cat", "/old.txt"]), "in the database");
+    assert_eq!(node.cli().ok(["cat", "/new.txt"]), "only in the log");
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
 }
