@@ -98,6 +98,16 @@ impl RedbMetastore {
         Self::start(config, progress, opened, Some(wal), None)
     }
 
+    /// Removes a store that is not open: its file, its write-ahead log and any unfinished copy.
+    /// Files that do not exist are skipped.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if a file cannot be removed.
+    pub fn remove(config: &RedbConfig) -> Result<()> {
+        open::remove(&config.path)
+    }
+
     /// Returns the store's current statistics.
     #[must_use]
     pub fn stats(&self) -> RedbStats {

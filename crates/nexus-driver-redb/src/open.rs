@@ -119,6 +119,19 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     Ok(opened)
 }
 
+/// Removes the file, and the files beside it that hold rows.
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    // The database goes first, because one without its log counts as damaged.
+    let beside = [".wal", ".rewritten"].map(|suffix| with_suffix(&real, suffix));
+    [path.to_owned()]
+        .into_iter()
+        .chain(beside)
+        .try_for_each(|file| {
+            remove_if_there(&file).map_err(|error| error::io(&error).with("file", file.display()))
+        })
+}
+
 /// Opens a database on `backend`, and initialises it if it is empty.
 pub(crate) fn backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Opened> {
     let opened = open(&builder(config), backend)?;

@@ -9,7 +9,6 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -237,16 +236,7 @@ impl ZoneDisk for ZoneFiles {
         if let Some(open) = self.states.lock().await.remove(&generation) {
             RedbMetastore::close(&open).await?;
         }
-        let path = self.config_of(generation).path;
-        match tokio::fs::remove_file(&path).await {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                let message = "cannot remove an old metastore file; check the disk that holds the \
-                     data folder";
-                Err(Error::unavailable(message)
-                    .with("file", path.display())
-                    .with("cause", error))
-            }
-            _ => Ok(()),
-        }
+        let config = self.config_of(generation);
+        blocking(move || RedbMetastore::remove(&config)).await
     }
 }
