@@ -21,9 +21,14 @@ use crate::view::View;
 /// files can have more chunks than fit in one transaction.
 pub(crate) const RELEASE_SHARE: usize = 4;
 
-/// A set of blobs, manifests and deltas, each with its [`place`].
+/// What some contents consist of.
 #[derive(Default)]
-pub(crate) struct Dependencies(HashSet<(Etag, u32)>);
+pub(crate) struct Dependencies {
+    /// The deltas and the blobs or manifests below them, each with its [`place`].
+    chain: HashSet<(Etag, u32)>,
+    /// The blobs of the deltas. Unrelated files share those that hold only zeros.
+    delta_blobs: HashSet<Etag>,
+}
 
 impl Dependencies {
     pub(crate) async fn of(view: &View<'_>, record: &InodeRecord) -> Result<Self> {
@@ -46,25 +51,25 @@ impl Dependencies {
 
     /// Adds a blob, a manifest, or a delta with everything below it that can still be found.
     pub(crate) async fn add(&mut self, view: &View<'_>, mut next: (Etag, u32)) -> Result<()> {
-        while self.0.insert(next)
+        while self.chain.insert(next)
             && let (id, place::DELTA) = next
             && let Some(delta) = readable(view, &id).await?
         {
-            self.0
-                .extend(delta.blobs.iter().map(|blob| (*blob, place::BLOB)));
+            self.delta_blobs.extend(delta.blobs.iter());
             next = delta.parent;
         }
         Ok(())
     }
 
+    /// Returns whether one of these contents is stored on top of the same content as one of `other`.
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
-        !self.0.is_disjoint(&other.0)
+        !self.chain.is_disjoint(&other.chain)
     }
 
     /// Returns the blobs, including the chunks of the manifests.
     pub(crate) async fn blobs(&self, view: &View<'_>) -> Result<Vec<Etag>> {
-        let mut blobs = Vec::new();
-        for (etag, place) in &self.0 {
+        let mut blobs = Vec::from_iter(self.delta_blobs.iter().copied());
+        for (etag, place) in &self.chain {
             match *place {
                 place::DELTA => {}
                 place::CHUNKS => {
@@ -131,6 +136,9 @@ pub(crate) async fn remove_unused(
         };
         let id = keys::parse_references(&key)?;
         let delta = readable(view, &id).await?;
+        if delta.is_none() {
+            tracing::warn!(%id, "removing a damaged delta; the contents below it cannot be found, and stay in the store");
+        }
         view.tree.content.forget_delta(&id);
         decrements.remove(&key);
         removal

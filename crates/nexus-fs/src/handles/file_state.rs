@@ -11,7 +11,8 @@ use tokio::sync::Mutex;
 
 use super::draft::Draft;
 use crate::cache::CachedInode;
-use crate::content::{ChunkReader, ContentStore, Pinned, Stored, Upload};
+use crate::content::{ChunkReader, ContentStore, Pinned, Placement, Stored, Upload};
+use crate::records::InodeRecord;
 
 /// The state that all handles of an inode share.
 pub(crate) struct OpenFile {
@@ -135,8 +136,29 @@ impl OpenFile {
 /// The leading part of a content that has already been uploaded.
 pub(super) struct Progress {
     pub(super) upload: Upload,
-    /// The etag of the version that the draft overlays.
-    pub(super) over: Bytes,
+    /// The version that the draft overlays, which keeps the uploaded chunks referenced.
+    over: Form,
+}
+
+/// How a content is stored. The same bytes can be stored in several forms, with different chunks.
+#[derive(PartialEq, Eq)]
+pub(super) struct Form {
+    etag: Bytes,
+    place: u32,
+    /// The id of a delta, or the bytes of an inline content.
+    inline: Bytes,
+    is_attached: bool,
+}
+
+impl Form {
+    pub(super) fn of(record: &InodeRecord) -> Self {
+        Self {
+            etag: record.etag.clone(),
+            place: record.place,
+            inline: record.inline.clone(),
+            is_attached: record.external.is_some(),
+        }
+    }
 }
 
 /// Whether a commit referenced the uploaded chunks of a content.
@@ -149,25 +171,32 @@ pub(super) enum Chunks {
 }
 
 impl Progress {
-    pub(super) fn new(store: &ContentStore, over: &Bytes) -> Self {
+    pub(super) fn new(store: &ContentStore, over: &InodeRecord) -> Self {
         Self {
             upload: Upload::new(store),
-            over: over.clone(),
+            over: Form::of(over),
         }
     }
 
     /// Returns whether the uploaded data is still the beginning of a draft that overlays the
     /// version `over` and is unchanged below `intact`.
-    pub(super) fn serves(&self, over: &Bytes, intact: u64) -> bool {
-        self.over == *over && self.upload.size() <= intact
+    pub(super) fn serves(&self, over: &InodeRecord, intact: u64) -> bool {
+        self.over == Form::of(over) && self.upload.size() <= intact
     }
 
     /// Updates the progress after `content` became the file's version, so the next draft reuses it.
-    pub(super) fn committed(progress: &mut Option<Self>, content: &Stored, chunks: Chunks) {
+    pub(super) fn committed(
+        progress: &mut Option<Self>,
+        content: &Stored,
+        (form, chunks): (Form, Chunks),
+    ) {
+        // A manifest that existed before may list other chunks than the uploaded ones.
+        let is_manifest = matches!(content.placement, Placement::Chunks(_));
+        progress.take_if(|_| is_manifest && chunks == Chunks::Unlisted);
         let Some(progress) = progress else {
             return;
         };
-        progress.over = Bytes::copy_from_slice(&content.etag.to_bytes());
+        progress.over = form;
         if chunks == Chunks::Listed {
             progress.upload.committed();
         }

@@ -11,7 +11,7 @@ use nexus_service_api::Context;
 use tokio::sync::MutexGuard;
 
 use super::draft::{Draft, Part, zeros};
-use super::file_state::{Chunks, OpenFile, Progress, State};
+use super::file_state::{Chunks, Form, OpenFile, Progress, State};
 use super::pieces::Spilled;
 use crate::cache::CachedInode;
 use crate::content::{CONTENT_BYTES_MAX, ChunkReader, Stored};
@@ -272,12 +272,12 @@ impl OpenFile {
                 let inode = state.refresh(zone, self.ino).await?;
                 (inode, draft, std::mem::replace(&mut state.intact, u64::MAX))
             };
-            progress.take_if(|progress| !progress.serves(&inode.record.etag, intact));
+            progress.take_if(|progress| !progress.serves(&inode.record, intact));
             let content = spill::store(zone, &inode, &draft, &mut progress);
             let content = content.await?;
             let stored = self.commit_draft(zone, attempt, &inode, &content);
-            if let Some(chunks) = stored.await? {
-                Progress::committed(&mut progress, &content, chunks);
+            if let Some(committed) = stored.await? {
+                Progress::committed(&mut progress, &content, committed);
                 return Ok(true);
             }
         }
@@ -289,24 +289,22 @@ impl OpenFile {
     }
 
     /// Commits `content` and clears the draft, unless the file has changed since `before`. Returns
-    /// whether the commit referenced the chunks. Readers wait meanwhile, so that they see the
-    /// writes exactly once: in the draft or in the new version.
+    /// the form of the new version, and whether the commit referenced the chunks. Readers wait
+    /// meanwhile, so that they see the writes exactly once: in the draft or in the new version.
     async fn commit_draft(
         &self,
         zone: &Arc<Shared>,
         attempt: usize,
         before: &CachedInode,
         content: &Stored,
-    ) -> Result<Option<Chunks>> {
+    ) -> Result<Option<(Form, Chunks)>> {
         let mut state = self.state.lock().await;
         let session = Session::new(zone, state.writer.clone());
         let mut tx = Tx::begin(&session.caller, attempt);
         let record = tx.inode(self.ino).await?.ok_or_else(|| gone(self.ino))?;
         // The same bytes in another form count as a change, because `content` may build on the
         // earlier form.
-        if (&record.etag, record.content_references()?)
-            != (&before.record.etag, before.record.content_references()?)
-        {
+        if Form::of(record) != Form::of(&before.record) {
             return Ok(None);
         }
         let mut record = record.clone();
@@ -318,6 +316,7 @@ impl OpenFile {
             true => Chunks::Listed,
             false => Chunks::Unlisted,
         };
+        let form = Form::of(&record);
         *tx.inode_mut(self.ino).await? = record;
         let place = tx.view().path_of(self.ino).await?;
         let path = place.map_or_else(|| self.path.clone(), |(path, _)| path);
@@ -330,7 +329,7 @@ impl OpenFile {
             state.committed();
             self.count(zone, &state);
         }
-        Ok(committed.map(|_| chunks))
+        Ok(committed.map(|_| (form, chunks)))
     }
 }
 

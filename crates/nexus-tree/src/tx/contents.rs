@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nexus_kernel::{Guard, Result};
+use nexus_kernel::{Guard, Op, Result};
 
 use super::Tx;
 use crate::content::{Placement, Stored};
@@ -41,8 +41,13 @@ impl Tx<'_> {
             Placement::Delta(delta) => {
                 record.place = place::DELTA;
                 record.inline = Bytes::copy_from_slice(&delta.id.to_bytes());
-                let is_new = self.view().get(&keys::delta(&delta.id)).await?.is_none();
-                let placed = (Arc::clone(delta), is_new);
+                let key = keys::delta(&delta.id);
+                let row = self.view().get(&key).await?;
+                if row.as_ref().is_some_and(|row| row.bytes != delta.row) {
+                    // The stored row is damaged. It already holds its references.
+                    self.also(Op::Put(key, delta.row.clone()));
+                }
+                let placed = (Arc::clone(delta), row.is_none());
                 self.deltas.insert(record.inline.clone(), placed);
             }
             Placement::Elsewhere(object) => {

@@ -71,7 +71,7 @@ pub(super) async fn store(
         return store.store(bytes, Durability::Relaxed).await;
     }
     let Progress { upload, .. } =
-        progress.get_or_insert_with(|| Progress::new(&zone.content, &record.etag));
+        progress.get_or_insert_with(|| Progress::new(&zone.content, record));
     let window = store.sizes.window() as u64;
     while size - upload.size() > window {
         let range = upload.size()..upload.size() + window;
@@ -155,7 +155,7 @@ impl OpenFile {
     ) -> Result<Option<Step>> {
         let mut state = self.state.lock().await;
         let inode = state.refresh(zone, self.ino).await?;
-        let (etag, stored) = (&inode.record.etag, inode.record.size);
+        let (record, stored) = (&inode.record, inode.record.size);
         let Some(draft) = state.draft.clone() else {
             return Ok(None);
         };
@@ -163,10 +163,10 @@ impl OpenFile {
             return Ok(None);
         }
         match progress {
-            Some(progress) if progress.serves(etag, state.intact) => {}
+            Some(progress) if progress.serves(record, state.intact) => {}
             // Spilling this draft was tried once and invalidated: the file is not written in order.
             Some(progress) if !state.pins.is_empty() => return Ok(None),
-            _ => *progress = Some(Progress::new(&zone.content, etag)),
+            _ => *progress = Some(Progress::new(&zone.content, record)),
         }
         let from = progress
             .as_ref()
@@ -194,7 +194,7 @@ impl OpenFile {
             return Ok(false);
         };
         state.pins.extend(progress.upload.pinned_last().cloned());
-        if !progress.serves(&record.etag, state.intact) {
+        if !progress.serves(record, state.intact) {
             return Ok(false);
         }
         if let Some(draft) = &mut state.draft {

@@ -62,6 +62,19 @@ async fn a_damaged_or_missing_delta_is_reported_and_never_served() {
 }
 
 #[tokio::test]
+async fn repeating_a_change_repairs_its_damaged_delta() {
+    let mut bench = with_deltas().await;
+    let mut rows = bench.rows(b"D").await.into_iter();
+    let row = rows.find(|row| contains(&row.value.bytes, LINE)).unwrap();
+    bench.commit(Op::Put(row.key, "damaged".into())).await;
+    bench.restart().await;
+    bench.write("/f", &noise(0, 100_000)).await;
+    bench.append("/f", LINE).await;
+    bench.restart().await;
+    assert_eq!(bench.problems().await, [""; 0]);
+}
+
+#[tokio::test]
 async fn a_missing_blob_is_reported_for_every_version_above_it() {
     for (size, first) in [(20_000, 3), (100_000, 1)] {
         let mut bench = with_deltas().await;
