@@ -20,6 +20,7 @@ mod local;
 mod observability;
 mod operations;
 mod paging;
+mod reach;
 mod read_barrier;
 mod sandboxes;
 mod served_zone;

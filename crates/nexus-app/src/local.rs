@@ -9,6 +9,7 @@ use nexus_service_api::{Context, KeyService};
 
 use crate::app::offered;
 use crate::operations::TABLE;
+use crate::reach::reach_of;
 use crate::{ServedZone, Services};
 
 /// A dispatcher that runs each request with its handler from the operation table.
@@ -56,7 +57,14 @@ impl Dispatcher for Local {
             files = files.once(&name.key, &name.request);
         }
         let served = self.served.clone();
-        handler(Call { files, served }, request)
+        if !files.may_miss_deferred_changes() {
+            return handler(Call { files, served }, request);
+        }
+        Box::pin(async move {
+            let reach = reach_of(&request);
+            files.recall_subtrees(reach.as_deref()).await;
+            handler(Call { files, served }, request).await
+        })
     }
 }
 

@@ -17,7 +17,9 @@ use crate::error::{check_decoded, from_status, from_status_of_change, malformed_
 mod types;
 
 pub use nexus_api::{FileLock, FileLockKind, InodeAttributes, KeyPresence};
-pub use types::{DirectoryEntry, Finish, NewInode, Opened, Piece, Written};
+pub use types::{
+    DirectoryEntry, Finish, LeasedDirectory, NewInode, Opened, Piece, Recall, Written,
+};
 
 /// The maximum number of bytes that one [`Inodes::read`] returns.
 pub const READ_AT_BYTES_MAX: usize = 2 << 20;
@@ -62,6 +64,10 @@ macro_rules! change {
             .map(tonic::Response::into_inner)
     };
 }
+
+// Declared after the macros, which they use.
+mod leases;
+mod subtrees;
 
 impl Client {
     /// Returns an inode-level client whose changes have the given durability.
@@ -383,17 +389,7 @@ impl Inodes {
         pieces: Vec<Piece>,
         finish: Finish,
     ) -> Result<Written> {
-        let finish = match finish {
-            Finish::Nothing => v1::Finish::Unspecified,
-            Finish::Flush => v1::Finish::Flush,
-            Finish::Fsync => v1::Finish::Fsync,
-        };
-        let request = v1::WriteHandleRequest {
-            handle,
-            sequence,
-            pieces: pieces.into_iter().map(piece).collect(),
-            finish: finish.into(),
-        };
+        let request = write_request(handle, sequence, pieces, finish);
         let v1::WriteHandleResponse { ends, version } = match locker {
             None => change!(self.write, request)?,
             Some(locker) => {
@@ -403,6 +399,30 @@ impl Inodes {
             }
         };
         Ok(Written { ends, version })
+    }
+
+    /// Writes like [`write_under`](Self::write_under), and also returns the file's attributes after
+    /// the write.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the node is too old, and the errors of
+    /// [`write_under`](Self::write_under).
+    pub async fn write_and_get_attributes(
+        &self,
+        locker: Option<u64>,
+        handle: u64,
+        sequence: u64,
+        pieces: Vec<Piece>,
+        finish: Finish,
+    ) -> Result<(Written, Stat)> {
+        let write = Some(write_request(handle, sequence, pieces, finish));
+        let request = v1::WriteAndGetAttributesRequest { locker, write };
+        let answer = change!(self.write_and_get_attributes, request)?;
+        let both = answer.written.zip(answer.stat);
+        let (v1::WriteHandleResponse { ends, version }, stat) =
+            both.ok_or_else(|| malformed_response("the written file has no attributes"))?;
+        Ok((Written { ends, version }, received(stat)?))
     }
 
     /// Closes open files. The caller must flush them first.
@@ -507,6 +527,25 @@ impl Inodes {
         };
         let found = ask!(self.test_file_lock, request)?.in_the_way;
         found.map(received).transpose()
+    }
+}
+
+fn write_request(
+    handle: u64,
+    sequence: u64,
+    pieces: Vec<Piece>,
+    finish: Finish,
+) -> v1::WriteHandleRequest {
+    let finish = match finish {
+        Finish::Nothing => v1::Finish::Unspecified,
+        Finish::Flush => v1::Finish::Flush,
+        Finish::Fsync => v1::Finish::Fsync,
+    };
+    v1::WriteHandleRequest {
+        handle,
+        sequence,
+        pieces: pieces.into_iter().map(piece).collect(),
+        finish: finish.into(),
     }
 }
 

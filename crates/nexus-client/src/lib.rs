@@ -63,7 +63,7 @@ pub use connection::{Client, Options};
 pub use federation::Federation;
 pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,
-    KeyPresence, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Written,
+    KeyPresence, LeasedDirectory, NewInode, Opened, Piece, READ_AT_BYTES_MAX, Recall, Written,
 };
 pub use nexus_api::page::Page;
 pub use nexus_api::{

@@ -277,5 +277,7 @@ fn inodes(rules: &mut Rules) {
         InodeVersionsRequest AsOfRequest ReadPastRequest OpenRequest ReadHandleRequest
         WriteHandleRequest CloseRequest KeepAliveRequest OpenLockerRequest KeepLockerAliveRequest
         WriteUnderLocksRequest SetFileLockRequest TestFileLockRequest
+        WriteAndGetAttributesRequest LeaseDirectoryRequest AwaitRecallRequest LeaseSubtreeRequest
+        AwaitSubtreeRecallRequest ReleaseSubtreesRequest ReserveInodesRequest ApplyDeferredRequest
     }
 }

@@ -8,13 +8,17 @@
 //! by an inode's path, and the commit is guarded by the inode still having that path.
 
 mod aging;
+mod deferred;
 mod draft;
 mod file_state;
+mod leases;
 mod names;
 mod open_file;
 pub(crate) mod open_inodes;
 mod past;
 mod pieces;
+mod reservations;
+mod subtrees;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,9 +47,11 @@ use crate::view::Child;
 
 pub(crate) use aging::run as write_back_by_age;
 use file_state::{OpenFile, WritableGuard};
+pub use leases::{LeasedDirectory, Recall};
 use open_file::in_background;
 use open_inodes::{Closed, OpenInodes};
 pub use past::{PastFile, PastZone};
+pub use subtrees::Reach;
 
 /// An open file. Handles of one inode see each other's writes immediately.
 ///

@@ -142,7 +142,7 @@ pub use fork::{
     MERGE_CHANGES_MAX, MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, MergeChange, MergeChangeKind,
     MergeConflict, MergeConflictKind, MergeOptions, MergeReport, MergeStrategy,
 };
-pub use handles::{Handle, OpenMode, PastFile, PastZone};
+pub use handles::{Handle, LeasedDirectory, OpenMode, PastFile, PastZone, Reach, Recall};
 pub use history::{VERSIONS_LIMIT_MAX, VersionAt};
 pub use lineage::{
     LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
@@ -188,9 +188,10 @@ pub use split::{PausedSplit, Split};
 pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 pub use tree::Stores;
 pub use types::{
-    At, Changed, Content, DirEntry, FileBytes, FileKind, ForkOptions, Ino, KeyPresence,
-    ListOptions, ListPage, MkdirOptions, MoveOptions, NewInode, NewKind, Precondition,
-    RemoveOptions, Replace, SetAttributes, Stat, Usage, Version, WriteOptions,
+    At, Changed, Content, DeferredAction, DeferredChange, DirEntry, FileBytes, FileKind,
+    ForkOptions, Ino, KeyPresence, ListOptions, ListPage, MkdirOptions, MoveOptions, NewInode,
+    NewKind, Precondition, RemoveOptions, Replace, SetAttributes, Stat, Usage, Version,
+    WriteOptions,
 };
 pub use undo::{
     OnConflict, RestoreOptions, UNDO_DISCARD_MAX, UNDO_OPERATIONS_MAX, UndoConflict, UndoEffect,

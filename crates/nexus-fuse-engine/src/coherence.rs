@@ -309,12 +309,7 @@ fn stale(change: &Change) -> Vec<Stale> {
         ChangeKind::FileWrite | ChangeKind::FileCopy => Stale::Content(ino),
         _ => Stale::Attributes(ino),
     }];
-    let keeps_names = match change.kind {
-        ChangeKind::AttributeChange | ChangeKind::MetadataChange => true,
-        ChangeKind::FileWrite => change.version > 1,
-        _ => false,
-    };
-    if keeps_names {
+    if change.keeps_names() {
         stale.insert(0, Stale::PendingLookups(INodeNo(change.parent.0)));
         return stale;
     }

@@ -24,7 +24,7 @@ const LEFT_OUT: &str = "# older versions are left out here; `nexus versions` lis
 impl Core {
     /// Returns the value of a read-only attribute. `name` excludes the prefix.
     pub(crate) async fn fact(&self, ino: Ino, name: &str) -> FuseResult<Bytes> {
-        let stat = self.volume.getattr(ino).await?;
+        let stat = self.volume.stored_attributes(ino).await?;
         let is_file = stat.kind == FileKind::File;
         let text = match name {
             "revision" => Some(stat.revision.to_string()),

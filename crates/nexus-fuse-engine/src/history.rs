@@ -256,6 +256,13 @@ impl Volume for WithPast {
         }
     }
 
+    async fn stored_attributes(&self, ino: Ino) -> Result<Stat> {
+        match Node::of(ino) {
+            Node::Present => self.present.stored_attributes(ino).await,
+            _ => self.getattr(ino).await,
+        }
+    }
+
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
         self.check_present(ino)?;
         self.present.setattr(ino, set).await

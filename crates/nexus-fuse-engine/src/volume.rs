@@ -55,6 +55,12 @@ pub trait Volume: Send + Sync + 'static {
     /// Returns the attributes of an inode, including the effect of unflushed writes.
     async fn getattr(&self, ino: Ino) -> Result<Stat>;
 
+    /// Like [`getattr`](Self::getattr), for a caller that needs the etag, the version or the
+    /// revision. A volume that defers changes knows these only after it has sent them.
+    async fn stored_attributes(&self, ino: Ino) -> Result<Stat> {
+        self.getattr(ino).await
+    }
+
     /// Changes the attributes of an inode.
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat>;
 

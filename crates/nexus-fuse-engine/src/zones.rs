@@ -163,6 +163,11 @@ impl Volume for WithZones {
         self.shown(&it, it.volume.getattr(it.ino).await?)
     }
 
+    async fn stored_attributes(&self, ino: Ino) -> Result<Stat> {
+        let it = self.inode(ino).await?;
+        self.shown(&it, it.volume.stored_attributes(it.ino).await?)
+    }
+
     async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
         let it = self.inode(ino).await?.for_change();
         self.shown(&it, it.volume.setattr(it.ino, set).await?)

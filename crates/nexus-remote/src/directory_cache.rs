@@ -1,147 +1,205 @@
-//! Caches the names and attributes of directories that the mount is populating, so that creating a
-//! file takes one call to the node instead of four.
+//! Caches the entries and attributes of the directories on which the mount holds a lease.
 //!
-//! Before it creates an entry, the kernel looks up the name and requests the directory's
-//! attributes, which each new entry invalidates (`fuse_dir_changed` in `fs/fuse/dir.c`). For a
-//! directory that it created, the mount knows both until the change feed reports another client's
-//! change there. The feed has a delay, so the cache is used only during a burst of creations. A
-//! program that creates one file and then looks for another client's file finds it immediately.
+//! The node recalls what other clients change. The mount's own changes are not recalled, so each of
+//! them removes what it affects from the cache before it is sent, and may put the result back.
 
-use std::collections::{HashMap, HashSet};
-use std::time::Duration;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Bound;
 
 use nexus_fuse_engine::Name;
-use nexus_types::{Ino, Record, Stat};
-use parking_lot::{Mutex, MutexGuard};
+use nexus_types::{DirEntry, FileKind, Ino, Stat};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The number of creations that make a burst, each within [`GAP_MAX`] of the previous one.
-const ROW_MIN: usize = 8;
-const GAP_MAX: Duration = Duration::from_millis(250);
-/// The cache is cleared after this many names and directories have been added.
-const NOTED_MAX: usize = 1 << 17;
+mod calls;
+
+pub(crate) use calls::Call;
 
 #[derive(Default)]
-pub(crate) struct DirectoryCache(Mutex<Known>);
+pub(crate) struct DirectoryCache(Mutex<Cached>);
 
 #[derive(Default)]
-struct Known {
-    attributes: HashMap<Ino, Stat>,
-    /// All names that may exist in each directory. A name that is missing from its directory's set
-    /// does not exist.
-    names: HashMap<Ino, HashSet<Box<str>>>,
-    noted: usize,
-    now: ChangeCounters,
-    /// The number of consecutive creations, and the time of the last.
-    row: Option<(usize, Instant)>,
+struct Cached {
+    listings: HashMap<Ino, Listing>,
+    /// The inodes that a lease covers.
+    inodes: HashMap<Ino, Covered>,
+    /// The calls in progress, by number.
+    calls: HashMap<u64, Overtaken>,
+    next_call: u64,
+    /// The number of the mount's own changes that are in progress on each inode.
+    changing: HashMap<Ino, usize>,
 }
 
-/// Change counters, read before a call. The response is not cached if the counters have changed
-/// since.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct ChangeCounters {
-    own_changes: u64,
-    other_changes: u64,
+struct Listing {
+    /// `None` if the directory may have moved.
+    parent: Option<Ino>,
+    /// Every name that may exist, with `None` if the node must be asked about it.
+    entries: BTreeMap<Box<str>, Option<(Ino, FileKind)>>,
+    ends: Instant,
+}
+
+struct Covered {
+    stat: Option<Stat>,
+    /// The directory whose lease covers the inode, which may be the inode itself.
+    by: Ino,
+}
+
+/// The inodes that changed while a call was in progress, so that its response may be out of date.
+#[derive(Default)]
+struct Overtaken {
+    inos: HashSet<Ino>,
+    everything: bool,
+}
+
+/// What the cache knows about a name.
+pub(crate) enum Found {
+    Stat(Box<Stat>),
+    Missing,
+    /// The directory is cached, but the node must be asked about this entry.
+    Unknown,
+    /// The directory is not cached.
+    NoListing,
 }
 
 impl DirectoryCache {
-    pub(crate) fn now(&self) -> ChangeCounters {
-        self.0.lock().now
+    pub(crate) fn lookup(&self, (directory, name): Name<'_>) -> Found {
+        let cached = self.0.lock();
+        let Some(listing) = cached.listing(directory) else {
+            return Found::NoListing;
+        };
+        let Some(entry) = listing.entries.get(name) else {
+            return Found::Missing;
+        };
+        let stat = entry.and_then(|(ino, _)| cached.stat(ino));
+        stat.map_or(Found::Unknown, |stat| Found::Stat(Box::new(stat.clone())))
     }
 
-    fn in_a_row(&self) -> Option<MutexGuard<'_, Known>> {
-        let known = self.0.lock();
-        (known.row_length() >= ROW_MIN).then_some(known)
+    pub(crate) fn attributes(&self, ino: Ino) -> Option<Stat> {
+        self.0.lock().stat(ino).cloned()
     }
 
-    pub(crate) fn lacks(&self, (directory, name): Name<'_>) -> bool {
-        self.in_a_row().is_some_and(|known| {
-            let names = known.names.get(&directory);
-            names.is_some_and(|names| !names.contains(name))
-        })
+    pub(crate) fn has_listing(&self, directory: Ino) -> bool {
+        self.0.lock().listing(directory).is_some()
     }
 
-    pub(crate) fn attributes(&self, directory: Ino) -> Option<Stat> {
-        self.in_a_row()?.attributes.get(&directory).cloned()
+    pub(crate) fn parent_of(&self, directory: Ino) -> Option<Ino> {
+        self.0.lock().listing(directory)?.parent
     }
 
-    /// Caches attributes that the node returned for a request sent at `since`.
-    pub(crate) fn told(&self, stat: &Stat, since: ChangeCounters) {
-        let mut known = self.0.lock();
-        if stat.is_dir() && known.now == since {
-            known.make_room();
-            known.attributes.insert(stat.ino, stat.clone());
-        }
+    /// Returns a page of a directory, if all of it is cached.
+    pub(crate) fn page(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Option<Vec<DirEntry>> {
+        let cached = self.0.lock();
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let entries = &cached.listing(directory)?.entries;
+        let entries = entries
+            .range::<str, _>((from, Bound::Unbounded))
+            .take(limit);
+        let entries = entries.map(|(name, entry)| {
+            let (ino, kind) = (*entry)?;
+            let stat = match details {
+                true => Some(cached.stat(ino)?.clone()),
+                false => None,
+            };
+            let path = format!("/{name}");
+            Some(DirEntry {
+                path,
+                ino,
+                kind,
+                stat,
+            })
+        });
+        entries.collect()
     }
 
-    /// Records a name before any call that may create it, whether or not the call succeeds.
-    pub(crate) fn expect(&self, (directory, name): Name<'_>) {
-        let mut known = self.0.lock();
-        known.make_room();
-        if let Some(names) = known.names.get_mut(&directory) {
-            names.insert(name.into());
-        }
-    }
-
-    /// Records an entry that the node created for a request sent at `since`.
-    pub(crate) fn made(&self, directory: Ino, new: &Stat, since: ChangeCounters) {
-        let mut known = self.0.lock();
-        known.row = Some((known.row_length() + 1, Instant::now()));
-        known.now.own_changes += 1;
-        // The same commit set the times of the new entry and of its directory.
-        if let Some(stat) = known.attributes.get_mut(&directory) {
-            stat.changed = stat.changed.max(new.created);
-            stat.modified = stat.modified.max(new.created);
-        }
-        if new.is_dir() && known.now.other_changes == since.other_changes {
-            known.names.insert(new.ino, HashSet::new());
-        }
-    }
-
-    /// Drops the cached attributes after any other call that may have changed a directory.
-    pub(crate) fn changed(&self) {
-        let mut known = self.0.lock();
-        known.now.own_changes += 1;
-        known.attributes = HashMap::new();
-    }
-
-    /// Drops the entries that another client's commit affects.
-    pub(crate) fn heard(&self, record: &Record) {
-        let mut known = self.0.lock();
-        known.now.other_changes += 1;
-        for change in &record.changes {
-            for ino in [change.ino, change.parent]
-                .into_iter()
-                .chain(change.old_parent)
-            {
-                known.attributes.remove(&ino);
-                known.names.remove(&ino);
+    /// Stops caching inodes, as when another client has changed them. Returns the directories that were affected.
+    pub(crate) fn recall(&self, inos: impl IntoIterator<Item = Ino>) -> Vec<Ino> {
+        let mut cached = self.0.lock();
+        let mut affected = Vec::new();
+        for ino in inos {
+            cached.overtake(ino);
+            affected.extend(cached.inodes.remove(&ino).map(|covered| covered.by));
+            if cached.remove_listing(ino) {
+                affected.push(ino);
             }
         }
+        affected
     }
 
-    /// Clears the cache when other clients may have changed anything.
-    pub(crate) fn forget(&self) {
-        let mut known = self.0.lock();
-        known.now.other_changes += 1;
-        known.clear();
+    pub(crate) fn clear(&self) {
+        let mut cached = self.0.lock();
+        (cached.listings, cached.inodes) = Default::default();
+        cached
+            .calls
+            .values_mut()
+            .for_each(|call| call.everything = true);
+    }
+
+    /// Removes the directories whose leases have ended.
+    pub(crate) fn sweep(&self) {
+        let (mut cached, now) = (self.0.lock(), Instant::now());
+        let Cached {
+            listings, inodes, ..
+        } = &mut *cached;
+        listings.retain(|_, listing| listing.ends > now);
+        inodes.retain(|_, covered| listings.contains_key(&covered.by));
     }
 }
 
-impl Known {
-    fn row_length(&self) -> usize {
-        let lasting = self.row.filter(|(_, last)| last.elapsed() <= GAP_MAX);
-        lasting.map_or(0, |(length, _)| length)
+impl Cached {
+    fn listing(&self, directory: Ino) -> Option<&Listing> {
+        let listing = self.listings.get(&directory);
+        listing.filter(|listing| listing.ends > Instant::now())
     }
 
-    fn make_room(&mut self) {
-        self.noted += 1;
-        if self.noted > NOTED_MAX {
-            self.clear();
+    fn stat(&self, ino: Ino) -> Option<&Stat> {
+        let covered = self.inodes.get(&ino)?;
+        self.listing(covered.by).and(covered.stat.as_ref())
+    }
+
+    /// Tells the calls in progress that an inode has changed.
+    fn overtake(&mut self, ino: Ino) {
+        for call in self.calls.values_mut() {
+            call.inos.insert(ino);
         }
     }
 
-    fn clear(&mut self) {
-        (self.attributes, self.names, self.noted) = Default::default();
+    fn drop_stat(&mut self, ino: Ino) {
+        self.overtake(ino);
+        if let Some(covered) = self.inodes.get_mut(&ino) {
+            covered.stat = None;
+        }
     }
+
+    /// Removes a directory's listing and what only its lease covers. Returns whether there was one.
+    fn remove_listing(&mut self, directory: Ino) -> bool {
+        let Some(listing) = self.listings.remove(&directory) else {
+            return false;
+        };
+        let inos = listing.entries.into_values().flatten().map(|(ino, _)| ino);
+        for ino in inos.chain([directory]) {
+            if self.inodes.get(&ino).is_some_and(|it| it.by == directory) {
+                self.inodes.remove(&ino);
+            }
+        }
+        true
+    }
+
+    /// Records that the lease of `by` covers an inode. A leased directory covers itself.
+    fn cover(&mut self, ino: Ino, by: Ino, stat: Option<Stat>) {
+        let by = if self.listing(ino).is_some() { ino } else { by };
+        let stat = stat.filter(is_cacheable);
+        self.inodes.insert(ino, Covered { stat, by });
+    }
+}
+
+/// Returns whether attributes may be cached. A file with several names can be changed through a
+/// directory that is not cached, and the node decides for each read of a link whether to allow it.
+fn is_cacheable(stat: &Stat) -> bool {
+    stat.is_dir() || (stat.kind == FileKind::File && stat.links == 1)
 }

@@ -5,29 +5,29 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use nexus_client::{Finish, Inodes, Opened, Piece, READ_AT_BYTES_MAX, Stat};
+use bytes::Bytes;
+use nexus_client::{Finish, Inodes, Opened, Piece, Stat, Written};
 use nexus_kernel::{Durability, Error, Kind, Result};
-use nexus_types::CONTENT_BYTES_MAX;
+use nexus_types::{CONTENT_BYTES_MAX, Ino};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::locks::{self, Locks};
+use crate::read_ahead::ReadAhead;
 use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
-use crate::write_ahead_log::{CALL_BYTES_MAX, Next, Reopened, WriteAheadLog};
+use crate::write_ahead_log::{Next, PIECE_BYTES_MAX, WriteAheadLog};
 
+mod flight;
 mod quota;
+mod reading;
+mod reopening;
 
+use flight::Flight;
 use quota::Extent;
 
 /// The size at which a file's write-ahead log is flushed. The node would flush at this size too.
 const WAL_BYTES_MAX: usize = 64 << 20;
-
-/// The number of leading bytes that are prefetched when a file is opened for reading.
-pub(crate) const HEAD_BYTES: u32 = 64 << 10;
-/// How long prefetched bytes stay valid, which is about the delay of the change feed.
-const HEAD_KEPT_FOR: Duration = Duration::from_millis(50);
 
 /// An open file. All writers of an inode share one instance, so that their writes have a single
 /// order.
@@ -36,8 +36,7 @@ pub(crate) struct OpenFile {
     inodes: Inodes,
     ino: u64,
     writes: bool,
-    /// The prefetched leading bytes, for the next read.
-    head: parking_lot::Mutex<Option<Head>>,
+    read_ahead: parking_lot::Mutex<ReadAhead>,
     state: Mutex<State>,
     /// Whether there are unsent writes. It can be read without locking `state`.
     buffered: AtomicBool,
@@ -57,18 +56,13 @@ struct State {
     /// The node's handle, or `None` if the node has lost it.
     handle: Option<u64>,
     wal: WriteAheadLog,
+    /// The call that sends the log's writes in flight, if it runs in the background.
+    flight: Option<Flight>,
     extent: Extent,
     /// Whether the node lost the unflushed writes and another client has since changed the file.
     is_changed: bool,
-}
-
-/// The leading bytes of a file, prefetched when it was opened.
-struct Head {
-    bytes: Bytes,
-    /// The value of the volume's write counter before the file was opened.
-    writes: u64,
-    /// When the bytes expire.
-    ends: Instant,
+    /// The attributes that the node returned with the last write that it acknowledged.
+    stat: Option<Stat>,
 }
 
 impl OpenFile {
@@ -85,11 +79,13 @@ impl OpenFile {
             writes,
             state: Mutex::new(State {
                 handle: opened.handle,
+                flight: None,
                 is_changed: false,
+                stat: None,
                 wal: WriteAheadLog::new(opened.stat.size),
                 extent: Extent::of(opened),
             }),
-            head: parking_lot::Mutex::default(),
+            read_ahead: parking_lot::Mutex::default(),
             buffered: AtomicBool::new(false),
             written: AtomicBool::new(false),
             counted: AtomicUsize::new(0),
@@ -102,36 +98,6 @@ impl OpenFile {
             file.shared.open.add_handle(handle);
         }
         file
-    }
-
-    /// Caches the prefetched bytes. `writes` is the write counter from before they were fetched.
-    pub(crate) fn keep_head(&self, bytes: Bytes, writes: u64) {
-        let ends = Instant::now() + HEAD_KEPT_FOR;
-        *self.head.lock() = Some(Head {
-            bytes,
-            writes,
-            ends,
-        });
-    }
-
-    /// Returns the requested range from the prefetched bytes, if they are fresh and nothing has
-    /// been written since.
-    fn take_head(&self, offset: u64, length: usize) -> Option<Bytes> {
-        let Head {
-            bytes,
-            writes,
-            ends,
-        } = self.head.lock().take()?;
-        if writes != self.shared.open.writes() || Instant::now() >= ends {
-            return None;
-        }
-        let start = usize::try_from(offset).ok()?;
-        let end = start.checked_add(length)?;
-        let is_whole = bytes.len() < HEAD_BYTES as usize;
-        if end > bytes.len() && !is_whole {
-            return None;
-        }
-        Some(bytes.slice(start.min(bytes.len())..end.min(bytes.len())))
     }
 
     pub(crate) fn ino(&self) -> u64 {
@@ -183,12 +149,14 @@ impl OpenFile {
         self.send_for_others(&mut state).await
     }
 
-    /// Sends the buffered writes, and checks that the node still has the earlier ones.
-    pub(crate) async fn settle(&self) -> Result<()> {
+    /// Sends the buffered writes, and checks that the node still has the earlier ones. Returns the
+    /// file's attributes if they came with the response.
+    pub(crate) async fn settle(&self) -> Result<Option<Stat>> {
         if !self.is_written() {
-            return Ok(());
+            return Ok(None);
         }
         let mut state = self.state.lock().await;
+        Self::land(&mut state).await;
         let known = state.handle.filter(|_| !state.wal.is_unsent());
         if let Some(handle) = known {
             let ask = |_| self.inodes.keep_alive(vec![handle]);
@@ -196,7 +164,8 @@ impl OpenFile {
                 self.lost(&mut state);
             }
         }
-        self.send_for_others(&mut state).await
+        self.send_for_others(&mut state).await?;
+        Ok(state.stat.take())
     }
 
     /// Sends the buffered writes on behalf of a reader. If the writes were lost, the reader
@@ -232,14 +201,14 @@ impl OpenFile {
             Piece::Put(offset, bytes) => put(&mut state.wal, offset, bytes),
             Piece::Append(mut bytes) => {
                 while !bytes.is_empty() {
-                    let call = bytes.split_to(bytes.len().min(CALL_BYTES_MAX));
+                    let call = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
                     state.wal.append(call);
                 }
             }
             Piece::Truncate(size) => state.wal.truncate(size),
         }
         self.note(&state);
-        self.shared.open.count_write();
+        self.shared.prefetching.invalidate(self.ino);
         Ok(())
     }
 
@@ -247,10 +216,7 @@ impl OpenFile {
         if state.wal.bytes() >= WAL_BYTES_MAX {
             return self.send(state, self.flushes()).await;
         }
-        if state.wal.is_full() {
-            return self.send(state, Finish::Nothing).await;
-        }
-        Ok(())
+        self.send_in_background(state).await
     }
 
     fn note(&self, state: &State) {
@@ -266,7 +232,7 @@ impl OpenFile {
 
     fn check(&self, state: &mut State) -> Result<()> {
         if self.is_discarded.load(Ordering::Acquire) {
-            state.wal = WriteAheadLog::default();
+            (state.wal, state.flight) = (WriteAheadLog::default(), None);
             self.note(state);
             return Err(locks::lost(self.ino));
         }
@@ -307,6 +273,13 @@ impl OpenFile {
     /// log for a later attempt.
     async fn send(&self, state: &mut State, finish: Finish) -> Result<()> {
         let mut patience = Retry::new(self.shared.patience);
+        let call = self
+            .shared
+            .leases
+            .cache
+            .begin_change(&[], Some(Ino(self.ino)));
+        state.stat = None;
+        Self::land(state).await;
         let sent = loop {
             let step = self.step(state, finish);
             match patience.once(step).await {
@@ -323,6 +296,14 @@ impl OpenFile {
                 }
             }
         };
+        // The attributes of a flushed file may be cached, because they are those of a version.
+        let flushed = state
+            .stat
+            .clone()
+            .filter(|_| sent.is_ok() && state.wal.is_empty());
+        if let Some(Ok(stat)) = flushed.map(nexus_types::Stat::try_from) {
+            call.told(&stat);
+        }
         self.note(state);
         sent
     }
@@ -332,7 +313,8 @@ impl OpenFile {
         self.check(state)?;
         let handle = self.handle(state).await?;
         self.check(state)?;
-        let State { wal, .. } = state;
+        let State { wal, stat, .. } = state;
+        *stat = None;
         let fence = self.shared.locks.as_ref();
         let fence = fence.and_then(|locks| locks.fence_for(self.ino));
         match wal.next() {
@@ -347,10 +329,9 @@ impl OpenFile {
                 } else {
                     Finish::Nothing
                 };
-                let written = self
-                    .inodes
-                    .write_under(fence, handle, sequence, pieces, finish);
-                wal.answered(&written.await?);
+                let written;
+                (written, *stat) = self.call(fence, handle, sequence, pieces, finish).await?;
+                wal.answered(&written);
                 if finish != Finish::Nothing {
                     wal.flushed();
                 }
@@ -363,97 +344,36 @@ impl OpenFile {
             }
             Next::Done => {
                 let sequence = wal.next_sequence();
-                self.inodes
-                    .write_under(fence, handle, sequence, vec![], finish)
-                    .await?;
+                (_, *stat) = self.call(fence, handle, sequence, vec![], finish).await?;
                 wal.flushed();
                 Ok(true)
             }
         }
     }
 
-    /// Returns the node's handle for the file, reopening the file if the node has lost it.
-    async fn handle(&self, state: &mut State) -> Result<u64> {
-        if let Some(handle) = state.handle {
-            return Ok(handle);
-        }
-        let opened = self.inodes.open(self.ino, self.writes, 0).await?;
-        let handle = opened.handle.ok_or_else(missing_handle)?;
-        self.reconcile(state, handle, &opened.stat).await?;
-        self.shared.open.add_handle(handle);
-        state.handle = Some(handle);
-        Ok(handle)
-    }
-
-    /// Checks that resending the writes will not overwrite changes that other clients have made
-    /// since.
-    async fn reconcile(&self, state: &mut State, handle: u64, stat: &Stat) -> Result<()> {
-        let is_kept = match state.wal.reopened(stat.version, stat.size) {
-            Reopened::AsBefore => return Ok(()),
-            Reopened::Compare(image) => self.has(handle, image).await?,
-            Reopened::Changed => false,
-        };
-        if is_kept {
-            state.wal.kept();
-            return Ok(());
-        }
-        tracing::error!(
-            ino = self.ino,
-            "discarding unflushed writes to a file: the node lost them, and another \
-             client has since changed the file"
-        );
-        state.wal = WriteAheadLog::default();
-        state.is_changed = true;
-        self.note(state);
-        // Later opens start from the node's content.
-        self.shared.open.forget_writer(self);
-        Ok(())
-    }
-
-    /// Returns whether the file contains all of these byte ranges.
-    async fn has(&self, handle: u64, image: Vec<(u64, Bytes)>) -> Result<bool> {
-        for (offset, bytes) in image {
-            if self.inodes.read(handle, offset, bytes.len()).await? != bytes {
-                return Ok(false);
+    /// Sends one write, and returns the file's attributes too if the node can add them.
+    async fn call(
+        &self,
+        fence: Option<u64>,
+        handle: u64,
+        sequence: u64,
+        pieces: Vec<Piece>,
+        finish: Finish,
+    ) -> Result<(Written, Option<Stat>)> {
+        let inodes = &self.inodes;
+        if self.shared.leases.is_supported() {
+            let call =
+                inodes.write_and_get_attributes(fence, handle, sequence, pieces.clone(), finish);
+            match call.await {
+                // An older node has taken over.
+                Err(error) if error.kind() == Kind::Unsupported => {
+                    self.shared.leases.note_older_node();
+                }
+                answer => return answer.map(|(written, stat)| (written, Some(stat))),
             }
         }
-        Ok(true)
-    }
-
-    fn lost(&self, state: &mut State) {
-        if let Some(handle) = state.handle.take() {
-            self.shared.open.forget_handle(handle);
-            tracing::info!(
-                ino = self.ino,
-                "the node lost the handle of an open file; reopening the file"
-            );
-            state.wal.lost();
-        }
-    }
-
-    pub(crate) async fn read(&self, offset: u64, length: usize) -> Result<Bytes> {
-        if let Some(bytes) = self.take_head(offset, length) {
-            return Ok(bytes);
-        }
-        self.shared.open.send(self.ino).await?;
-        let mut read = BytesMut::new();
-        loop {
-            let rest = length - read.len();
-            let bytes = self.read_once(offset + read.len() as u64, rest).await?;
-            let is_end = bytes.len() < rest.min(READ_AT_BYTES_MAX);
-            if bytes.len() == length {
-                return Ok(bytes);
-            }
-            read.extend_from_slice(&bytes);
-            if is_end || read.len() == length {
-                return Ok(read.freeze());
-            }
-        }
-    }
-
-    async fn read_once(&self, offset: u64, length: usize) -> Result<Bytes> {
-        self.ask(|handle| self.inodes.read(handle, offset, length))
-            .await
+        let call = inodes.write_under(fence, handle, sequence, pieces, finish);
+        Ok((call.await?, None))
     }
 
     /// Makes an idempotent call on the file's handle, with retries.
@@ -495,6 +415,7 @@ impl OpenFile {
             // This was the last writer, so the flush will not be retried.
             state.wal = WriteAheadLog::default();
             self.note(&state);
+            self.shared.leases.cache.recall([Ino(self.ino)]);
         }
         let Some(handle) = state.handle.take() else {
             return flushed;
@@ -525,7 +446,7 @@ impl Drop for OpenFile {
 
 fn put(wal: &mut WriteAheadLog, mut offset: u64, mut bytes: Bytes) {
     while !bytes.is_empty() {
-        let call = bytes.split_to(bytes.len().min(CALL_BYTES_MAX));
+        let call = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
         let length = call.len() as u64;
         wal.put(offset, call);
         offset += length;

@@ -1,7 +1,7 @@
 //! A [`Volume`](nexus_fuse_engine::Volume) over gRPC, for mounting a zone of a remote node. This
 //! crate is meant for users who embed Nexus.
 //!
-//! Writes to a file are buffered and sent to the node in calls of up to 1 MiB, at the latest when
+//! Writes to a file are buffered and sent to the node in calls of up to 3 MiB, at the latest when
 //! the file is read or its size is requested through the same volume. They stay in memory until the
 //! node has committed them as a version, and are resent if the node restarts. Calls that get no
 //! response are retried for the time given by [`Options::patience`], and then fail with
@@ -11,8 +11,11 @@
 //! | --- | --- |
 //! | `volume` | names, attributes and metadata |
 //! | `shared` | the state shared by all callers of a volume |
-//! | `directory_cache` | the cache for directories that the mount is populating |
+//! | `directory_cache` | the cache of leased directories |
+//! | `leases` | requesting directory leases, and applying their recalls |
+//! | `write_behind` | a volume that answers changes below its own directories before the node has them |
 //! | `file` | an open file |
+//! | `read_ahead` | the bytes that are fetched before they are read |
 //! | `remote_file` | one open of a file by the kernel |
 //! | `past` | past states of the zone |
 //! | `write_ahead_log` | the unflushed writes of a file |
@@ -27,13 +30,17 @@ mod convert;
 mod directory_cache;
 mod feed;
 mod file;
+mod leases;
 mod locks;
 mod open_files;
 mod past;
+mod read_ahead;
 mod remote_file;
 mod retry;
 mod shared;
 mod volume;
 mod write_ahead_log;
+mod write_behind;
 
 pub use volume::{Options, RemoteVolume};
+pub use write_behind::WriteBehindVolume;

@@ -2,13 +2,13 @@
 //! old writes.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
-use nexus_client::{Inodes, Opened};
+use nexus_client::{Inodes, Opened, Stat};
 use nexus_kernel::Result;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -40,8 +40,6 @@ pub(crate) struct OpenFiles {
     made: Mutex<HashMap<u64, Opened>>,
     /// The total size of all write-ahead logs.
     held: AtomicUsize,
-    /// Counts writes to all files.
-    writes: AtomicU64,
     closing: UnboundedSender<u64>,
 }
 
@@ -55,7 +53,6 @@ impl OpenFiles {
             handles: Mutex::default(),
             made: Mutex::default(),
             held: AtomicUsize::new(0),
-            writes: AtomicU64::new(0),
             closing,
         });
         tokio::spawn(close(inodes.clone(), closed));
@@ -161,27 +158,17 @@ impl OpenFiles {
     }
 
     /// Sends a file's buffered writes, and checks that the node still has the earlier unflushed
-    /// ones.
-    pub(crate) async fn settle(&self, ino: u64) -> Result<()> {
+    /// ones. Returns the file's attributes if they came with the response.
+    pub(crate) async fn settle(&self, ino: u64) -> Result<Option<Stat>> {
         match self.writer(ino) {
             Some(writer) => writer.settle().await,
-            None => Ok(()),
+            None => Ok(None),
         }
     }
 
     /// Returns whether a file has writes that the node has not received or may have lost.
     pub(crate) fn is_unsettled(&self, ino: u64) -> bool {
         self.writer(ino).is_some_and(|writer| writer.is_written())
-    }
-
-    /// Increments the write counter, which invalidates prefetched bytes.
-    pub(crate) fn count_write(&self) {
-        self.writes.fetch_add(1, Ordering::AcqRel);
-    }
-
-    /// Returns the write counter. A reader compares it to find out whether its data may be stale.
-    pub(crate) fn writes(&self) -> u64 {
-        self.writes.load(Ordering::Acquire)
     }
 
     /// Updates the total after the size of one write-ahead log has changed.

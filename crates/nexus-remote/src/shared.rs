@@ -9,9 +9,10 @@ use nexus_kernel::{Durability, Result};
 use nexus_service_api::Clock;
 use nexus_types::Record;
 
-use crate::directory_cache::DirectoryCache;
+use crate::leases::Leases;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
+use crate::read_ahead::Prefetching;
 use crate::retry::with_retries;
 
 /// The state shared by all callers of a volume.
@@ -20,7 +21,8 @@ pub(crate) struct Shared {
     pub(crate) patience: Duration,
     pub(crate) durability: Durability,
     pub(crate) open: Arc<OpenFiles>,
-    pub(crate) dir_cache: DirectoryCache,
+    pub(crate) leases: Arc<Leases>,
+    pub(crate) prefetching: Prefetching,
     /// `None` if the kernel manages locks.
     pub(crate) locks: Option<Arc<Locks>>,
     pub(crate) clock: Arc<dyn Clock>,

@@ -1,125 +1,63 @@
 //! [`RemoteVolume`]: the operations on names, attributes and metadata of a zone on a remote node.
 
-use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use nexus_client::{Client, Inodes, LogQuery, Opened, PrincipalKind};
+use nexus_client::{Client, Inodes, LogQuery, Opened};
 use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
-use nexus_kernel::{Durability, Error, Kind, Result, Revision, Timestamp};
-use nexus_service_api::Clock;
+use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
     At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, Record, Replace,
     SetAttributes, Stat, Version,
 };
 
 use crate::convert;
-use crate::directory_cache::DirectoryCache;
+use crate::directory_cache::{DirectoryCache, Found};
 use crate::feed;
-use crate::file::{HEAD_BYTES, OpenFile};
-use crate::locks::Locks;
-use crate::open_files::OpenFiles;
+use crate::file::OpenFile;
+use crate::leases::Need;
 use crate::past::RemotePast;
+use crate::read_ahead::{HEAD_BYTES, ReadAhead};
 use crate::remote_file::RemoteFile;
 use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
 
+mod start;
+
+pub use start::Options;
+
 /// The number of recent commits that are searched for a change whose response was lost.
 const COMMITS_SEARCHED: u32 = 256;
-/// The number of mounted zones that this process has opened.
-static ENTERED: AtomicU64 = AtomicU64::new(0);
-
-/// Options for accessing a zone on a remote node.
-#[derive(Clone)]
-pub struct Options {
-    /// How long a call is retried before it fails.
-    pub patience: Duration,
-    /// The durability with which changes and flushed writes are acknowledged. With relaxed
-    /// durability, a node that crashes may lose them, and the volume does not detect the loss.
-    pub durability: Durability,
-    /// The source of the current time.
-    pub clock: Arc<dyn Clock>,
-    /// Identifies this volume's changes in the operation log. No other client may use the same id.
-    pub request_id: String,
-}
-
-impl fmt::Debug for Options {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Options")
-            .field("patience", &self.patience)
-            .field("durability", &self.durability)
-            .field("request_id", &self.request_id)
-            .finish_non_exhaustive()
-    }
-}
 
 /// A volume for a zone on a remote node.
 pub struct RemoteVolume {
     client: Client,
     inodes: Inodes,
+    /// The program whose changes the client sends.
+    caller: Caller,
     shared: Arc<Shared>,
 }
 
 impl RemoteVolume {
-    /// Creates a volume for the client's zone. The client must send the same request id with every
-    /// call.
-    ///
-    /// # Errors
-    ///
-    /// Returns `Unauthenticated` if the node rejects the key, and `Unavailable` if the node cannot
-    /// be reached.
-    pub async fn start(client: Client, options: Options) -> Result<Self> {
-        let who = client.whoami().await?;
-        let inodes = client.inodes(options.durability);
-        let open = OpenFiles::start(inodes.clone());
-        let locks = Locks::start(inodes.clone(), Arc::clone(&open)).await?;
-        let shared = Arc::new(Shared {
-            patience: options.patience,
-            durability: options.durability,
-            open,
-            dir_cache: DirectoryCache::default(),
-            locks,
-            client: client.clone(),
-            clock: options.clock,
-            request_id: options.request_id,
-            actor: match who.kind {
-                // The node itself is an ordinary user in the zones that it has mounted.
-                PrincipalKind::System => format!("user:{}", who.id),
-                kind => format!("{}:{}", kind.as_str(), who.id),
-            },
-        });
-        Ok(Self {
-            client,
-            inodes,
-            shared,
-        })
+    pub(crate) fn inodes(&self) -> &Inodes {
+        &self.inodes
     }
 
-    /// Opens the zone that is mounted on the inode `point` of the client's zone.
-    ///
-    /// # Errors
-    ///
-    /// Returns `PermissionDenied` if the caller may not enter, and `Unavailable` if the zone does
-    /// not answer.
-    pub async fn start_mounted(
-        client: &Client,
-        mut options: Options,
-        point: Ino,
-    ) -> Result<MountedVolume> {
-        // Two mounts can lead to the same files, and each must hear of the other's changes.
-        let mount = options.request_id.split('.').next().unwrap_or_default();
-        options.request_id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
-        let client = client
-            .through_mount(point.0)
-            .with_header("x-request-id", &options.request_id)?;
-        let top = Ino(client.stat("/", latest()).await?.ino);
-        let volume = Arc::new(Self::start(client, options).await?);
-        Ok(MountedVolume { volume, top })
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.shared
+    }
+
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// Looks up a name without using the directory cache.
+    pub(crate) async fn lookup_on_node(&self, (parent, name): Name<'_>) -> Result<Stat> {
+        let at = latest();
+        Stat::try_from(self.ask(|| self.inodes.lookup(parent.0, name, &at)).await?)
     }
 
     /// Makes an idempotent call, with retries.
@@ -128,6 +66,15 @@ impl RemoteVolume {
         F: Future<Output = Result<T>>,
     {
         with_retries(self.shared.patience, |_| call()).await
+    }
+
+    pub(crate) fn cache(&self) -> &DirectoryCache {
+        &self.shared.leases.cache
+    }
+
+    /// Returns whether cached attributes may lack the effect of writes through this volume.
+    fn is_being_written(&self, ino: Ino) -> bool {
+        self.shared.open.is_unsettled(ino.0)
     }
 
     fn open_file(&self, opened: &Opened, writes: bool) -> Arc<OpenFile> {
@@ -152,15 +99,15 @@ impl RemoteVolume {
 
     /// Opens a file for reading and prefetches its first bytes, which are usually read next.
     async fn open_to_read(&self, ino: Ino) -> Result<RemoteFile> {
-        let writes = self.shared.open.writes();
+        let generation = self.shared.prefetching.generation(ino.0);
         self.shared.open.send(ino.0).await?;
         let opened = self.ask(|| self.inodes.open(ino.0, false, HEAD_BYTES));
         // The key may have lost access, so invalidate the bytes that were prefetched with it.
         let opened = opened
             .await
-            .inspect_err(|_| self.shared.open.count_write())?;
+            .inspect_err(|_| self.shared.prefetching.invalidate_all())?;
         let file = self.open_file(&opened, false);
-        file.keep_head(opened.head, writes);
+        file.begin_reading(ReadAhead::new(opened.stat.size, opened.head, generation));
         Ok(RemoteFile::new(file, opened.stat.version))
     }
 
@@ -170,6 +117,25 @@ impl RemoteVolume {
             return self.getattr(Ino(stat.ino)).await;
         }
         Stat::try_from(stat)
+    }
+
+    async fn read_directory(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Result<Vec<DirEntry>> {
+        let (at, call) = (latest(), self.cache().begin_read());
+        let page = || {
+            self.inodes
+                .read_directory(directory.0, after, limit, details, &at)
+        };
+        let entries = self.ask(page).await?.into_iter().map(convert::entry);
+        let entries: Vec<_> = entries.collect::<Result<_>>()?;
+        let stats = entries.iter().filter_map(|entry| entry.stat.as_ref());
+        stats.for_each(|stat| call.told(stat));
+        Ok(entries)
     }
 
     /// Returns the attributes of an existing entry if an earlier attempt of the same call created
@@ -215,9 +181,10 @@ impl RemoteVolume {
                 removed => removed,
             }
         };
-        let removed = with_retries(self.shared.patience, remove).await;
-        self.shared.dir_cache.changed();
-        removed
+        let call = self.cache().begin_change(&[(parent, name)], None);
+        with_retries(self.shared.patience, remove).await?;
+        call.removed((parent, name));
+        Ok(())
     }
 
     /// Flushes a file before it is renamed. A file that replaces another gets a later version that
@@ -257,13 +224,7 @@ impl RemoteVolume {
 #[async_trait]
 impl Volume for RemoteVolume {
     fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
-        let (session, program) = (caller.session.as_deref(), caller.program.as_deref());
-        let client = self.client.acting_for(session, program);
-        Arc::new(Self {
-            inodes: client.inodes(self.shared.durability),
-            client,
-            shared: Arc::clone(&self.shared),
-        })
+        Arc::new(self.for_caller(caller))
     }
 
     async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
@@ -284,25 +245,37 @@ impl Volume for RemoteVolume {
     }
 
     async fn lookup(&self, (parent, name): Name<'_>) -> Result<Stat> {
-        // The node refuses a name that is too long with another error.
-        if name.len() <= NAME_BYTES_MAX && self.shared.dir_cache.lacks((parent, name)) {
-            return Err(
-                Error::not_found("no such file or directory").with("name", name.escape_debug())
-            );
+        let mut cached = self.cache().lookup((parent, name));
+        if let Found::NoListing = cached {
+            self.shared.leases.try_lease(parent, Need::Lookup).await;
+            cached = self.cache().lookup((parent, name));
         }
-        let at = latest();
+        match cached {
+            Found::Stat(stat) if !self.is_being_written(stat.ino) => return Ok(*stat),
+            // The node refuses a name that is too long with another error.
+            Found::Missing if name.len() <= NAME_BYTES_MAX => {
+                let missing = Error::not_found("no such file or directory");
+                return Err(missing.with("name", name.escape_debug()));
+            }
+            _ => {}
+        }
+        let (at, call) = (latest(), self.cache().begin_read());
         let found = self.ask(|| self.inodes.lookup(parent.0, name, &at)).await?;
-        self.settled(found).await
+        self.settled(found).await.inspect(|stat| call.told(stat))
     }
 
     async fn getattr(&self, ino: Ino) -> Result<Stat> {
-        if let Some(stat) = self.shared.dir_cache.attributes(ino) {
+        if !self.is_being_written(ino)
+            && let Some(stat) = self.cache().attributes(ino)
+        {
             return Ok(stat);
         }
-        self.shared.open.settle(ino.0).await?;
-        let (at, since) = (latest(), self.shared.dir_cache.now());
+        if let Some(stat) = self.shared.open.settle(ino.0).await? {
+            return Stat::try_from(stat);
+        }
+        let (at, call) = (latest(), self.cache().begin_read());
         let stat = Stat::try_from(self.ask(|| self.inodes.attributes(ino.0, &at)).await?)?;
-        self.shared.dir_cache.told(&stat, since);
+        call.told(&stat);
         Ok(stat)
     }
 
@@ -316,20 +289,21 @@ impl Volume for RemoteVolume {
             set.size = None;
         }
         self.shared.open.settle(ino.0).await?;
+        let call = self.cache().begin_change(&[], Some(ino));
         let stat = self.ask(|| self.inodes.set_attributes(ino.0, set)).await;
-        self.shared.dir_cache.changed();
-        self.shared.open.count_write();
-        Stat::try_from(stat?)
+        self.shared.prefetching.invalidate(ino.0);
+        Stat::try_from(stat?).inspect(|stat| call.told(stat))
     }
 
     async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
         let make = |again| self.try_make(at, &new, again);
-        let (dir_cache, since) = (&self.shared.dir_cache, self.shared.dir_cache.now());
-        dir_cache.expect(at);
-        let opened = with_retries(self.shared.patience, make).await;
-        let opened = opened.inspect_err(|_| dir_cache.changed())?;
+        let call = self.cache().begin_change(&[at], None);
+        let opened = with_retries(self.shared.patience, make).await?;
         let stat = Stat::try_from(opened.stat.clone())?;
-        dir_cache.made(at.0, &stat, since);
+        call.made(at, &stat);
+        if stat.is_dir() {
+            self.shared.leases.expect_use(stat.ino);
+        }
         self.shared.open.keep_made(opened);
         Ok(stat)
     }
@@ -344,20 +318,15 @@ impl Volume for RemoteVolume {
 
     async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
         let rename = |again| self.try_rename(from, to, replace, again);
-        self.shared.dir_cache.expect(to);
-        let renamed = match replace {
+        let call = self.cache().begin_change(&[from, to], None);
+        if replace == Replace::Exchange {
             // An exchange is not retried, because a second one would undo the first.
-            Replace::Exchange => {
-                let patience = Retry::new(self.shared.patience);
-                patience.once(rename(false)).await
-            }
-            Replace::Allow | Replace::Refuse => {
-                self.flush_to_move(from).await?;
-                with_retries(self.shared.patience, rename).await
-            }
-        };
-        self.shared.dir_cache.changed();
-        renamed
+            return Retry::new(self.shared.patience).once(rename(false)).await;
+        }
+        self.flush_to_move(from).await?;
+        with_retries(self.shared.patience, rename).await?;
+        call.renamed(from, to);
+        Ok(())
     }
 
     async fn link(&self, ino: Ino, (parent, name): Name<'_>) -> Result<Stat> {
@@ -375,10 +344,9 @@ impl Volume for RemoteVolume {
                 linked => linked,
             }
         };
-        self.shared.dir_cache.expect((parent, name));
-        let linked = with_retries(self.shared.patience, link).await;
-        self.shared.dir_cache.changed();
-        self.settled(linked?).await
+        let _call = self.cache().begin_change(&[(parent, name)], Some(ino));
+        let linked = with_retries(self.shared.patience, link).await?;
+        self.settled(linked).await
     }
 
     async fn readdir(
@@ -388,23 +356,32 @@ impl Volume for RemoteVolume {
         limit: usize,
         details: bool,
     ) -> Result<Vec<DirEntry>> {
-        let at = latest();
-        let page = || {
-            self.inodes
-                .read_directory(directory.0, after, limit, details, &at)
+        if after.is_none() && !self.cache().has_listing(directory) {
+            self.shared.leases.try_lease(directory, Need::Listing).await;
+        }
+        let mut entries = match self.cache().page(directory, after, limit, details) {
+            Some(entries) => entries,
+            None => {
+                self.read_directory(directory, after, limit, details)
+                    .await?
+            }
         };
-        let mut entries = Vec::new();
-        for entry in self.ask(page).await? {
-            let mut entry = convert::entry(entry)?;
-            if entry.stat.is_some() && self.shared.open.is_unsettled(entry.ino.0) {
+        for entry in &mut entries {
+            if entry.stat.is_some() && self.is_being_written(entry.ino) {
                 entry.stat = Some(self.getattr(entry.ino).await?);
             }
-            entries.push(entry);
         }
         Ok(entries)
     }
 
     async fn parent_of(&self, ino: Ino) -> Result<Ino> {
+        // The kernel asks for the parent of a directory when it begins to list it.
+        if !self.cache().has_listing(ino) {
+            self.shared.leases.try_lease(ino, Need::Listing).await;
+        }
+        if let Some(parent) = self.cache().parent_of(ino) {
+            return Ok(parent);
+        }
         let at = latest();
         let parent = self.ask(|| self.inodes.parent_of(ino.0, &at));
         parent.await.map(Ino)
@@ -434,9 +411,8 @@ impl Volume for RemoteVolume {
             self.inodes
                 .set_metadata_value(ino.0, key, value.clone(), must)
         };
-        let set = with_retries(self.shared.patience, set).await;
-        self.shared.dir_cache.changed();
-        set
+        let _call = self.cache().begin_change(&[], Some(ino));
+        with_retries(self.shared.patience, set).await
     }
 
     async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
@@ -475,12 +451,14 @@ impl Volume for RemoteVolume {
         let hear = move |record: &Result<Record>| match record {
             Ok(record) if shared.is_own(record) => {}
             Ok(record) => {
-                shared.open.count_write();
-                shared.dir_cache.heard(record);
+                for change in &record.changes {
+                    shared.prefetching.invalidate(change.ino.0);
+                }
+                shared.leases.heard(record);
             }
             Err(_) => {
-                shared.open.count_write();
-                shared.dir_cache.forget();
+                shared.prefetching.invalidate_all();
+                shared.leases.cache.clear();
             }
         };
         feed::changes(self.client.clone(), after)
@@ -501,19 +479,15 @@ impl Volume for RemoteVolume {
         after: Revision,
         until: Revision,
     ) -> BoxStream<'static, Result<Record>> {
-        self.shared.open.count_write();
-        self.shared.dir_cache.forget();
+        self.shared.prefetching.invalidate_all();
+        self.cache().clear();
         feed::changes_until(self.client.clone(), after, until)
     }
 
     async fn enter(&self, point: Ino) -> Result<MountedVolume> {
-        let options = Options {
-            patience: self.shared.patience,
-            durability: self.shared.durability,
-            clock: Arc::clone(&self.shared.clock),
-            request_id: self.shared.request_id.clone(),
-        };
-        Self::start_mounted(&self.shared.client, options, point).await
+        let (volume, top) = self.enter_remote(point).await?;
+        let volume = Arc::new(volume);
+        Ok(MountedVolume { volume, top })
     }
 }
 

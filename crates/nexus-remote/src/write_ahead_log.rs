@@ -15,7 +15,9 @@ mod covered;
 mod tests;
 
 /// The maximum number of bytes in one call.
-pub(crate) const CALL_BYTES_MAX: usize = 1 << 20;
+const CALL_BYTES_MAX: usize = 3 << 20;
+/// The maximum number of bytes in one write. This many are worth a call.
+pub(crate) const PIECE_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of writes in one call.
 const CALL_PIECES_MAX: usize = 1_024;
 /// A write smaller than this is merged with the previous one if the two are adjacent.
@@ -110,6 +112,11 @@ impl WriteAheadLog {
         self.has < self.entries.len()
     }
 
+    /// Returns whether enough writes are buffered to send them before they are needed.
+    pub(crate) fn is_worth_a_call(&self) -> bool {
+        self.buffered >= PIECE_BYTES_MAX || self.is_full()
+    }
+
     /// Returns whether enough writes are buffered to fill a call.
     pub(crate) fn is_full(&self) -> bool {
         let buffered = self.entries.len() - self.has - self.in_flight;
@@ -158,7 +165,7 @@ impl WriteAheadLog {
     fn joinable(&mut self, more: usize, touches: impl Fn(&Entry) -> bool) -> Option<&mut Entry> {
         let may_grow = self.entries.len() > self.has + self.in_flight;
         let last = self.entries.back_mut().filter(|_| may_grow)?;
-        let fits = more < JOINED_BYTES_MAX && last.len() + more <= CALL_BYTES_MAX;
+        let fits = more < JOINED_BYTES_MAX && last.len() + more <= PIECE_BYTES_MAX;
         (fits && !last.doubtful && touches(last)).then_some(last)
     }
 

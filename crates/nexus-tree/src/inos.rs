@@ -34,7 +34,8 @@ impl InoAllocator {
 
 /// Reserves the next block. `Relaxed` is enough: a crash that loses the reservation also loses
 /// every later commit, including all uses of its numbers.
-async fn reserve(metastore: &dyn Metastore) -> Result<Range<u64>> {
+#[nexus_macros::declare_send]
+pub async fn reserve(metastore: &dyn Metastore) -> Result<Range<u64>> {
     loop {
         let found = metastore
             .get(keys::NEXT_INO, Freshness::Linearizable)

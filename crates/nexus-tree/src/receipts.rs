@@ -168,7 +168,8 @@ fn reused() -> Error {
     )
 }
 
-pub(crate) fn digest(bytes: &[u8]) -> u64 {
+/// Returns a short hash of some bytes.
+pub fn digest(bytes: &[u8]) -> u64 {
     let hash = blake3::hash(bytes);
     u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
 }

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use crate::cache::MetaCache;
 use crate::callbacks::CommitCallbacks;
 use crate::content::{ContentConfig, ContentStore};
+use crate::directory_leases::DirectoryLeases;
 use crate::etag::HashAlgorithm;
 use crate::external::External;
 use crate::floor::Floor;
@@ -26,6 +27,7 @@ use crate::moments::Moments;
 use crate::mounts::MountPoints;
 use crate::quota::Meter;
 use crate::records::{self, InodeRecord};
+use crate::subtree_leases::SubtreeLeases;
 use crate::types::{FileKind, Ino};
 
 /// The stores that hold a zone.
@@ -66,6 +68,8 @@ pub struct Tree {
     pub topology: AtomicU64,
     pub moments: Moments,
     pub mounts: MountPoints,
+    pub directory_leases: DirectoryLeases,
+    pub subtree_leases: SubtreeLeases,
     /// The oldest readable revision.
     pub floor: Floor,
     /// Signals that a tree was detached and needs to be purged.
@@ -149,6 +153,8 @@ impl Tree {
             run_forks: AtomicBool::new(false),
             topology: AtomicU64::new(topology),
             mounts: MountPoints::default(),
+            directory_leases: DirectoryLeases::default(),
+            subtree_leases: SubtreeLeases::default(),
             floor,
             detached: Notify::new(),
             counters: Counters::default(),

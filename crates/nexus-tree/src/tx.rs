@@ -170,6 +170,8 @@ pub struct Tx<'a> {
     unconditional: bool,
     /// Whether a hook may rewrite the writes, which requires whole-file writes without a handle.
     pub(crate) may_be_rewritten: bool,
+    /// The number that the one new inode of this transaction gets, if a client has reserved it.
+    pub reserved_ino: Option<u64>,
     /// Whether the transaction may be committed on a full disk.
     makes_room: bool,
     /// The name of the overall operation, and the revisions that it refers to.
@@ -229,6 +231,7 @@ impl<'a> Tx<'a> {
             service_rows: Vec::new(),
             unconditional: false,
             may_be_rewritten: false,
+            reserved_ino: None,
             makes_room: false,
             operation: None,
             partly: false,

@@ -11,6 +11,7 @@
 use nexus_kernel::Error;
 
 mod convert;
+mod deferred;
 pub mod etag;
 pub mod feed;
 mod files;
@@ -18,6 +19,7 @@ mod log;
 mod mounts;
 pub mod parts;
 
+pub use deferred::{DeferredAction, DeferredChange, EntryName};
 pub use etag::{Etag, HashAlgorithm, Hasher};
 pub use files::*;
 pub use log::{Change, ChangeKind, Record};

@@ -91,6 +91,18 @@ pub struct Change {
     pub subject: Option<String>,
 }
 
+impl Change {
+    /// Returns whether the change leaves the entries of all directories as they were.
+    #[must_use]
+    pub fn keeps_names(&self) -> bool {
+        match self.kind {
+            ChangeKind::AttributeChange | ChangeKind::MetadataChange => true,
+            ChangeKind::FileWrite => self.version > 1,
+            _ => false,
+        }
+    }
+}
+
 macro_rules! change_kinds {
     ($($(#[$doc:meta])* $name:ident = $code:literal $text:literal),* $(,)?) => {
         /// What happened to a file or directory.

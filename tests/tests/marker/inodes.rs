@@ -7,7 +7,8 @@ use nexus_client::{
     Client, ExportOptions, FileKind, InodeAttributes, KeyPresence, NewInode, ReadOptions, Replace,
     SetAttributes, WatchQuery, WriteOptions,
 };
-use nexus_kernel::{Durability, Kind, Revision};
+use nexus_fs::{DeferredAction, DeferredChange, Ino};
+use nexus_kernel::{Durability, Kind, Revision, Timestamp};
 use nexus_tests::Node;
 
 use super::Faults;
@@ -63,6 +64,7 @@ pub(super) async fn by_inode(eve: &Client, ino: u64, past: &At) -> String {
         said += &format!("{answers:?}");
     }
     let own = eve.stat("/eve", At::latest()).await.unwrap().ino;
+    said += &under_leases(eve, ino, own).await;
     let name = format!("by-inode-{ino}");
     let file = NewInode {
         kind: FileKind::File,
@@ -89,6 +91,39 @@ pub(super) async fn by_inode(eve: &Client, ino: u64, past: &At) -> String {
         inodes.remove(ino, "pay.md", false).await,
     );
     said + &format!("{answers:?}")
+}
+
+/// Tries to lease an inode, and to change it with a reservation for Eve's directory `own`.
+async fn under_leases(eve: &Client, ino: u64, own: u64) -> String {
+    let inodes = eve.inodes(Durability::Relaxed);
+    let leased = (
+        inodes.lease_directory(ino).await,
+        inodes.await_recall(0).await,
+        inodes.lease_subtree(ino).await,
+        inodes.reserve_inodes(ino).await,
+    );
+    let mut said = format!("{leased:?}");
+    let Ok(reserved) = inodes.reserve_inodes(own).await else {
+        return said;
+    };
+    let at = (Ino(ino), "pay.md".to_owned());
+    let remove = DeferredAction::Remove {
+        at,
+        directory: false,
+    };
+    for action in [DeferredAction::Fill("planted".into()), remove] {
+        let change = DeferredChange {
+            sequence: 1,
+            time: Timestamp(0),
+            ino: Ino(ino),
+            action,
+        };
+        said += &format!(
+            "{:?}",
+            inodes.apply_deferred(reserved.start, 0, vec![change]).await
+        );
+    }
+    said
 }
 
 async fn whole_zone(eve: &Client) -> String {

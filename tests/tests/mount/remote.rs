@@ -4,17 +4,20 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use nexus_tests::{Cli, Home, Polling, Process, WAIT_MAX};
+use nexus_tests::{Cli, Home, Node, Polling, Process, WAIT_MAX};
 use rustix::mount::{UnmountFlags, unmount};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 mod command;
-mod filling;
 mod keys;
+mod large;
+mod leases;
 mod loss;
 mod network;
 mod quota;
 mod work;
+mod write_behind;
 
 /// A `nexus mount` process and its mount point. Dropping this value unmounts the zone.
 pub(super) struct Remote {
@@ -52,6 +55,12 @@ impl Remote {
         self.root().join(name)
     }
 
+    pub(super) fn signal(&self, signal: Signal) {
+        let process = self.process.as_ref().expect("it is mounted");
+        let pid = Pid::from_raw(process.id().cast_signed()).expect("it has started");
+        kill_process(pid, signal).expect("it is our own process");
+    }
+
     /// Unmounts, and waits until the command has ended well.
     #[track_caller]
     pub(super) fn unmount(mut self) {
@@ -85,6 +94,18 @@ const EROFS: i32 = 30;
 #[track_caller]
 pub(super) fn eventually(what: &str, is_so: impl Fn() -> bool) {
     Polling::by_system_call().until(what, is_so);
+}
+
+/// Returns how many requests for these methods of the service `Inodes` a node has answered.
+fn requests(node: &Node<'_>, methods: &[&str]) -> usize {
+    let metrics = node.http().get("/metrics").ok().text();
+    let is_wanted = |line: &&str| {
+        let is_named = |method| line.contains(&format!("Inodes/{method}"));
+        line.starts_with("nexus_requests_total") && methods.iter().any(is_named)
+    };
+    let count = |line: &str| line.rsplit(' ').next()?.parse::<usize>().ok();
+    let counts = metrics.lines().filter(is_wanted).map(count);
+    counts.map(|count| count.expect("it is a counter")).sum()
 }
 
 pub(super) fn reads(path: &Path, content: &str) -> bool {

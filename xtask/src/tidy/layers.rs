@@ -135,7 +135,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         ],
         "nexus-platform" => &[KERNEL, STORE_API],
         "nexus-host" => BELOW_HOST,
-        "nexus-client" => &[KERNEL, API, ARCHIVE, "nexus-proto"],
+        "nexus-client" => &[KERNEL, API, ARCHIVE, TYPES, "nexus-proto"],
         "nexus-remote" => &[KERNEL, SERVICE_API, TYPES, FUSE_ENGINE, "nexus-client"],
         "nexus-cli" => BELOW_CLI,
         name if name.starts_with(DRIVER) => &[KERNEL, SERVICE_API, STORE_API],

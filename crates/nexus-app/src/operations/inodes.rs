@@ -14,6 +14,7 @@ use messages::{at, past, value};
 
 mod messages;
 mod open_files;
+mod subtrees;
 
 /// A page of this many entries fits in one message, even with details.
 const PAGE_ENTRIES_MAX: usize = 512;
@@ -22,7 +23,9 @@ pub(super) fn serve(table: &mut Table) {
     reads(table);
     metadata(table);
     changes(table);
+    leases(table);
     open_files::serve(table);
+    subtrees::serve(table);
 }
 
 fn reads(table: &mut Table) {
@@ -88,6 +91,30 @@ fn reads(table: &mut Table) {
     table.serve_message(|call, Raw(request): Raw<AsOfRequest>| async move {
         let revision = call.files.as_of(at(&request.at)?).await?.revision().0;
         Ok(Raw(AsOfResponse { revision }))
+    });
+}
+
+fn leases(table: &mut Table) {
+    table.serve_message(
+        |call, Raw(request): Raw<LeaseDirectoryRequest>| async move {
+            let leased = call.files.lease_directory(Ino(request.ino)).await?;
+            let leased = leased.map(|leased| LeasedDirectory {
+                stat: Some(messages::stat(leased.stat)),
+                parent: leased.parent.0,
+                entries: leased.entries.into_iter().map(messages::entry).collect(),
+            });
+            Ok(Raw(leased.unwrap_or_default()))
+        },
+    );
+    table.serve_message(|call, Raw(request): Raw<AwaitRecallRequest>| async move {
+        crate::audit::note_wait(true);
+        let recall = call.files.await_recall(request.confirmed);
+        let recall = call.zone()?.until_closing(recall).await?;
+        Ok(Raw(Recall {
+            sequence: recall.sequence,
+            inos: recall.inos,
+            everything: recall.everything,
+        }))
     });
 }
 

@@ -9,7 +9,7 @@ use nexus_api::{MountZone, ask};
 use nexus_client::{Client, Error, Kind, Result};
 use nexus_dispatch::{Remote, ZoneClient};
 use nexus_fuse_engine::{Locks, Options, Volume};
-use nexus_remote::RemoteVolume;
+use nexus_remote::{RemoteVolume, WriteBehindVolume};
 use nexus_service_api::{Clock, Context, Entropy, SystemClock, SystemEntropy};
 use serde_json::json;
 
@@ -39,8 +39,8 @@ Mounting needs root, or fusermount3 from the package fuse3.
 Operations that the key does not allow fail with `Permission denied`. If the key is limited to a
 prefix, only that prefix is visible. If the node does not respond, programs wait for --timeout and
 then get an I/O error. When the node returns, the mount resends the changes that the node had not
-stored. With --relaxed, changes are faster, but a node that is killed may lose its last second of
-changes.
+stored. With --relaxed, changes are much faster, but a node or a mount that is killed may lose the
+last second of changes, and a change that the node refuses may be reported only by the next fsync.
 
 A background mount writes its log to ~/.local/state/nexus/mount-DIRECTORY.log, where DIRECTORY has
 dashes in place of slashes. XDG_STATE_HOME overrides ~/.local/state.
@@ -196,8 +196,10 @@ impl Mount {
             clock,
             request_id,
         };
+        let is_relaxed = options.durability == nexus_client::Durability::Relaxed;
         let volume = RemoteVolume::start(client, options).await?;
         match &self.at {
+            None if is_relaxed => Ok(Arc::new(WriteBehindVolume::new(volume))),
             None => Ok(Arc::new(volume)),
             Some(at) => {
                 let point = crate::points::at(at, app.now)?;

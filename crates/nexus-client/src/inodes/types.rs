@@ -31,6 +31,30 @@ pub struct DirectoryEntry {
     pub stat: Option<Stat>,
 }
 
+/// A directory that may be cached for the term of its lease.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeasedDirectory {
+    /// The attributes of the directory.
+    pub stat: Stat,
+    /// The directory that holds this one.
+    pub parent: u64,
+    /// All entries. Symbolic links have no attributes.
+    pub entries: Vec<DirectoryEntry>,
+}
+
+/// What the holder of directory leases must drop from its cache.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Recall {
+    /// The number with which to confirm this recall.
+    pub sequence: u64,
+    /// The inodes whose attributes and entries may no longer be cached.
+    pub inos: Vec<u64>,
+    /// Whether nothing may be cached any longer.
+    pub everything: bool,
+}
+
 /// The result of a write to an open file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {

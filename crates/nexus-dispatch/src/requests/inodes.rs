@@ -72,4 +72,12 @@ methods! {
     WriteUnderLocksRequest => Raw<WriteHandleResponse>: "Inodes/WriteUnderLocks", Change;
     SetFileLockRequest => Raw<SetFileLockResponse>: "Inodes/SetFileLock", Change;
     TestFileLockRequest => Raw<TestFileLockResponse>: "Inodes/TestFileLock", Read;
+    WriteAndGetAttributesRequest => Raw<WriteAndGetAttributesResponse>: "Inodes/WriteAndGetAttributes", Change;
+    LeaseDirectoryRequest => Raw<LeasedDirectory>: "Inodes/LeaseDirectory", Change;
+    AwaitRecallRequest => Raw<Recall>: "Inodes/AwaitRecall", Change;
+    LeaseSubtreeRequest => Raw<SubtreeLease>: "Inodes/LeaseSubtree", Change;
+    AwaitSubtreeRecallRequest => Raw<SubtreeRecall>: "Inodes/AwaitSubtreeRecall", Change;
+    ReleaseSubtreesRequest => Raw<ReleaseSubtreesResponse>: "Inodes/ReleaseSubtrees", Change;
+    ReserveInodesRequest => Raw<ReservedInodes>: "Inodes/ReserveInodes", Change;
+    ApplyDeferredRequest => Raw<ApplyDeferredResponse>: "Inodes/ApplyDeferred", Change;
 }

@@ -209,6 +209,8 @@ impl RootSpace {
                 Ok(AnyAnswer::new(Raw(v1::DirectoryPage {
                     entries: entries.collect(),
                 })))
+            } else if request.get::<Raw<v1::LeaseDirectoryRequest>>().is_some() {
+                Ok(AnyAnswer::new(Raw(v1::LeasedDirectory::default())))
             } else if request.get::<Raw<v1::ParentOfRequest>>().is_some() {
                 Ok(AnyAnswer::new(Raw(v1::ParentOfResponse {
                     ino: Ino::ROOT.0,

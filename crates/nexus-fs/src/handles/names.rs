@@ -30,7 +30,7 @@ impl Session {
         let step = ByInode::Make {
             at: child(parent, name),
             new,
-            empty: Arc::new(self.zone.content.nothing()),
+            content: Arc::new(self.zone.content.nothing()),
         };
         let changed = self.caller.run(Step::ByInode(step), durability).await?;
         Ok(changed.into_stat())
@@ -157,6 +157,12 @@ impl Session {
         limit: usize,
     ) -> Result<Vec<DirEntry>> {
         let mut entries = self.readdir(dir, after, limit).await?;
+        self.add_attributes(&mut entries).await?;
+        Ok(entries)
+    }
+
+    /// Adds the attributes of each entry that still exists.
+    pub(super) async fn add_attributes(&self, entries: &mut [DirEntry]) -> Result<()> {
         let inos: Vec<u64> = entries.iter().map(|entry| entry.ino.0).collect();
         let view = self.zone.view(At::Latest).await?;
         let inodes = view.inodes(&inos).await?;
@@ -167,7 +173,7 @@ impl Session {
                 (None, None) => None,
             };
         }
-        Ok(entries)
+        Ok(())
     }
 
     /// Returns a custom metadata value of an inode.

@@ -22,16 +22,16 @@ mod features;
 mod random;
 
 /// A zone whose stores a test can inspect.
-struct Bench {
+pub(crate) struct Bench {
     zone: Zone,
     config: ZoneConfig,
     stores: Stores,
     objects: Arc<Layered<Counting>>,
-    files: Session,
+    pub(crate) files: Session,
 }
 
 impl Bench {
-    async fn new(config: ZoneConfig) -> Self {
+    pub(crate) async fn new(config: ZoneConfig) -> Self {
         let memory = memory_stores();
         let objects = Counting::over(memory.objects);
         let stores = Stores {
@@ -49,13 +49,13 @@ impl Bench {
     }
 
     /// Opens the zone again, with empty caches.
-    async fn restart(&mut self) {
+    pub(crate) async fn restart(&mut self) {
         self.zone.close().await.unwrap();
         self.zone = open_with(&self.stores, self.config.clone()).await;
         self.files = self.zone.session(Context::system());
     }
 
-    async fn write(&self, path: &str, bytes: &[u8]) {
+    pub(crate) async fn write(&self, path: &str, bytes: &[u8]) {
         let options = WriteOptions {
             parents: true,
             ..WriteOptions::default()
@@ -92,7 +92,7 @@ impl Bench {
     }
 
     /// Checks the bytes and the etag of a file.
-    async fn assert_has(&self, path: &str, expected: &[u8]) {
+    pub(crate) async fn assert_has(&self, path: &str, expected: &[u8]) {
         let read = self.files.read(path, At::Latest).await.unwrap();
         assert!(read.bytes == expected, "{path} has other bytes");
         assert_eq!(read.stat.etag, Some(Etag::of(self.config.hash, expected)));

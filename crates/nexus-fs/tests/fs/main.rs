@@ -12,6 +12,7 @@ mod collecting;
 mod content;
 mod costs;
 mod cursors;
+mod deferred;
 mod deltas;
 mod drafts;
 mod edits;

@@ -106,10 +106,10 @@ fn a_call_is_the_same_until_it_is_answered() {
 #[test]
 fn a_call_has_so_many_bytes_and_no_more() {
     let mut wal = WriteAheadLog::new(0);
-    let piece = Bytes::from(vec![7; 600 << 10]);
+    let piece = Bytes::from(vec![7; 1800 << 10]);
     for i in 0..3 {
         assert_eq!(wal.is_full(), i >= 2);
-        wal.put(i * (1 << 20), piece.clone());
+        wal.put(i * (2 << 20), piece.clone());
     }
     for sequence in 1..=3 {
         let Next::Call(number, pieces) = wal.next() else {
@@ -119,7 +119,7 @@ fn a_call_has_so_many_bytes_and_no_more() {
         wal.answered(&written(&[0]));
     }
     assert_eq!(wal.next(), Next::Done);
-    assert_eq!(wal.bytes(), 3 * (600 << 10));
+    assert_eq!(wal.bytes(), 3 * (1800 << 10));
     wal.flushed();
     assert!(wal.is_empty());
     assert_eq!(wal.bytes(), 0);

@@ -16,7 +16,7 @@ use super::link::{check_target, free_slot, hard_link_of, make_symlink};
 use super::make::make_directory;
 use super::remove::remove_place;
 use super::rename::rename_place;
-use super::write::create;
+use super::write::{create, replace_content};
 use crate::content::Stored;
 use crate::errors::{in_mounted_zone, is_a_directory};
 use crate::log::ChangeKind;
@@ -42,7 +42,12 @@ pub enum ByInode {
         at: Child,
         new: NewInode,
         /// The content of a new file.
-        empty: Arc<Stored>,
+        content: Arc<Stored>,
+    },
+    /// Gives an empty file its first content.
+    Fill {
+        ino: u64,
+        content: Arc<Stored>,
     },
     Remove {
         at: Child,
@@ -71,7 +76,8 @@ pub enum ByInode {
 
 pub(super) async fn apply(tx: &mut Tx<'_>, step: &ByInode) -> Result<Option<u64>> {
     match step {
-        ByInode::Make { at, new, empty } => make(tx, at, new, empty).await.map(Some),
+        ByInode::Make { at, new, content } => make(tx, at, new, content).await.map(Some),
+        ByInode::Fill { ino, content } => fill(tx, *ino, content).await.map(Some),
         ByInode::Remove { at, directory } => remove(tx, at, *directory).await.map(|()| None),
         ByInode::Rename { from, to, replace } => rename(tx, from, to, *replace).await.map(Some),
         ByInode::Link { ino, at } => {
@@ -102,7 +108,7 @@ pub(super) async fn apply(tx: &mut Tx<'_>, step: &ByInode) -> Result<Option<u64>
     }
 }
 
-async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, empty: &Stored) -> Result<u64> {
+async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, content: &Stored) -> Result<u64> {
     if let NewKind::Symlink(target) = &new.kind {
         check_target(target)?;
     }
@@ -110,7 +116,7 @@ async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, empty: &Stored) -> Re
     tx.permit(Action::Create, &place).await?;
     let Slot { parent, name } = free_slot(tx, &place).await?;
     let ino = match &new.kind {
-        NewKind::File => create(tx, parent, &name, empty, Some(new.mode)).await?,
+        NewKind::File => create(tx, parent, &name, content, Some(new.mode)).await?,
         NewKind::Directory => make_directory(tx, parent, &name, &place.path, new.mode).await?,
         NewKind::Symlink(target) => make_symlink(tx, target, parent, &name).await?,
     };
@@ -122,6 +128,21 @@ async fn make(tx: &mut Tx<'_>, at: &Child, new: &NewInode, empty: &Stored) -> Re
         // `make_directory` has already logged the change.
         NewKind::Directory => {}
     }
+    Ok(ino)
+}
+
+async fn fill(tx: &mut Tx<'_>, ino: u64, content: &Stored) -> Result<u64> {
+    let place = place_of(tx, ino).await?;
+    tx.permit(Action::Write, &place).await?;
+    let mut record = tx.inode_mut(ino).await?.clone();
+    if place.kind() != Some(FileKind::File) || record.size > 0 {
+        let error = Error::conflict("another client has written to the new file; write it again");
+        return Err(error.with("ino", ino));
+    }
+    replace_content(tx, &mut record, content).await?;
+    let parent = record.parent;
+    *tx.inode_mut(ino).await? = record;
+    tx.note(ChangeKind::FileWrite, &place.path, ino, parent);
     Ok(ino)
 }
 

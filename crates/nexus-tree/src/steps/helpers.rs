@@ -87,7 +87,10 @@ impl Tx<'_> {
 
     /// Allocates a number for a new inode in the directory `parent`.
     pub async fn new_ino(&self, parent: u64) -> Result<u64> {
-        let fresh = self.tree().inos.next(&*self.tree().metastore).await?;
+        let fresh = match self.reserved_ino {
+            Some(ino) => ino,
+            None => self.tree().inos.next(&*self.tree().metastore).await?,
+        };
         Ok(in_part(part_of(parent), fresh))
     }
 

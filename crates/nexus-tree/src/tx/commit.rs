@@ -14,6 +14,7 @@ use super::{Slot, Tx};
 use crate::cache::{Changing, MetaCache};
 use crate::callbacks::Removal;
 use crate::content::Pinned;
+use crate::directory_leases::Changed;
 use crate::keys;
 use crate::quota::{Load, Reservation};
 use crate::records::{DentryRecord, InodeRecord, place, unreadable};
@@ -45,6 +46,8 @@ impl Tx<'_> {
         let Some(held) = self.carry_out().await? else {
             return Ok(None);
         };
+        // Keys and roles are service rows.
+        let permissions = unmounts || !self.service_rows.is_empty();
         let txn = self.assemble(durability)?;
         let tree = Arc::clone(&self.caller.tree);
         if txn.ops.is_empty() {
@@ -59,7 +62,7 @@ impl Tx<'_> {
         self.check_size(&txn)?;
         let debug = tracing::enabled!(tracing::Level::DEBUG);
         let guards = if debug { txn.guards.clone() } else { vec![] };
-        let view = self.view;
+        let (view, author) = (self.view, &self.caller.context);
         let mut effect = self.into_effect(room, unmounts);
         if may_pause {
             effect.admitted = Some(mounts.admit_commit().await);
@@ -72,6 +75,10 @@ impl Tx<'_> {
                 }
                 if let Some(interceptor) = interceptor {
                     intents.into_iter().for_each(|done| interceptor.after(done));
+                }
+                if !tree.directory_leases.is_empty() {
+                    let changed = effect.for_leases(permissions);
+                    Box::pin(tree.directory_leases.recall(author, &changed)).await;
                 }
                 Ok(Some(Committed::new(revision, effect.inodes)))
             }
@@ -265,6 +272,19 @@ impl CommitEffects {
     fn changed_inodes(&self) -> impl Iterator<Item = &u64> {
         let others = changed(&self.inodes).filter(|ino| !self.erased.contains(ino));
         others.chain(&self.erased)
+    }
+
+    fn for_leases(&self, permissions: bool) -> Changed {
+        let dentries = self.dentries.iter().filter(|(_, slot)| slot.is_changed());
+        let parents = dentries.clone().map(|((parent, _), _)| parent);
+        let entries = dentries.filter_map(|((parent, _), slot)| Some((*parent, slot.now?.ino)));
+        let inos = self.changed_inodes().chain(parents).chain(&self.touched);
+        Changed {
+            inos: inos.copied().collect(),
+            entries: entries.collect(),
+            moves_directory: self.moves_directory || self.detaches,
+            permissions,
+        }
     }
 
     fn finalise(&mut self, tree: &Arc<Tree>, changing: Changing, answer: &Result<Commit>) {

@@ -8,6 +8,15 @@ use super::Remote;
 
 #[test]
 fn git_keeps_a_repository_elsewhere() {
+    git_keeps_a_repository(&[]);
+}
+
+#[test]
+fn git_keeps_a_repository_in_a_relaxed_mount() {
+    git_keeps_a_repository(&["--relaxed"]);
+}
+
+fn git_keeps_a_repository(options: &[&str]) {
     let home = Home::new();
     let node = home.start();
     let disk = TempDir::with_prefix("nexus-git-").expect("it is writable");
@@ -19,7 +28,7 @@ fn git_keeps_a_repository_elsewhere() {
          git add .; git commit -qm one
          seq 9 > d1/more; git add .; git commit -qm two",
     );
-    let mounted = Remote::mount(node.cli());
+    let mounted = Remote::mount_with(node.cli(), options);
     let origin = disk.path().join("origin");
     let origin = origin.display();
     let script = format!(
@@ -38,6 +47,17 @@ fn git_keeps_a_repository_elsewhere() {
 
 #[test]
 fn random_changes_of_names_do_what_they_do_on_a_disk() {
+    change_names_at_random(700, 1);
+}
+
+/// Each round has a new directory, in which the mount defers changes until it moves a directory.
+#[test]
+fn random_deferred_changes_do_what_they_do_on_a_disk() {
+    change_names_at_random(50, 20);
+}
+
+/// Makes the same changes in a mount and on a disk, and compares the results and the final trees.
+fn change_names_at_random(steps: usize, rounds: usize) {
     let home = Home::new();
     let node = home.start();
     let mounted = Remote::mount_with(node.cli(), &["--relaxed"]);
@@ -77,20 +97,27 @@ def seen(root):
             if stat.S_ISLNK(found.st_mode): what = os.readlink(at)
             elif stat.S_ISREG(found.st_mode): what = (found.st_nlink, open(at, "rb").read())
             yield at[len(root):], oct(found.st_mode), what
-here, there = ".", sys.argv[1]
-for step in range(700):
-    what, change = operation(step)
-    ours, theirs = outcome(change, here), outcome(change, there)
-    assert ours == theirs, (step, what, ours, theirs)
-    if step % 50 == 49:
-        ours, theirs = dict((a, b) for a, *b in seen(here)), dict((a, b) for a, *b in seen(there))
-        assert ours == theirs, (step, set(ours) ^ set(theirs))
+def compare(here, there):
+    ours, theirs = dict((a, b) for a, *b in seen(here)), dict((a, b) for a, *b in seen(there))
+    assert ours == theirs, (here, set(ours) ^ set(theirs))
+disk, steps, rounds = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
+for round in range(rounds):
+    here, there = f"./{round}", f"{disk}/{round}"
+    os.mkdir(here), os.mkdir(there)
+    for step in range(steps):
+        what, change = operation(step)
+        ours, theirs = outcome(change, here), outcome(change, there)
+        assert ours == theirs, (round, step, what, ours, theirs)
+        if step % 50 == 49: compare(here, there)
+compare(".", disk)
 "#;
-    let script = format!(
-        "python3 - {} <<'END'\n{program}\nEND",
-        disk.path().display()
-    );
-    sh(mounted.root(), &script);
+    let disk = disk.path().display();
+    let script = |rounds| format!("python3 - {disk} {steps} {rounds} <<'END'\n{program}\nEND");
+    sh(mounted.root(), &script(rounds));
+    mounted.unmount();
+    // A new mount shows what the node has.
+    let mounted = Remote::mount(node.cli());
+    sh(mounted.root(), &script(0));
     mounted.unmount();
 }
 

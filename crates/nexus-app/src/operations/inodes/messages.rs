@@ -39,21 +39,23 @@ pub(super) fn attributes(request: &SetInodeAttributesRequest) -> SetAttributes {
 
 /// Returns the name and the description of the inode to create.
 pub(super) fn new_inode(request: MakeRequest) -> Result<(String, NewInode)> {
-    let kind = match request.kind() {
-        FileKind::File => NewKind::File,
-        FileKind::Directory => NewKind::Directory,
-        FileKind::Symlink => NewKind::Symlink(request.target),
-        FileKind::Unspecified => {
-            return Err(Error::invalid(
-                "`kind` is required: a file, a directory or a symbolic link",
-            ));
-        }
-    };
+    let kind = new_kind(request.kind(), request.target)?;
     let new = convert!(NewInode {
         kind,
         ..request.{mode, uid, gid}
     });
     Ok((request.name, new))
+}
+
+pub(super) fn new_kind(kind: FileKind, target: String) -> Result<NewKind> {
+    match kind {
+        FileKind::File => Ok(NewKind::File),
+        FileKind::Directory => Ok(NewKind::Directory),
+        FileKind::Symlink => Ok(NewKind::Symlink(target)),
+        FileKind::Unspecified => Err(Error::invalid(
+            "`kind` is required: a file, a directory or a symbolic link",
+        )),
+    }
 }
 
 pub(super) fn entry(entry: nexus_fs::DirEntry) -> DirectoryEntry {

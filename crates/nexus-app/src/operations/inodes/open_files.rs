@@ -52,6 +52,7 @@ pub(super) fn serve(table: &mut Table) {
         Ok(Raw(ReadHandleResponse { data }))
     });
     table.serve_message(write);
+    table.serve_message(write_and_get_attributes);
     table.serve_message(|call, Raw(request): Raw<CloseRequest>| async move {
         check_named(&request.handles)?;
         let mut closed = Ok(());
@@ -155,6 +156,22 @@ async fn write(
         Finish::Fsync => open.handle.fsync().await?,
     }
     Ok(Raw(written))
+}
+
+async fn write_and_get_attributes(
+    call: Call,
+    Raw(request): Raw<WriteAndGetAttributesRequest>,
+) -> Result<Raw<WriteAndGetAttributesResponse>> {
+    let (handles, write_request) = (&call.zone()?.handles, request.write.unwrap_or_default());
+    if let Some(locker) = request.locker {
+        handles.lockers.get(&call.files, locker)?;
+    }
+    let open = handles.get(&call.files, write_request.handle)?;
+    let Raw(written) = write(call, Raw(write_request)).await?;
+    Ok(Raw(WriteAndGetAttributesResponse {
+        written: Some(written),
+        stat: Some(messages::stat(open.handle.stat().await?)),
+    }))
 }
 
 fn check_length(length: u32) -> Result<()> {

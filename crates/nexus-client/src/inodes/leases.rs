@@ -1,0 +1,48 @@
+//! Directory leases, under which a client may cache names and attributes.
+
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+use nexus_proto::v1;
+
+use super::{Inodes, LeasedDirectory, Recall, entry};
+use crate::call::received;
+use crate::error::from_status;
+
+#[compile_once]
+impl Inodes {
+    /// Returns a whole directory, which may be cached for five seconds from the time of the call,
+    /// or `None` if the node grants no lease on it. The client must send the same request id with
+    /// all its calls, and keep [waiting for recalls](Self::await_recall) during that time.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the node is too old, and the errors of [`lookup`](Self::lookup).
+    pub async fn lease_directory(&self, ino: u64) -> Result<Option<LeasedDirectory>> {
+        let leased = ask!(self.lease_directory, v1::LeaseDirectoryRequest { ino })?;
+        let Some(stat) = leased.stat else {
+            return Ok(None);
+        };
+        let entries = leased.entries.into_iter().map(entry);
+        Ok(Some(LeasedDirectory {
+            stat: received(stat)?,
+            parent: leased.parent,
+            entries: entries.collect::<Result<_>>()?,
+        }))
+    }
+
+    /// Confirms the recalls up to a sequence number, which is 0 at first, and waits up to five
+    /// seconds for the next. Other clients wait up to a second for each confirmation.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` with the fact `leases` if all leases of this client have ended. After any
+    /// error, nothing may be cached any longer.
+    pub async fn await_recall(&self, confirmed: u64) -> Result<Recall> {
+        let recall = ask!(self.await_recall, v1::AwaitRecallRequest { confirmed })?;
+        Ok(Recall {
+            sequence: recall.sequence,
+            inos: recall.inos,
+            everything: recall.everything,
+        })
+    }
+}

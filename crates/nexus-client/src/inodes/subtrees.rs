@@ -1,0 +1,128 @@
+//! Subtree leases, and the changes that a client defers under them.
+
+use std::ops::Range;
+
+use nexus_kernel::{Result, Timestamp};
+use nexus_macros::compile_once;
+use nexus_proto::v1::deferred_change::Action;
+use nexus_proto::v1::{self, FileKind};
+use nexus_types::{DeferredAction, DeferredChange, NewKind};
+
+use super::Inodes;
+use crate::error::{from_status, from_status_of_change};
+
+#[compile_once]
+impl Inodes {
+    /// Leases an empty directory and everything that will be below it. Returns the node's time, or
+    /// `None` if the node grants no lease. The client must send the same request id with all its
+    /// calls, and keep [waiting for the recall](Self::await_subtree_recall).
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the node is too old, and the errors of [`lookup`](Self::lookup).
+    pub async fn lease_subtree(&self, ino: u64) -> Result<Option<Timestamp>> {
+        let lease = ask!(self.lease_subtree, v1::LeaseSubtreeRequest { ino })?;
+        Ok(lease.now_ns.map(Timestamp))
+    }
+
+    /// Renews the client's subtree leases for five seconds, and waits up to two seconds for their
+    /// recall. Returns whether the client must [apply](Self::apply_deferred) its changes and
+    /// [release](Self::release_subtrees) its leases, for which others wait up to three seconds.
+    ///
+    /// # Errors
+    ///
+    /// After any error, the leases must be treated as recalled.
+    pub async fn await_subtree_recall(&self) -> Result<bool> {
+        let request = v1::AwaitSubtreeRecallRequest {};
+        Ok(ask!(self.await_subtree_recall, request)?.recalled)
+    }
+
+    /// Ends the client's subtree leases.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unavailable` if the node cannot be reached. The leases then expire.
+    pub async fn release_subtrees(&self) -> Result<()> {
+        ask!(self.release_subtrees, v1::ReleaseSubtreesRequest {}).map(drop)
+    }
+
+    /// Reserves inode numbers for deferred changes, for an hour.
+    ///
+    /// # Errors
+    ///
+    /// Returns `PermissionDenied` if the caller may not write to `directory`.
+    pub async fn reserve_inodes(&self, directory: u64) -> Result<Range<u64>> {
+        let reserved = ask!(self.reserve_inodes, v1::ReserveInodesRequest { directory })?;
+        Ok(reserved.first..reserved.end)
+    }
+
+    /// Applies changes in order, with relaxed durability. The call can be repeated. `reservation`
+    /// is the first number of a reserved range, and `after` is the sequence number of the last
+    /// change under it that is known to be applied, or 0.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first change that is refused, with its number as the fact
+    /// `sequence`. No later change is applied. An error without that fact concerns all changes.
+    pub async fn apply_deferred(
+        &self,
+        reservation: u64,
+        after: u64,
+        changes: Vec<DeferredChange>,
+    ) -> Result<()> {
+        let changes = changes.into_iter().map(|change| v1::DeferredChange {
+            sequence: change.sequence,
+            time_ns: change.time.0,
+            ino: change.ino.0,
+            action: Some(action(change.action)),
+        });
+        let request = v1::ApplyDeferredRequest {
+            reservation,
+            after,
+            changes: changes.collect(),
+        };
+        change!(self.apply_deferred, request).map(drop)
+    }
+}
+
+fn action(action: DeferredAction) -> Action {
+    match action {
+        DeferredAction::Make { at, new, content } => {
+            let (kind, target) = match new.kind {
+                NewKind::File => (FileKind::File, String::new()),
+                NewKind::Directory => (FileKind::Directory, String::new()),
+                NewKind::Symlink(target) => (FileKind::Symlink, target),
+            };
+            Action::Make(v1::DeferredMake {
+                parent: at.0.0,
+                name: at.1,
+                kind: kind.into(),
+                mode: new.mode,
+                uid: new.uid,
+                gid: new.gid,
+                content,
+                target,
+            })
+        }
+        DeferredAction::Fill(content) => Action::Fill(content),
+        DeferredAction::Remove { at, directory } => Action::Remove(v1::DeferredRemove {
+            parent: at.0.0,
+            name: at.1,
+            directory,
+        }),
+        DeferredAction::Rename { from, to, replaced } => Action::Rename(v1::DeferredRename {
+            from_parent: from.0.0,
+            from_name: from.1,
+            to_parent: to.0.0,
+            to_name: to.1,
+            replaced: replaced.map(|ino| ino.0),
+        }),
+        DeferredAction::SetAttributes(set) => Action::SetAttributes(v1::DeferredAttributes {
+            mode: set.mode,
+            uid: set.uid,
+            gid: set.gid,
+            accessed_ns: set.accessed.map(|time| time.0),
+            modified_ns: set.modified.map(|time| time.0),
+        }),
+    }
+}

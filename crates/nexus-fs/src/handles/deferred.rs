@@ -1,0 +1,212 @@
+//! Applies the changes that a remote mount has deferred, each as a commit of its own and at most
+//! once.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_kernel::{Durability, Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Action;
+
+use super::reservations::{self, Reservation};
+use crate::content::Stored;
+use crate::forks::is_forked;
+use crate::session::Session;
+use crate::steps::{ATTEMPTS_MAX, ByInode, Child, Step, TORN_MAX};
+use crate::tx::Tx;
+use crate::types::{DeferredAction, DeferredChange, EntryName, Ino, Replace};
+
+/// The maximum number of changes in one call.
+const CHANGES_MAX: usize = 1024;
+/// How far in the past the time of a change may be.
+const AGE_MAX: Duration = Duration::from_mins(10);
+
+#[compile_once]
+impl Session {
+    /// Reserves inode numbers for the caller's [deferred changes](Self::apply_deferred), for an
+    /// hour. The caller must be allowed to write to `directory`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound`, `PermissionDenied`.
+    pub async fn reserve_inodes(&self, directory: Ino) -> Result<Range<u64>> {
+        self.caller.permit_inode(Action::Write, directory).await?;
+        reservations::reserve(&self.caller).await
+    }
+
+    /// Applies changes in order, with relaxed durability, and skips those that were applied before.
+    /// `reservation` is the first number of a [reserved range](Self::reserve_inodes), whose numbers
+    /// must be used in ascending order. `after` is the sequence number of the last change under
+    /// that reservation that the caller knows to be applied, or 0.
+    ///
+    /// # Errors
+    ///
+    /// The error of the first change that is refused, with its number as the fact `sequence`. The
+    /// changes before it were applied, and those after it were not. An error without that fact
+    /// concerns all changes. It is `Conflict` if the node has lost earlier changes in a crash.
+    pub async fn apply_deferred(
+        &self,
+        reservation: u64,
+        after: u64,
+        changes: Vec<DeferredChange>,
+    ) -> Result<()> {
+        if changes.len() > CHANGES_MAX {
+            let error = Error::limit("a call may carry at most 1,024 changes; split it");
+            return Err(error.with("changes", changes.len()));
+        }
+        let mut tx = Tx::begin(&self.caller, 0);
+        let applied = Reservation::read(&mut tx, reservation).await?.applied;
+        drop(tx);
+        if applied < after {
+            return Err(reservations::lost());
+        }
+        for change in changes.iter().filter(|change| change.sequence > applied) {
+            let result = self.apply_one(reservation, change).await;
+            result.map_err(|error| error.with("sequence", change.sequence))?;
+            // Commits in memory never wait, and other requests must get their turn.
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(())
+    }
+
+    async fn apply_one(&self, reservation: u64, change: &DeferredChange) -> Result<()> {
+        self.caller.check_may_continue()?;
+        let step = Step::ByInode(self.step_of(change).await?);
+        for attempt in 0..ATTEMPTS_MAX {
+            let mut tx = Tx::begin(&self.caller, attempt);
+            let reservation = Reservation::read(&mut tx, reservation).await?;
+            if change.sequence <= reservation.applied {
+                return Ok(());
+            }
+            match stage(&mut tx, reservation, &step, change).await {
+                Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
+                staged => staged?,
+            }
+            if tx.commit(Durability::Relaxed).await?.is_some() {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+        Err(Error::conflict(
+            "the change kept conflicting with concurrent changes to the same files; try again",
+        ))
+    }
+
+    async fn step_of(&self, change: &DeferredChange) -> Result<ByInode> {
+        let ino = change.ino.0;
+        Ok(match &change.action {
+            DeferredAction::Make { at, .. } if is_forked(at.0.0) => {
+                return Err(Error::invalid(
+                    "a reserved inode number cannot be used in a fork; create the file directly",
+                ));
+            }
+            DeferredAction::Make { at, new, content } => ByInode::Make {
+                at: child(at),
+                new: new.clone(),
+                content: self.store_for(at.0, content).await?,
+            },
+            DeferredAction::Fill(content) => ByInode::Fill {
+                ino,
+                content: self.store_for(change.ino, content).await?,
+            },
+            DeferredAction::Remove { at, directory } => ByInode::Remove {
+                at: child(at),
+                directory: *directory,
+            },
+            DeferredAction::Rename { from, to, replaced } => ByInode::Rename {
+                from: child(from),
+                to: child(to),
+                replace: replaced.map_or(Replace::Refuse, |_| Replace::Allow),
+            },
+            DeferredAction::SetAttributes(set) if set.size.is_some() => {
+                return Err(Error::invalid(
+                    "a deferred change cannot resize a file; set the size directly",
+                ));
+            }
+            DeferredAction::SetAttributes(set) => ByInode::SetAttributes { ino, set: *set },
+        })
+    }
+
+    /// Stores a content, unless that takes space and the caller may not write to `ino`.
+    async fn store_for(&self, ino: Ino, content: &Bytes) -> Result<Arc<Stored>> {
+        let store = &self.zone.content;
+        if content.is_empty() {
+            return Ok(Arc::new(store.nothing()));
+        }
+        if !store.is_inline(content.len()) {
+            self.caller.permit_inode(Action::Write, ino).await?;
+        }
+        // Copy the content, or the cache would keep the whole request in memory.
+        let content = Bytes::copy_from_slice(content);
+        store
+            .store(content, Durability::Relaxed)
+            .await
+            .map(Arc::new)
+    }
+}
+
+/// Adds a change to a transaction, with the times that the program was told.
+async fn stage(
+    tx: &mut Tx<'_>,
+    mut reservation: Reservation,
+    step: &Step,
+    change: &DeferredChange,
+) -> Result<()> {
+    let (ino, action) = (change.ino.0, &change.action);
+    if let DeferredAction::Make { .. } = action {
+        tx.reserved_ino = Some(reservation.take(ino)?);
+    }
+    let is_expected = names_are_expected(tx, change).await?;
+    let changed = match action {
+        DeferredAction::Make { .. } | DeferredAction::Remove { .. } => None,
+        _ => tx.inode(ino).await?.map(|record| record.changed),
+    };
+    // The step checks the caller's rights, so its error comes first.
+    step.apply(tx).await?;
+    if !is_expected {
+        let error = Error::conflict("another client has given the name to another file");
+        return Err(error.with("ino", ino));
+    }
+    reservation.record(tx, change.sequence);
+    if let DeferredAction::Remove { .. } = action {
+        return Ok(());
+    }
+    let oldest = tx.now.0 - AGE_MAX.as_nanos() as i64;
+    let time = change.time.0.clamp(oldest, tx.now.0);
+    let record = tx.inode_mut(ino).await?;
+    record.changed = changed.map_or(time, |changed| changed.max(time));
+    match action {
+        DeferredAction::Make { .. } => (record.created, record.modified) = (time, time),
+        DeferredAction::Fill(_) => record.modified = time,
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Returns whether the names that a change takes away lead to the inodes that the client expects.
+async fn names_are_expected(tx: &mut Tx<'_>, change: &DeferredChange) -> Result<bool> {
+    let expected = match &change.action {
+        DeferredAction::Remove { at, .. } => vec![(at, Some(change.ino))],
+        DeferredAction::Rename { from, to, replaced } => {
+            vec![(from, Some(change.ino)), (to, *replaced)]
+        }
+        _ => Vec::new(),
+    };
+    for ((directory, name), ino) in expected {
+        crate::path::check_name(name)?;
+        let found = tx.name(directory.0, name).await?;
+        if found.map(|dentry| Ino(dentry.ino)) != ino {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn child((parent, name): &EntryName) -> Child {
+    Child {
+        parent: parent.0,
+        name: name.clone(),
+    }
+}

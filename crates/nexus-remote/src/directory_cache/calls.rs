@@ -1,0 +1,187 @@
+//! Updates the cache from calls to the node. A response is cached only if nothing that it describes
+//! has changed while the call was in progress.
+
+use nexus_fuse_engine::Name;
+use nexus_types::{DirEntry, Ino, Stat};
+use tokio::time::Instant;
+
+use super::{Cached, DirectoryCache, Listing, Overtaken, is_cacheable};
+
+/// A call to the node that is in progress until this value is dropped.
+pub(crate) struct Call<'a> {
+    cache: &'a DirectoryCache,
+    number: u64,
+    /// The inodes that the call changes.
+    changes: Vec<Ino>,
+    /// The attributes that the first directory had before the change.
+    directory: Option<Stat>,
+    /// Whether the first name is known to be the only name of its inode, or the others to be free.
+    is_sole_name: bool,
+}
+
+impl DirectoryCache {
+    /// Registers a call that only reads.
+    pub(crate) fn begin_read(&self) -> Call<'_> {
+        self.begin_change(&[], None)
+    }
+
+    /// Registers a call that changes names or an inode, and drops what that affects.
+    pub(crate) fn begin_change(&self, names: &[Name<'_>], ino: Option<Ino>) -> Call<'_> {
+        let mut cached = self.0.lock();
+        let directory = names.first().and_then(|name| cached.stat(name.0).cloned());
+        let entry = |(directory, name): &Name<'_>| {
+            let listing = cached.listing(*directory);
+            listing.map(|listing| listing.entries.get(*name).copied())
+        };
+        let first = names.first().and_then(entry).flatten().flatten();
+        let is_sole_name = first.is_some_and(|(ino, _)| cached.stat(ino).is_some())
+            || names.iter().skip(1).all(|name| entry(name) == Some(None));
+        let mut changes = Vec::from_iter(ino);
+        for name in names {
+            changes.push(name.0);
+            changes.extend(cached.doubt(*name));
+        }
+        for ino in &changes {
+            cached.drop_stat(*ino);
+            *cached.changing.entry(*ino).or_default() += 1;
+        }
+        cached.next_call += 1;
+        let number = cached.next_call;
+        cached.calls.insert(number, Overtaken::default());
+        Call {
+            cache: self,
+            number,
+            changes,
+            directory,
+            is_sole_name,
+        }
+    }
+}
+
+impl Cached {
+    /// Marks a name as unknown. Returns the inodes that it may lead to, as far as they are cached.
+    fn doubt(&mut self, (directory, name): Name<'_>) -> Vec<Ino> {
+        let listing = self.listings.get_mut(&directory);
+        let inos = match listing.map(|listing| listing.entries.insert(name.into(), None)) {
+            Some(None) => Vec::new(),
+            Some(Some(Some((ino, _)))) => {
+                self.inodes.remove(&ino);
+                vec![ino]
+            }
+            // A subdirectory can have a lease of its own.
+            None | Some(Some(None)) => {
+                let listings = self.listings.iter();
+                let below = listings.filter(|(_, it)| it.parent.is_none_or(|it| it == directory));
+                below.map(|(ino, _)| *ino).collect()
+            }
+        };
+        for ino in &inos {
+            if let Some(listing) = self.listings.get_mut(ino) {
+                listing.parent = None;
+            }
+        }
+        inos
+    }
+}
+
+impl Call<'_> {
+    /// Returns whether the response still describes an inode.
+    fn is_current(&self, cached: &Cached, ino: Ino) -> bool {
+        let overtaken = &cached.calls[&self.number];
+        let own = self.changes.iter().filter(|own| **own == ino).count();
+        let changing = cached.changing.get(&ino).copied().unwrap_or(0);
+        !overtaken.everything && !overtaken.inos.contains(&ino) && changing == own
+    }
+
+    /// Caches a directory until its lease `ends`.
+    pub(crate) fn leased(&self, stat: Stat, parent: Ino, entries: Vec<DirEntry>, ends: Instant) {
+        let (mut cached, directory) = (self.cache.0.lock(), stat.ino);
+        if !self.is_current(&cached, directory) {
+            return;
+        }
+        cached.remove_listing(directory);
+        let names = entries.iter();
+        let names = names.map(|entry| (entry.name().into(), Some((entry.ino, entry.kind))));
+        let listing = Listing {
+            parent: Some(parent),
+            entries: names.collect(),
+            ends,
+        };
+        cached.listings.insert(directory, listing);
+        cached.cover(directory, directory, Some(stat));
+        for entry in entries {
+            if self.is_current(&cached, entry.ino) {
+                cached.cover(entry.ino, directory, entry.stat);
+            }
+        }
+    }
+
+    /// Caches the attributes of an inode, if a lease covers it.
+    pub(crate) fn told(&self, stat: &Stat) {
+        let mut cached = self.cache.0.lock();
+        if self.is_current(&cached, stat.ino)
+            && is_cacheable(stat)
+            && let Some(covered) = cached.inodes.get_mut(&stat.ino)
+        {
+            covered.stat = Some(stat.clone());
+        }
+    }
+
+    /// Records that the call has created an inode under the name that it changes.
+    pub(crate) fn made(&self, (directory, name): Name<'_>, new: &Stat) {
+        let mut cached = self.cache.0.lock();
+        if !self.is_current(&cached, directory) {
+            return;
+        }
+        if let Some(listing) = cached.listings.get_mut(&directory) {
+            listing
+                .entries
+                .insert(name.into(), Some((new.ino, new.kind)));
+            if self.is_current(&cached, new.ino) {
+                cached.cover(new.ino, directory, Some(new.clone()));
+            }
+        }
+        if let (Some(before), Some(covered)) = (&self.directory, cached.inodes.get_mut(&directory))
+        {
+            // The same commit set the times of the new entry and of its directory.
+            covered.stat = Some(Stat {
+                changed: before.changed.max(new.created),
+                modified: before.modified.max(new.created),
+                ..before.clone()
+            });
+        }
+    }
+
+    /// Records that the call has renamed the first name that it changes to the second.
+    pub(crate) fn renamed(&self, from: Name<'_>, to: Name<'_>) {
+        // If both names lead to the same inode, both stay.
+        if self.is_sole_name && from != to {
+            self.removed(from);
+        }
+    }
+
+    /// Records that the call has removed a name that it changes.
+    pub(crate) fn removed(&self, (directory, name): Name<'_>) {
+        let mut cached = self.cache.0.lock();
+        if self.is_current(&cached, directory)
+            && let Some(listing) = cached.listings.get_mut(&directory)
+        {
+            listing.entries.remove(name);
+        }
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        let mut cached = self.cache.0.lock();
+        cached.calls.remove(&self.number);
+        for ino in &self.changes {
+            cached.overtake(*ino);
+            let count = cached.changing.get_mut(ino).expect("the call was counted");
+            *count -= 1;
+            if *count == 0 {
+                cached.changing.remove(ino);
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Creates a [`RemoteVolume`]: for a zone, for a zone that is mounted in it, or for a program.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use nexus_client::{Client, PrincipalKind};
+use nexus_fuse_engine::{Caller, MountedVolume};
+use nexus_kernel::{Durability, Result};
+use nexus_service_api::Clock;
+use nexus_types::Ino;
+
+use super::{RemoteVolume, latest};
+use crate::leases::Leases;
+use crate::locks::Locks;
+use crate::open_files::OpenFiles;
+use crate::read_ahead::Prefetching;
+use crate::shared::Shared;
+
+/// The number of mounted zones that this process has opened.
+static ENTERED: AtomicU64 = AtomicU64::new(0);
+
+/// Options for accessing a zone on a remote node.
+#[derive(Clone)]
+pub struct Options {
+    /// How long a call is retried before it fails.
+    pub patience: Duration,
+    /// The durability with which changes and flushed writes are acknowledged. With relaxed
+    /// durability, a node that crashes may lose them, and the volume does not detect the loss.
+    pub durability: Durability,
+    /// The source of the current time.
+    pub clock: Arc<dyn Clock>,
+    /// Identifies this volume's changes in the operation log. No other client may use the same id.
+    pub request_id: String,
+}
+
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Options")
+            .field("patience", &self.patience)
+            .field("durability", &self.durability)
+            .field("request_id", &self.request_id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl RemoteVolume {
+    /// Creates a volume for the client's zone. The client must send the same request id with every
+    /// call.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unauthenticated` if the node rejects the key, and `Unavailable` if the node cannot
+    /// be reached.
+    pub async fn start(client: Client, options: Options) -> Result<Self> {
+        let who = client.whoami().await?;
+        let inodes = client.inodes(options.durability);
+        let open = OpenFiles::start(inodes.clone());
+        let locks = Locks::start(inodes.clone(), Arc::clone(&open)).await?;
+        let shared = Arc::new(Shared {
+            patience: options.patience,
+            durability: options.durability,
+            open,
+            leases: Leases::start(inodes.clone()),
+            prefetching: Prefetching::default(),
+            locks,
+            client: client.clone(),
+            clock: options.clock,
+            request_id: options.request_id,
+            actor: match who.kind {
+                // The node itself is an ordinary user in the zones that it has mounted.
+                PrincipalKind::System => format!("user:{}", who.id),
+                kind => format!("{}:{}", kind.as_str(), who.id),
+            },
+        });
+        Ok(Self {
+            client,
+            inodes,
+            caller: Caller::default(),
+            shared,
+        })
+    }
+
+    /// Opens the zone that is mounted on the inode `point` of the client's zone.
+    ///
+    /// # Errors
+    ///
+    /// Returns `PermissionDenied` if the caller may not enter, and `Unavailable` if the zone does
+    /// not answer.
+    pub async fn start_mounted(
+        client: &Client,
+        options: Options,
+        point: Ino,
+    ) -> Result<MountedVolume> {
+        let (volume, top) = Self::start_below(client, options, point).await?;
+        let volume = Arc::new(volume);
+        Ok(MountedVolume { volume, top })
+    }
+
+    /// Opens a zone that is mounted in this one. Returns it with the inode of the mounted directory.
+    pub(crate) async fn enter_remote(&self, point: Ino) -> Result<(Self, Ino)> {
+        let options = Options {
+            patience: self.shared.patience,
+            durability: self.shared.durability,
+            clock: Arc::clone(&self.shared.clock),
+            request_id: self.shared.request_id.clone(),
+        };
+        Self::start_below(&self.shared.client, options, point).await
+    }
+
+    async fn start_below(client: &Client, mut options: Options, point: Ino) -> Result<(Self, Ino)> {
+        // Two mounts can lead to the same files, and each must hear of the other's changes.
+        let mount = options.request_id.split('.').next().unwrap_or_default();
+        options.request_id = format!("{mount}.{}", ENTERED.fetch_add(1, Ordering::Relaxed));
+        let client = client
+            .through_mount(point.0)
+            .with_header("x-request-id", &options.request_id)?;
+        let top = Ino(client.stat("/", latest()).await?.ino);
+        Ok((Self::start(client, options).await?, top))
+    }
+
+    /// Returns the same volume with its changes attributed to `caller`.
+    pub(crate) fn for_caller(&self, caller: &Caller) -> Self {
+        let (session, program) = (caller.session.as_deref(), caller.program.as_deref());
+        let client = self.client.acting_for(session, program);
+        Self {
+            inodes: client.inodes(self.shared.durability),
+            client,
+            caller: caller.clone(),
+            shared: Arc::clone(&self.shared),
+        }
+    }
+}

@@ -1,0 +1,375 @@
+//! [`WriteBehindVolume`], which answers changes below the directories that it has created without
+//! waiting for the node.
+//!
+//! The mount leases each directory that it creates. It keeps what is below those directories in
+//! [`Subtrees`](subtrees::Subtrees), changes that copy, and queues each change for the node. Whatever
+//! the copy cannot answer, including every request that fails, is passed to the node after the
+//! queued changes that it depends on.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use nexus_fuse_engine::{Caller, MountedVolume, Name, Volume, VolumeFile};
+use nexus_kernel::{Error, Kind, Outcome, Result, Revision, Timestamp};
+use nexus_types::{
+    At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, Record, Replace,
+    SetAttributes, Stat, Version,
+};
+
+use crate::volume::RemoteVolume;
+
+mod draft;
+mod file;
+mod lease;
+mod outbox;
+mod sender;
+mod state;
+mod subtrees;
+
+use file::BehindFile;
+use state::Behind;
+use subtrees::{Deferred, Subtrees};
+
+/// A [`RemoteVolume`] that defers changes below the directories that it has created. The node gets
+/// them in order, usually within milliseconds. If it refuses one, the next `fsync` fails.
+///
+/// Like the kernel, the caller must not use a directory while another call changes its entries.
+pub struct WriteBehindVolume {
+    remote: Arc<RemoteVolume>,
+    behind: Arc<Behind>,
+}
+
+impl WriteBehindVolume {
+    /// Wraps a volume. Deferred changes have relaxed durability, so the volume should have it too.
+    #[must_use]
+    pub fn new(remote: RemoteVolume) -> Self {
+        let remote = Arc::new(remote);
+        let behind = Behind::new(Arc::clone(&remote));
+        Self { remote, behind }
+    }
+
+    /// Makes a change to the local copy and queues it. Returns `None` if the node must be asked.
+    async fn defer(
+        &self,
+        within: Ino,
+        change: impl FnOnce(&mut Subtrees, Timestamp, Ino) -> Option<Deferred> + Send,
+    ) -> Option<Deferred> {
+        self.behind.defer(&self.remote, within, change).await
+    }
+
+    /// Passes a change of names to the node, and updates the local copy from the result.
+    async fn change_names<T>(
+        &self,
+        names: &[Name<'_>],
+        change: impl Future<Output = Result<T>> + Send,
+    ) -> Result<T> {
+        let (mut local, mut named) = (names.to_vec(), Vec::new());
+        {
+            let subtrees = &self.behind.state.lock().subtrees;
+            local.retain(|(directory, _)| subtrees.has_directory(*directory));
+            named.extend(local.iter().filter_map(|name| subtrees.entry(*name)));
+        }
+        for (ino, kind) in named {
+            match kind {
+                // The directory may leave the leased subtree.
+                FileKind::Directory if names.len() > 1 => self.behind.end_lease(),
+                _ => self.behind.hand_over(ino).await,
+            }
+        }
+        self.behind.drain().await;
+        let changed = change.await;
+        match &changed {
+            Ok(_) => self.read_again(&local).await,
+            Err(error) if error.outcome() == Outcome::Unknown => self.behind.end_lease(),
+            Err(_) => {}
+        }
+        changed
+    }
+
+    /// Updates these names in the local copy from the node.
+    async fn read_again(&self, names: &[Name<'_>]) {
+        let lookups = names.iter().map(|name| self.remote.lookup_on_node(*name));
+        for (name, found) in names.iter().zip(futures::future::join_all(lookups).await) {
+            let entry = match found {
+                Ok(stat) => Some((stat.ino, stat.kind)),
+                Err(error) if error.kind() == Kind::NotFound => None,
+                Err(_) => return self.behind.end_lease(),
+            };
+            let mut state = self.behind.state.lock();
+            if let Some(now) = state.lease.now() {
+                state.subtrees.set_entry(*name, entry, now);
+            }
+        }
+    }
+
+    async fn remove(&self, name: Name<'_>, directory: bool) -> Result<()> {
+        self.keep_if_open(name).await;
+        let remove = |subtrees: &mut Subtrees, now, _| subtrees.remove(name, directory, now);
+        match (self.defer(name.0, remove).await, directory) {
+            (Some(_), _) => Ok(()),
+            (None, true) => self.change_names(&[name], self.remote.rmdir(name)).await,
+            (None, false) => self.change_names(&[name], self.remote.unlink(name)).await,
+        }
+    }
+
+    /// Opens a new file on the node if it is about to lose its name, so that the node keeps it.
+    async fn keep_if_open(&self, name: Name<'_>) {
+        let entry = self.behind.state.lock().subtrees.entry(name);
+        if let Some(draft) = entry.and_then(|(ino, _)| self.behind.draft(ino)) {
+            draft.hand_over().await;
+        }
+    }
+
+    /// Queues what has been written to a new file that is open.
+    async fn flush_draft(&self, ino: Option<Ino>) -> Result<()> {
+        match ino.and_then(|ino| self.behind.draft(ino)) {
+            Some(draft) => draft.flush().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces attributes that came from the node if they may lack deferred changes.
+    async fn with_deferred(&self, stat: Stat) -> Result<Stat> {
+        match self.behind.is_ahead_on(stat.ino) {
+            true => self.getattr(stat.ino).await,
+            false => Ok(stat),
+        }
+    }
+}
+
+#[async_trait]
+impl Volume for WriteBehindVolume {
+    fn acting_for(&self, caller: &Caller) -> Arc<dyn Volume> {
+        Arc::new(Self {
+            remote: Arc::new(self.remote.for_caller(caller)),
+            behind: Arc::clone(&self.behind),
+        })
+    }
+
+    async fn as_of(&self, at: At) -> Result<Arc<dyn Volume>> {
+        self.behind.drain().await;
+        self.remote.as_of(at).await
+    }
+
+    fn is_past(&self) -> bool {
+        false
+    }
+
+    async fn revision(&self) -> Result<Revision> {
+        self.behind.drain().await;
+        self.remote.revision().await
+    }
+
+    fn now(&self) -> Timestamp {
+        self.remote.now()
+    }
+
+    async fn lookup(&self, name: Name<'_>) -> Result<Stat> {
+        let local = {
+            let subtrees = &self.behind.state.lock().subtrees;
+            // The node refuses a name that is too long with another error.
+            let is_local = subtrees.has_directory(name.0) && name.1.len() <= NAME_BYTES_MAX;
+            is_local.then(|| subtrees.entry(name))
+        };
+        match local {
+            Some(Some((ino, _))) => self.getattr(ino).await,
+            Some(None) => {
+                let missing = Error::not_found("no such file or directory");
+                Err(missing.with("name", name.1.escape_debug()))
+            }
+            None => {
+                self.behind.settle(name.0).await;
+                self.with_deferred(self.remote.lookup(name).await?).await
+            }
+        }
+    }
+
+    async fn getattr(&self, ino: Ino) -> Result<Stat> {
+        let local = self.behind.state.lock().subtrees.stat(ino).cloned();
+        match local {
+            Some(stat) => Ok(stat),
+            None => self.stored_attributes(ino).await,
+        }
+    }
+
+    async fn stored_attributes(&self, ino: Ino) -> Result<Stat> {
+        self.behind.settle(ino).await;
+        self.remote.getattr(ino).await
+    }
+
+    async fn setattr(&self, ino: Ino, set: SetAttributes) -> Result<Stat> {
+        // Flush first, or a later flush would overwrite the modification time.
+        self.flush_draft(set.modified.map(|_| ino)).await?;
+        let change = |subtrees: &mut Subtrees, now, _| subtrees.set_attributes(ino, set, now);
+        if let Some(stat) = self.defer(ino, change).await.and_then(|done| done.stat) {
+            return Ok(stat);
+        }
+        if self.behind.state.lock().subtrees.has_directory(ino) {
+            self.behind.end_lease();
+        }
+        self.behind.hand_over(ino).await;
+        self.behind.drain().await;
+        self.remote.setattr(ino, set).await
+    }
+
+    async fn make(&self, at: Name<'_>, new: NewInode) -> Result<Stat> {
+        let make = |subtrees: &mut Subtrees, now, ino| subtrees.make(at, ino, &new, now);
+        if let Some(stat) = self.defer(at.0, make).await.and_then(|done| done.stat) {
+            return Ok(stat);
+        }
+        let stat = self.change_names(&[at], self.remote.make(at, new)).await?;
+        if stat.is_dir() {
+            self.behind.try_lease(&stat).await;
+        }
+        Ok(stat)
+    }
+
+    async fn unlink(&self, name: Name<'_>) -> Result<()> {
+        self.remove(name, false).await
+    }
+
+    async fn rmdir(&self, name: Name<'_>) -> Result<()> {
+        self.remove(name, true).await
+    }
+
+    async fn rename(&self, from: Name<'_>, to: Name<'_>, replace: Replace) -> Result<()> {
+        let moved = self.behind.state.lock().subtrees.entry(from);
+        self.flush_draft(moved.map(|(ino, _)| ino)).await?;
+        self.keep_if_open(to).await;
+        let rename = |subtrees: &mut Subtrees, now, _| subtrees.rename(from, to, replace, now);
+        if self.defer(from.0, rename).await.is_some() {
+            return Ok(());
+        }
+        let rename = self.remote.rename(from, to, replace);
+        self.change_names(&[from, to], rename).await
+    }
+
+    async fn link(&self, ino: Ino, to: Name<'_>) -> Result<Stat> {
+        self.behind.hand_over(ino).await;
+        self.change_names(&[to], self.remote.link(ino, to)).await
+    }
+
+    async fn readdir(
+        &self,
+        directory: Ino,
+        after: Option<&str>,
+        limit: usize,
+        details: bool,
+    ) -> Result<Vec<DirEntry>> {
+        let local = self
+            .behind
+            .state
+            .lock()
+            .subtrees
+            .page(directory, after, limit);
+        let mut entries = match local {
+            Some(entries) => entries,
+            None => {
+                self.behind.settle(directory).await;
+                self.remote
+                    .readdir(directory, after, limit, details)
+                    .await?
+            }
+        };
+        for entry in entries.iter_mut().filter(|_| details) {
+            let stat = match entry.stat.take() {
+                Some(stat) => self.with_deferred(stat).await,
+                None => self.getattr(entry.ino).await,
+            };
+            entry.stat = match stat {
+                Err(error) if error.kind() == Kind::NotFound => None,
+                stat => Some(stat?),
+            };
+        }
+        Ok(entries)
+    }
+
+    async fn parent_of(&self, ino: Ino) -> Result<Ino> {
+        let local = self.behind.state.lock().subtrees.parent_of(ino);
+        if let Some(parent) = local {
+            return Ok(parent);
+        }
+        self.behind.settle(ino).await;
+        self.remote.parent_of(ino).await
+    }
+
+    async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
+        self.behind.wait_for(ino).await;
+        self.remote.metadata_value(ino, key).await
+    }
+
+    async fn metadata_keys(&self, ino: Ino) -> Result<Vec<String>> {
+        self.behind.wait_for(ino).await;
+        self.remote.metadata_keys(ino).await
+    }
+
+    async fn set_metadata_value(
+        &self,
+        ino: Ino,
+        key: &str,
+        value: Option<Bytes>,
+        must: KeyPresence,
+    ) -> Result<()> {
+        self.behind.hand_over(ino).await;
+        self.behind.drain().await;
+        self.remote.set_metadata_value(ino, key, value, must).await
+    }
+
+    async fn versions(&self, ino: Ino, limit: usize) -> Result<Vec<Version>> {
+        self.behind.wait_for(ino).await;
+        self.remote.versions(ino, limit).await
+    }
+
+    async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
+        let (behind, writes) = (Arc::clone(&self.behind), mode != OpenMode::Read);
+        let may_draft = mode == OpenMode::ReadWrite && !truncate;
+        if let Some(draft) = self.behind.begin_draft(&self.remote, ino, may_draft) {
+            return Ok(Arc::new(BehindFile::of_draft(behind, draft)));
+        }
+        match writes || truncate {
+            true => self.behind.hand_over(ino).await,
+            false => self.behind.settle(ino).await,
+        }
+        let file = self.remote.open(ino, mode, truncate).await?;
+        Ok(Arc::new(BehindFile::on_node(behind, file, writes)))
+    }
+
+    async fn sync(&self) -> Result<()> {
+        self.behind.drain().await;
+        let synced = self.remote.sync().await;
+        self.behind.report_refusal(None).and(synced)
+    }
+
+    fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {
+        let behind = Arc::clone(&self.behind);
+        let changes = self.remote.changes(after);
+        changes.inspect(move |record| behind.heard(record)).boxed()
+    }
+
+    fn is_own(&self, record: &Record) -> bool {
+        self.remote.is_own(record)
+    }
+
+    fn shares_locks(&self) -> bool {
+        self.remote.shares_locks()
+    }
+
+    fn changes_until(
+        &self,
+        after: Revision,
+        until: Revision,
+    ) -> BoxStream<'static, Result<Record>> {
+        let behind = Arc::clone(&self.behind);
+        let changes = self.remote.changes_until(after, until);
+        changes.inspect(move |record| behind.heard(record)).boxed()
+    }
+
+    async fn enter(&self, point: Ino) -> Result<MountedVolume> {
+        let (remote, top) = self.remote.enter_remote(point).await?;
+        let volume = Arc::new(Self::new(remote));
+        Ok(MountedVolume { volume, top })
+    }
+}

@@ -1,0 +1,128 @@
+//! Sends the queued changes in batches, and keeps what the node has refused for `fsync` to report.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_kernel::{Error, Kind, Result};
+use nexus_types::{DeferredAction, DeferredChange};
+
+use super::outbox::{Batch, affected};
+use super::state::{Behind, State};
+use crate::retry::with_retries;
+use crate::volume::RemoteVolume;
+
+/// How long changes are collected for a batch if nobody waits for them.
+const GATHER_FOR: Duration = Duration::from_millis(5);
+
+/// The refusals of deferred changes.
+#[derive(Default)]
+pub(super) struct Refusals {
+    count: u64,
+    /// The number of refusals up to the last one that a caller was told of.
+    reported: u64,
+    last: Option<Error>,
+}
+
+impl Refusals {
+    /// Returns the number of refusals that a file which is opened now need not report.
+    pub(super) fn reported(&self) -> u64 {
+        self.reported
+    }
+}
+
+impl Behind {
+    /// Sends batches until the outbox is empty.
+    pub(super) async fn send(self: Arc<Self>) {
+        loop {
+            if !self.state.lock().outbox.is_full() {
+                _ = tokio::time::timeout(GATHER_FOR, self.hurry.notified()).await;
+            }
+            let batch = {
+                let mut state = self.state.lock();
+                let batch = state.outbox.begin_batch();
+                state.is_sending = batch.is_some();
+                batch
+            };
+            let Some(batch) = batch else { return };
+            let sent = apply(&self.remote.for_caller(&batch.by), &batch).await;
+            // The node does not recall a mount's own changes from its directory cache.
+            let inos = batch.changes.iter().flat_map(affected);
+            self.remote.cache().recall(inos);
+            let mut state = self.state.lock();
+            match sent {
+                Ok(()) => state.outbox.applied(u64::MAX),
+                Err(error) => state.refused(error),
+            }
+            self.done.send_replace(state.outbox.done());
+        }
+    }
+
+    /// Fails if a change was refused that no caller was told of, or that came after the `seen`
+    /// refusals of an open file. Linux reports failed write-back in the same way.
+    pub(super) fn report_refusal(&self, seen: Option<&mut u64>) -> Result<()> {
+        let refusals = &mut self.state.lock().refusals;
+        let known = match seen {
+            Some(seen) => std::mem::replace(seen, refusals.count),
+            None => refusals.reported,
+        };
+        refusals.reported = refusals.count;
+        match refusals.last.as_ref().filter(|_| known < refusals.count) {
+            Some(cause) => Err(late(cause)),
+            None => Ok(()),
+        }
+    }
+}
+
+async fn apply(by: &RemoteVolume, batch: &Batch) -> Result<()> {
+    let inodes = by.inodes();
+    let apply = |_| inodes.apply_deferred(batch.reservation, batch.after, batch.changes.clone());
+    with_retries(by.shared().patience, apply).await
+}
+
+impl State {
+    /// Discards what cannot be applied after an error, and stops deferring changes.
+    fn refused(&mut self, error: Error) {
+        let sequence = error.fact("sequence").and_then(|text| text.parse().ok());
+        let lost = match sequence.filter(|_| error.kind() != Kind::Unavailable) {
+            Some(sequence) => {
+                self.outbox.applied(sequence);
+                self.outbox.discard_oldest()
+            }
+            None => self.outbox.discard(|_| true),
+        };
+        tracing::error!(
+            %error,
+            changes = lost.len(),
+            first = lost.first().map(describe),
+            "the node did not apply changes that programs were already told of; they are lost, and the next fsync fails"
+        );
+        self.refusals.count += 1;
+        self.refusals.last = Some(error);
+        self.lease.pause();
+        self.end_lease();
+    }
+}
+
+fn describe(change: &DeferredChange) -> String {
+    match &change.action {
+        DeferredAction::Make { at, .. } => format!("creating {:?}", at.1),
+        DeferredAction::Remove { at, .. } => format!("removing {:?}", at.1),
+        DeferredAction::Rename { from, to, .. } => format!("renaming {:?} to {:?}", from.1, to.1),
+        DeferredAction::Fill(_) => format!("writing inode {}", change.ino),
+        DeferredAction::SetAttributes(_) => format!("changing inode {}", change.ino),
+    }
+}
+
+/// Returns the error with which a refusal is reported later. It keeps the kinds that tell a program
+/// about its rights or its space.
+pub(super) fn late(cause: &Error) -> Error {
+    let kind = match cause.kind() {
+        kind @ (Kind::LimitExceeded | Kind::PermissionDenied | Kind::Unauthenticated) => kind,
+        _ => Kind::Unavailable,
+    };
+    let message = format!("an earlier change was not stored: {}", cause.message());
+    let facts = cause.context().iter();
+    facts.fold(Error::new(kind, message), |error, (name, value)| {
+        error.with(name, value)
+    })
+}

@@ -1,0 +1,44 @@
+//! Checks that reading ahead and writing in the background never show a program wrong bytes.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::FileExt;
+
+use nexus_tests::{Home, Random};
+
+use super::{Remote, eventually, requests};
+
+#[test]
+fn a_large_file_is_read_in_large_calls_and_changes_overtake_what_was_fetched() {
+    let home = Home::new();
+    let node = home.start();
+    let mut content = Random::new(1).content((12 << 20) + 77).to_vec();
+    let remote = Remote::mount(node.cli());
+    fs::write(remote.path("large"), &content).unwrap();
+    remote.unmount();
+
+    let remote = Remote::mount(node.cli());
+    let (mut file, mut read) = (File::open(remote.path("large")).unwrap(), Vec::new());
+    let mut read_more = |bytes| (&mut file).take(bytes).read_to_end(&mut read).unwrap();
+    read_more(4 << 20);
+    // The kernel reads at most 1 MiB ahead, and the mount has fetched more.
+    let writer = File::options()
+        .write(true)
+        .open(remote.path("large"))
+        .unwrap();
+    writer.write_all_at(b"ours", 6 << 20).unwrap();
+    content[6 << 20..][..4].copy_from_slice(b"ours");
+    drop(writer);
+    read_more(4 << 20);
+    content[10 << 20..][..6].copy_from_slice(b"theirs");
+    content.push(1);
+    node.http().write("/large", content.clone()).ok();
+    let size = || fs::metadata(remote.path("large")).unwrap().len();
+    eventually("the mount hears of it", || size() == content.len() as u64);
+    read_more(u64::MAX);
+    assert!(read == content);
+    // The kernel's own reads have 128 KiB.
+    assert!(requests(&node, &["Read\""]) < 70);
+    drop(file);
+    remote.unmount();
+}
