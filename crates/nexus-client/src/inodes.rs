@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_api::{At, Replace, Stat, Version};
-use nexus_kernel::{Durability, Result, Revision};
+use nexus_kernel::{Durability, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::{self, write_piece::What};
@@ -402,7 +402,7 @@ impl Inodes {
     }
 
     /// Writes like [`write_under`](Self::write_under), and also returns the file's attributes after
-    /// the write.
+    /// the write. `written` sets the modification time, within the last ten minutes.
     ///
     /// # Errors
     ///
@@ -415,9 +415,14 @@ impl Inodes {
         sequence: u64,
         pieces: Vec<Piece>,
         finish: Finish,
+        written: Option<Timestamp>,
     ) -> Result<(Written, Stat)> {
         let write = Some(write_request(handle, sequence, pieces, finish));
-        let request = v1::WriteAndGetAttributesRequest { locker, write };
+        let request = v1::WriteAndGetAttributesRequest {
+            locker,
+            write,
+            written_ns: written.map(|time| time.0),
+        };
         let answer = change!(self.write_and_get_attributes, request)?;
         let both = answer.written.zip(answer.stat);
         let (v1::WriteHandleResponse { ends, version }, stat) =

@@ -82,6 +82,10 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     /// Allocates disk space for the first `length` bytes.
     fn reserve(&self, length: u64) -> io::Result<()>;
 
+    /// Starts to write the file's contents to the disk, so that a later flush has less to wait for.
+    /// That flush reports any error.
+    fn begin_write_back(&self) {}
+
     /// Makes the file's contents and length durable.
     fn sync(&self) -> io::Result<()>;
 

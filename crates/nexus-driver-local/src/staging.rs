@@ -89,6 +89,7 @@ impl Stager {
         match self.crc {
             None => self.file.sync()?,
             Some(crc) => {
+                self.file.begin_write_back();
                 let relaxed = UnflushedFile::new(self.file, self.staged.size, crc.finalize());
                 self.staged.relaxed = Some(Arc::new(relaxed));
             }

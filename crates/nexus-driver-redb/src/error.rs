@@ -103,6 +103,13 @@ pub(crate) fn damaged_wal() -> Error {
     )
 }
 
+pub(crate) fn missing_database() -> Error {
+    Error::corrupt(
+        "the metastore is missing, but its `.wal` file exists; put the metastore file back, or \
+         remove the `.wal` file to start with an empty metastore",
+    )
+}
+
 pub(crate) fn missing_wal() -> Error {
     Error::corrupt(
         "the metastore was not closed, and the `.wal` file with its newest commits is missing; \

@@ -93,6 +93,10 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     let (lock, last_shutdown) = Lock::take(&with_suffix(&config.path, ".lock")).map_err(at)?;
     let exists = config.path.try_exists();
     if !exists.map_err(|error| at(error::io(&error)))? {
+        // A new store would replace the log, which the missing file needs.
+        if with_suffix(&config.path, ".wal").exists() {
+            return Err(at(error::missing_database()));
+        }
         create(config).map_err(at)?;
     }
     let file = existing(config).map_err(|error| at(error::io(&error)))?;

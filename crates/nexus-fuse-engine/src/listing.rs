@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use fuser::{Errno, FileHandle, FopenFlags, INodeNo};
 use nexus_kernel::Kind;
@@ -21,11 +22,34 @@ const PAGE: usize = 128;
 /// The page size for `readdirplus`, whose entries are larger.
 const PAGE_PLUS: usize = 96;
 
+/// The maximum number of directories whose cached listing is tracked.
+const CACHED_MAX: usize = 1 << 16;
+
 /// The directories that the kernel has open, by handle.
 #[derive(Default)]
 pub(crate) struct Directories {
     open: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Positions>>>>,
     next: AtomicU64,
+    /// When the kernel last began to cache the listing of each directory.
+    cached: Mutex<HashMap<Ino, Instant>>,
+}
+
+impl Directories {
+    /// Returns whether the kernel's listing is younger than `age_max`. If not, the kernel must drop it.
+    fn keeps_listing(&self, ino: Ino, age_max: Duration) -> bool {
+        let mut cached = self.cached.lock();
+        if cached
+            .get(&ino)
+            .is_some_and(|since| since.elapsed() < age_max)
+        {
+            return true;
+        }
+        if cached.len() >= CACHED_MAX {
+            cached.clear();
+        }
+        cached.insert(ino, Instant::now());
+        false
+    }
 }
 
 /// A directory entry for the kernel, with the offset at which to resume after it.
@@ -51,11 +75,17 @@ impl Core {
         let number = self.directories.next.fetch_add(1, Ordering::Relaxed);
         let mut open = self.directories.open.lock();
         open.insert(number, Arc::default());
-        // The kernel may cache the listing; it lists again when the modification time changes. The
-        // attributes of a mount point show neither changes nor a loss of access in its zone.
-        let flags = match stat.mount {
-            true => FopenFlags::empty(),
-            false => FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE,
+        // The kernel may cache the listing; it lists again when the modification time changes. That
+        // time shows no change of roles, so the listing also expires. The attributes of a mount
+        // point show neither changes nor a loss of access in its zone.
+        let is_kept = self.never_changes(Ino(ino.0))
+            || self
+                .directories
+                .keeps_listing(Ino(ino.0), self.options.cache_for);
+        let flags = match (stat.mount, is_kept) {
+            (true, _) => FopenFlags::empty(),
+            (false, false) => FopenFlags::FOPEN_CACHE_DIR,
+            (false, true) => FopenFlags::FOPEN_CACHE_DIR | FopenFlags::FOPEN_KEEP_CACHE,
         };
         Ok((FileHandle(number), flags))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_client::{Finish, Inodes, Opened, Piece, Stat, Written};
-use nexus_kernel::{Durability, Error, Kind, Result};
+use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
 use nexus_types::{CONTENT_BYTES_MAX, Ino};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -19,11 +19,13 @@ use crate::shared::Shared;
 use crate::write_ahead_log::{Next, PIECE_BYTES_MAX, WriteAheadLog};
 
 mod flight;
+mod predicting;
 mod quota;
 mod reading;
 mod reopening;
 
 use flight::Flight;
+use predicting::NewFileTimes;
 use quota::Extent;
 
 /// The size at which a file's write-ahead log is flushed. The node would flush at this size too.
@@ -58,6 +60,8 @@ struct State {
     wal: WriteAheadLog,
     /// The call that sends the log's writes in flight, if it runs in the background.
     flight: Option<Flight>,
+    /// `None` unless this volume has just created the file.
+    times: Option<NewFileTimes>,
     extent: Extent,
     /// Whether the node lost the unflushed writes and another client has since changed the file.
     is_changed: bool,
@@ -80,6 +84,7 @@ impl OpenFile {
             state: Mutex::new(State {
                 handle: opened.handle,
                 flight: None,
+                times: None,
                 is_changed: false,
                 stat: None,
                 wal: WriteAheadLog::new(opened.stat.size),
@@ -207,6 +212,7 @@ impl OpenFile {
             }
             Piece::Truncate(size) => state.wal.truncate(size),
         }
+        state.times.iter_mut().for_each(NewFileTimes::note_write);
         self.note(&state);
         self.shared.prefetching.invalidate(self.ino);
         Ok(())
@@ -313,7 +319,10 @@ impl OpenFile {
         self.check(state)?;
         let handle = self.handle(state).await?;
         self.check(state)?;
-        let State { wal, stat, .. } = state;
+        let State {
+            wal, stat, times, ..
+        } = state;
+        let time = times.as_ref().and_then(NewFileTimes::shown);
         *stat = None;
         let fence = self.shared.locks.as_ref();
         let fence = fence.and_then(|locks| locks.fence_for(self.ino));
@@ -330,7 +339,9 @@ impl OpenFile {
                     Finish::Nothing
                 };
                 let written;
-                (written, *stat) = self.call(fence, handle, sequence, pieces, finish).await?;
+                (written, *stat) = self
+                    .call(fence, handle, sequence, (pieces, time), finish)
+                    .await?;
                 wal.answered(&written);
                 if finish != Finish::Nothing {
                     wal.flushed();
@@ -344,7 +355,9 @@ impl OpenFile {
             }
             Next::Done => {
                 let sequence = wal.next_sequence();
-                (_, *stat) = self.call(fence, handle, sequence, vec![], finish).await?;
+                (_, *stat) = self
+                    .call(fence, handle, sequence, (vec![], None), finish)
+                    .await?;
                 wal.flushed();
                 Ok(true)
             }
@@ -357,13 +370,19 @@ impl OpenFile {
         fence: Option<u64>,
         handle: u64,
         sequence: u64,
-        pieces: Vec<Piece>,
+        (pieces, time): (Vec<Piece>, Option<Timestamp>),
         finish: Finish,
     ) -> Result<(Written, Option<Stat>)> {
         let inodes = &self.inodes;
         if self.shared.leases.is_supported() {
-            let call =
-                inodes.write_and_get_attributes(fence, handle, sequence, pieces.clone(), finish);
+            let call = inodes.write_and_get_attributes(
+                fence,
+                handle,
+                sequence,
+                pieces.clone(),
+                finish,
+                time,
+            );
             match call.await {
                 // An older node has taken over.
                 Err(error) if error.kind() == Kind::Unsupported => {

@@ -19,6 +19,8 @@ use crate::file::OpenFile;
 const RENEW_EVERY: Duration = Duration::from_secs(10);
 /// How long closing a handle is delayed, so that several handles are closed in one call.
 const GATHER_FOR: Duration = Duration::from_millis(5);
+/// The delay after a call that closed several handles, because more are likely to follow.
+const GATHER_IN_BURST_FOR: Duration = Duration::from_millis(50);
 /// The maximum number of handles in one call.
 const NAMED_MAX: usize = 16_384;
 
@@ -257,12 +259,16 @@ async fn close(inodes: Inodes, mut closed: UnboundedReceiver<u64>) {
         {
             handles.push(handle);
         }
+        let is_burst = handles.len() > 1;
         let close = inodes.close(handles);
         if let Ok(Err(error)) = tokio::time::timeout(RENEW_EVERY, close).await {
             tracing::debug!(
                 ?error,
                 "cannot close file handles; they will expire with their lease"
             );
+        }
+        if is_burst {
+            tokio::time::sleep(GATHER_IN_BURST_FOR).await;
         }
     }
 }

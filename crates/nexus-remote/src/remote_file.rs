@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_client::Piece;
 use nexus_fuse_engine::VolumeFile;
-use nexus_kernel::{Error, Result, Revision};
+use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_types::{FileLock, Ino};
 
 use crate::file::OpenFile;
@@ -30,6 +30,11 @@ impl RemoteFile {
             version,
             closed: AtomicBool::new(false),
         }
+    }
+
+    /// Notes that the node created the file at `created`, a moment ago.
+    pub(crate) fn note_created(&self, created: Timestamp) {
+        self.file.note_created(created);
     }
 }
 

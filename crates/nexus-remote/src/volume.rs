@@ -270,6 +270,9 @@ impl Volume for RemoteVolume {
         {
             return Ok(stat);
         }
+        if let Some(stat) = self.shared.open.writer(ino.0).and_then(|it| it.predict()) {
+            return Ok(stat);
+        }
         if let Some(stat) = self.shared.open.settle(ino.0).await? {
             return Stat::try_from(stat);
         }
@@ -425,7 +428,11 @@ impl Volume for RemoteVolume {
     async fn open(&self, ino: Ino, mode: OpenMode, truncate: bool) -> Result<Arc<dyn VolumeFile>> {
         let writes = mode != OpenMode::Read;
         let file = match self.shared.open.take_made(ino.0) {
-            Some(opened) if writes => self.writer(&opened),
+            Some(opened) if writes => {
+                let file = self.writer(&opened);
+                file.note_created(opened.stat.created);
+                file
+            }
             Some(opened) => RemoteFile::new(self.open_file(&opened, false), opened.stat.version),
             None if writes => {
                 let opened = self.ask(|| self.inodes.open(ino.0, true, 0));

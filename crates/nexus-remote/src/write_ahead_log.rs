@@ -112,6 +112,13 @@ impl WriteAheadLog {
         self.has < self.entries.len()
     }
 
+    /// Returns the file's size after the entries, if there are some and no call was ever made.
+    pub(crate) fn size_if_all_unsent(&self) -> Option<u64> {
+        let size = |size, entry: &Entry| entry.size_after(size);
+        let is_unsent = self.sequence == 0 && self.had == 0 && !self.is_empty();
+        is_unsent.then(|| self.entries.iter().fold(self.base, size))
+    }
+
     /// Returns whether enough writes are buffered to send them before they are needed.
     pub(crate) fn is_worth_a_call(&self) -> bool {
         self.buffered >= PIECE_BYTES_MAX || self.is_full()

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::{join, join_all};
 use futures::stream::BoxStream;
 use nexus_fuse_engine::{Caller, MountedVolume, Name, Volume, VolumeFile};
 use nexus_kernel::{Error, Kind, Outcome, Result, Revision, Timestamp};
@@ -34,7 +35,7 @@ use state::Behind;
 use subtrees::{Deferred, Subtrees};
 
 /// A [`RemoteVolume`] that defers changes below the directories that it has created. The node gets
-/// them in order, usually within milliseconds. If it refuses one, the next `fsync` fails.
+/// them in order, usually within milliseconds. If it refuses one, `fsync` reports that.
 ///
 /// Like the kernel, the caller must not use a directory while another call changes its entries.
 pub struct WriteBehindVolume {
@@ -91,17 +92,23 @@ impl WriteBehindVolume {
 
     /// Updates these names in the local copy from the node.
     async fn read_again(&self, names: &[Name<'_>]) {
-        let lookups = names.iter().map(|name| self.remote.lookup_on_node(*name));
-        for (name, found) in names.iter().zip(futures::future::join_all(lookups).await) {
-            let entry = match found {
-                Ok(stat) => Some((stat.ino, stat.kind)),
-                Err(error) if error.kind() == Kind::NotFound => None,
-                Err(_) => return self.behind.end_lease(),
+        let reads = names.iter().map(|name| {
+            join(
+                self.remote.lookup_on_node(*name),
+                self.remote.getattr(name.0),
+            )
+        });
+        for (name, read) in names.iter().zip(join_all(reads).await) {
+            let (entry, directory) = match read {
+                (Ok(stat), Ok(directory)) => (Some((stat.ino, stat.kind)), directory),
+                (Err(error), Ok(directory)) if error.kind() == Kind::NotFound => (None, directory),
+                _ => return self.behind.end_lease(),
             };
-            let mut state = self.behind.state.lock();
-            if let Some(now) = state.lease.now() {
-                state.subtrees.set_entry(*name, entry, now);
-            }
+            self.behind
+                .state
+                .lock()
+                .subtrees
+                .update(*name, entry, directory);
         }
     }
 
@@ -334,13 +341,16 @@ impl Volume for WriteBehindVolume {
             false => self.behind.settle(ino).await,
         }
         let file = self.remote.open(ino, mode, truncate).await?;
-        Ok(Arc::new(BehindFile::on_node(behind, file, writes)))
+        Ok(Arc::new(
+            BehindFile::on_node(behind, file, writes).truncated(truncate),
+        ))
     }
 
     async fn sync(&self) -> Result<()> {
         self.behind.drain().await;
         let synced = self.remote.sync().await;
-        self.behind.report_refusal(None).and(synced)
+        let reported = self.behind.state.lock().refusals.report_to_directory();
+        reported.and(synced)
     }
 
     fn changes(&self, after: Revision) -> BoxStream<'static, Result<Record>> {

@@ -113,6 +113,13 @@ impl Meter {
         quota.bytes.map(|most| most.saturating_sub(used))
     }
 
+    /// Returns whether the quota leaves room for this many more files and bytes.
+    pub fn has_room_for(&self, files: u64, bytes: u64) -> bool {
+        let (used, quota) = (self.used(), self.0.lock().0);
+        let fits = |most: Option<u64>, needed: u64| most.is_none_or(|most| needed <= most);
+        fits(quota.files, used.0 + files) && fits(quota.bytes, used.1 + bytes)
+    }
+
     /// Rejects a file that is larger than the whole quota, before it is uploaded.
     pub fn check_size(&self, bytes: u64) -> Result<()> {
         match self.0.lock().0.bytes.filter(|most| bytes > *most) {

@@ -68,6 +68,16 @@ impl SubtreeLeases {
         })
     }
 
+    /// Takes back a lease that the caller was not told of.
+    pub fn withdraw(&self, context: &Context, top: u64) {
+        self.with_holders(|holders| {
+            holders.retain_mut(|holder| {
+                let is_withdrawn = holder.id.is(context) && holder.tops.remove(&top);
+                !is_withdrawn || !holder.tops.is_empty()
+            });
+        });
+    }
+
     /// Returns whether a client other than the caller holds a lease.
     pub fn are_held_by_others(&self, context: &Context) -> bool {
         self.may_have_holders.load(Ordering::Acquire)
@@ -96,6 +106,14 @@ impl SubtreeLeases {
                 self.end(|holder| holder.recalled.subscribe().same_channel(&recalled));
             }
         }
+    }
+
+    /// Recalls the caller's own leases, without waiting.
+    pub fn recall_own(&self, context: &Context) {
+        self.with_holders(|holders| {
+            let own = holders.iter_mut().find(|holder| holder.id.is(context));
+            own.map(Holder::recall)
+        });
     }
 
     /// Renews the caller's leases, and waits up to two seconds for their recall. Returns whether

@@ -172,6 +172,8 @@ pub struct Tx<'a> {
     pub(crate) may_be_rewritten: bool,
     /// The number that the one new inode of this transaction gets, if a client has reserved it.
     pub reserved_ino: Option<u64>,
+    /// The time that the directories get whose entries change, if it is earlier than `now`.
+    pub entries_changed: Option<Timestamp>,
     /// Whether the transaction may be committed on a full disk.
     makes_room: bool,
     /// The name of the overall operation, and the revisions that it refers to.
@@ -232,6 +234,7 @@ impl<'a> Tx<'a> {
             unconditional: false,
             may_be_rewritten: false,
             reserved_ino: None,
+            entries_changed: None,
             makes_room: false,
             operation: None,
             partly: false,

@@ -32,6 +32,8 @@ pub enum DeferredAction {
         new: NewInode,
         /// The content of a file.
         content: Bytes,
+        /// When that content was written, if that was after the creation.
+        written: Option<Timestamp>,
     },
     /// Gives an empty file this content.
     Fill(Bytes),

@@ -1,5 +1,6 @@
 //! Handlers for the change feed and for the cursors of its consumers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,9 +11,14 @@ use nexus_api::{
 use nexus_dispatch::requests::{Feed, FeedBatch, Watch, WatchStart};
 use nexus_fs::{CursorOwner, FeedQuery, FeedStart};
 use nexus_kernel::Result;
+use tokio::time::{Instant, sleep_until};
 
 use super::{Call, Table};
 use crate::paging::page_limit;
+
+/// How long a watch rests after a change that the watcher itself has made. More of those usually
+/// follow, and sending each by itself costs about as much as making it.
+const OWN_CHANGE_PAUSE: Duration = Duration::from_millis(20);
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(watch);
@@ -64,18 +70,39 @@ async fn watch(call: Call, Watch { query, zone }: Watch) -> Result<Box<dyn Feed>
         zone,
         ..query.{patterns, actor, session, durable}
     });
-    Ok(Box::new(LocalFeed(call.files.feed(query).await?)))
+    Ok(Box::new(LocalFeed {
+        feed: call.files.feed(query).await?,
+        request_id: call.context().request_id.clone(),
+        paused_until: None,
+    }))
 }
 
-struct LocalFeed(nexus_fs::Feed);
+struct LocalFeed {
+    feed: nexus_fs::Feed,
+    /// The request id of the watcher. A mount makes all its changes under it.
+    request_id: Option<Arc<str>>,
+    paused_until: Option<Instant>,
+}
 
 #[async_trait]
 impl Feed for LocalFeed {
     fn position(&self) -> FeedPosition {
-        self.0.position()
+        self.feed.position()
     }
 
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
-        self.0.next_within(wait).await
+        if let Some(until) = self.paused_until {
+            // A watch that is behind must not rest.
+            if let Some(batch) = self.feed.next_within(Duration::ZERO).await? {
+                return Ok(Some(batch));
+            }
+            sleep_until(until).await;
+        }
+        let batch = self.feed.next_within(wait).await?;
+        let newest = batch.as_ref().and_then(|batch| batch.records().last());
+        let author = newest.and_then(|record| record.request_id.as_deref());
+        let is_own = author.is_some() && author == self.request_id.as_deref();
+        self.paused_until = is_own.then(|| Instant::now() + OWN_CHANGE_PAUSE);
+        Ok(batch)
     }
 }

@@ -40,7 +40,7 @@ Operations that the key does not allow fail with `Permission denied`. If the key
 prefix, only that prefix is visible. If the node does not respond, programs wait for --timeout and
 then get an I/O error. When the node returns, the mount resends the changes that the node had not
 stored. With --relaxed, changes are much faster, but a node or a mount that is killed may lose the
-last second of changes, and a change that the node refuses may be reported only by the next fsync.
+last second of changes, and a change that the node refuses may be reported only by a later fsync.
 
 A background mount writes its log to ~/.local/state/nexus/mount-DIRECTORY.log, where DIRECTORY has
 dashes in place of slashes. XDG_STATE_HOME overrides ~/.local/state.

@@ -87,7 +87,12 @@ impl Inodes {
 
 fn action(action: DeferredAction) -> Action {
     match action {
-        DeferredAction::Make { at, new, content } => {
+        DeferredAction::Make {
+            at,
+            new,
+            content,
+            written,
+        } => {
             let (kind, target) = match new.kind {
                 NewKind::File => (FileKind::File, String::new()),
                 NewKind::Directory => (FileKind::Directory, String::new()),
@@ -102,6 +107,7 @@ fn action(action: DeferredAction) -> Action {
                 gid: new.gid,
                 content,
                 target,
+                written_ns: written.map(|time| time.0),
             })
         }
         DeferredAction::Fill(content) => Action::Fill(content),

@@ -219,6 +219,14 @@ impl DiskFile for RealFile {
         }
     }
 
+    #[expect(unsafe_code, reason = "no dependency wraps sync_file_range(2)")]
+    fn begin_write_back(&self) {
+        let file = std::os::fd::AsRawFd::as_raw_fd(&self.0);
+        // SAFETY: The call takes no pointers, and the descriptor is open. Without a flag to wait, it
+        // does not consume a write-back error.
+        unsafe { libc::sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }

@@ -222,3 +222,20 @@ async fn scrubbing_removes_a_deleted_value_from_the_log() {
     let copy = open(&folder, &Files::read(&config.path)).unwrap();
     assert_eq!(bytes(&copy, "c").await.unwrap(), "3");
 }
+
+#[tokio::test]
+async fn a_log_whose_database_is_missing_is_kept_for_it() {
+    let folder = folder();
+    let config = RedbConfig::new(folder.path().join("copy"));
+    killed(&folder).await.write(&config.path);
+    let aside = folder.path().join("aside");
+    fs::rename(&config.path, &aside).unwrap();
+    let refused = RedbMetastore::open(&config).err().unwrap();
+    assert!(refused.message().contains("put the metastore file back"));
+    fs::rename(&aside, &config.path).unwrap();
+    RedbMetastore::open(&config).unwrap().close().await.unwrap();
+
+    killed(&super::folder()).await.write(&config.path);
+    RedbMetastore::remove(&config).unwrap();
+    RedbMetastore::open(&config).unwrap();
+}

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_kernel::{Durability, Error, Result};
+use nexus_kernel::{Durability, Error, Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
 
+use super::Handle;
 use super::reservations::{self, Reservation};
 use crate::content::Stored;
 use crate::forks::is_forked;
@@ -68,6 +69,7 @@ impl Session {
             // Commits in memory never wait, and other requests must get their turn.
             tokio::task::coop::consume_budget().await;
         }
+        self.review_subtree_leases();
         Ok(())
     }
 
@@ -102,7 +104,9 @@ impl Session {
                     "a reserved inode number cannot be used in a fork; create the file directly",
                 ));
             }
-            DeferredAction::Make { at, new, content } => ByInode::Make {
+            DeferredAction::Make {
+                at, new, content, ..
+            } => ByInode::Make {
                 at: child(at),
                 new: new.clone(),
                 content: self.store_for(at.0, content).await?,
@@ -147,6 +151,29 @@ impl Session {
     }
 }
 
+#[compile_once]
+impl Handle {
+    /// Sets the time of the caller's unflushed writes, for a client that has buffered them. The
+    /// time is limited to the last ten minutes.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` for a read-only handle.
+    pub async fn date_writes(&self, time: Timestamp) -> Result<()> {
+        self.check_writable()?;
+        let mut state = self.file.state.lock().await;
+        if !state.has_other_writer(self.session.context()) {
+            state.written = recent(time, self.session.zone.now());
+        }
+        Ok(())
+    }
+}
+
+/// Limits a time that a client has given.
+fn recent(time: Timestamp, now: Timestamp) -> Timestamp {
+    Timestamp(time.0.clamp(now.0 - AGE_MAX.as_nanos() as i64, now.0))
+}
+
 /// Adds a change to a transaction, with the times that the program was told.
 async fn stage(
     tx: &mut Tx<'_>,
@@ -170,16 +197,19 @@ async fn stage(
         return Err(error.with("ino", ino));
     }
     reservation.record(tx, change.sequence);
+    let (now, time) = (tx.now, recent(change.time, tx.now));
+    tx.entries_changed = Some(time);
     if let DeferredAction::Remove { .. } = action {
         return Ok(());
     }
-    let oldest = tx.now.0 - AGE_MAX.as_nanos() as i64;
-    let time = change.time.0.clamp(oldest, tx.now.0);
     let record = tx.inode_mut(ino).await?;
-    record.changed = changed.map_or(time, |changed| changed.max(time));
+    record.changed = changed.map_or(time.0, |changed| changed.max(time.0));
     match action {
-        DeferredAction::Make { .. } => (record.created, record.modified) = (time, time),
-        DeferredAction::Fill(_) => record.modified = time,
+        DeferredAction::Make { written, .. } => {
+            let written = written.map_or(time, |written| recent(written, now).max(time));
+            (record.created, record.modified, record.changed) = (time.0, written.0, written.0);
+        }
+        DeferredAction::Fill(_) => record.modified = time.0,
         _ => {}
     }
     Ok(())

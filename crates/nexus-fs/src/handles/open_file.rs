@@ -59,7 +59,7 @@ impl State {
 
     /// Returns whether there is a draft that cannot share a version with writes by `context`. A
     /// version has one author and is fenced by one set of leases.
-    fn has_other_writer(&self, context: &Context) -> bool {
+    pub(super) fn has_other_writer(&self, context: &Context) -> bool {
         let writer = &self.writer;
         self.draft.is_some()
             && (writer.fences != context.fences

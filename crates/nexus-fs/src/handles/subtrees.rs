@@ -13,9 +13,10 @@ use crate::types::{At, Ino};
 /// The longest path of a leased directory. The holder does not know the path, and relies on there
 /// being room for 2,048 more bytes and 100 more levels.
 const PATH_BYTES_MAX: usize = 1024;
-/// With less room than this in the zone's quota, no lease is granted, so that a program learns
-/// of a full quota from the call that exceeds it.
-const QUOTA_ROOM_MIN: u64 = 256 << 20;
+/// The room in the zone's quota that a lease requires. It exceeds what a mount can have queued, so
+/// a program learns of a full quota from the call that exceeds it.
+const QUOTA_FILES_MIN: u64 = 1024;
+const QUOTA_BYTES_MIN: u64 = 256 << 20;
 
 /// A part of the tree that a request reads or changes.
 #[derive(Clone, Copy, Debug)]
@@ -44,16 +45,35 @@ impl Session {
     pub async fn lease_subtree(&self, top: Ino) -> Result<Option<Timestamp>> {
         let (path, chain) = self.caller.permit_inode(Action::Write, top).await?;
         let actions = [Action::Stat, Action::Create, Action::Write, Action::Delete];
-        let room = self.zone.meter.as_ref().and_then(|meter| meter.room());
+        let leases = &self.caller.tree.subtree_leases;
         let is_granted = !is_forked(top.0)
             && path.len() <= PATH_BYTES_MAX
-            && room.is_none_or(|room| room >= QUOTA_ROOM_MIN)
-            && self.caller.interceptor(false).is_none()
+            && self.accepts_deferred_changes()
             && self.may_lease(&actions, &path, &chain).await?
-            && self.caller.tree.subtree_leases.grant(self.context(), top.0)
-            // Check this last, so that an entry is either found or preceded by a recall.
-            && self.readdir(top, None, 1).await?.is_empty();
-        Ok(is_granted.then(|| self.zone.now()))
+            && leases.grant(self.context(), top.0);
+        if !is_granted {
+            return Ok(None);
+        }
+        // Check this last, so that an entry is either found or preceded by a recall.
+        let entries = self.readdir(top, None, 1).await;
+        if !entries.as_ref().is_ok_and(Vec::is_empty) {
+            leases.withdraw(self.context(), top.0);
+        }
+        Ok(entries?.is_empty().then(|| self.zone.now()))
+    }
+
+    /// Returns whether neither a quota nor a hook is likely to refuse a change.
+    fn accepts_deferred_changes(&self) -> bool {
+        let meter = self.zone.meter.as_ref();
+        meter.is_none_or(|meter| meter.has_room_for(QUOTA_FILES_MIN, QUOTA_BYTES_MIN))
+            && self.caller.interceptor(false).is_none()
+    }
+
+    /// Recalls the caller's own leases if they would no longer be granted, and waits for nothing.
+    pub(super) fn review_subtree_leases(&self) {
+        if !self.accepts_deferred_changes() {
+            self.caller.tree.subtree_leases.recall_own(self.context());
+        }
     }
 
     /// Renews the caller's subtree leases for five seconds, and waits up to two seconds for their

@@ -22,7 +22,12 @@ fn make(name: &str, content: &'static str) -> DeferredAction {
         gid: 0,
     };
     let (at, content) = ((Ino::ROOT, name.into()), content.into());
-    DeferredAction::Make { at, new, content }
+    DeferredAction::Make {
+        at,
+        new,
+        content,
+        written: None,
+    }
 }
 
 fn rename(from: &str, to: &str, replaced: Option<u64>) -> DeferredAction {

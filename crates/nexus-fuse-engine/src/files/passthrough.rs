@@ -83,7 +83,7 @@ impl Passthrough {
 impl Core {
     /// Returns whether an inode is immutable. Other files cannot use passthrough, because readers
     /// must see concurrent writes.
-    pub(super) fn never_changes(&self, ino: Ino) -> bool {
+    pub(crate) fn never_changes(&self, ino: Ino) -> bool {
         self.volume.is_past() || history::is_past(ino)
     }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -138,4 +139,35 @@ fn a_file_that_is_written_while_it_is_listed_is_read() {
         write(&mounted, "/a", "meanwhile");
     });
     eventually("the content", || reads(&mounted.path("a"), "meanwhile"));
+}
+
+/// Allows everything, and shows the entries of directories only once it is told to.
+#[derive(Default)]
+struct LateRole(AtomicBool);
+
+#[async_trait]
+impl Authorizer for LateRole {
+    async fn authorize(&self, _: &Context, _: Action, _: Target<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    async fn visible(&self, _: &Context, targets: &[Target<'_>]) -> Result<Vec<bool>> {
+        Ok(vec![self.0.load(Ordering::Relaxed); targets.len()])
+    }
+
+    async fn sees_all_below(&self, _: &Context, _: Target<'_>) -> bool {
+        false
+    }
+}
+
+#[test]
+fn a_listing_shows_a_change_of_roles_although_the_directory_is_unchanged() {
+    let stores = memory_stores();
+    write(&Mounted::new(&stores), "/shared", "");
+    let (role, mut options) = (Arc::new(LateRole::default()), for_an_hour());
+    options.cache_for = Duration::from_millis(100);
+    let mounted = Mounted::guarded(&stores, options, role.clone());
+    assert!(names(mounted.root()).is_empty());
+    role.0.store(true, Ordering::Relaxed);
+    eventually("the entry", || names(mounted.root()).len() == 1);
 }

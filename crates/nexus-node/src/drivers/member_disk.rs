@@ -10,7 +10,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nexus_driver_local::LocalObjectStore;
@@ -29,6 +30,10 @@ use crate::config::Config;
 /// The free space required in addition to the disk reserve. It covers entries in flight when the
 /// disk fills, and the Raft log's turnover.
 const LOG_ROOM_BYTES: u64 = 256 << 20;
+
+/// With this much more free space, the disks are not queried again for this time.
+const AMPLE_BYTES: u64 = 1 << 30;
+const AMPLE_FOR: Duration = Duration::from_millis(100);
 
 pub(crate) struct MemberDisk {
     log: Arc<RedbMetastore>,
@@ -50,6 +55,8 @@ struct ZoneFiles {
     /// The data folder, which holds the Raft log and may be on another disk.
     data: PathBuf,
     reserve_bytes: u64,
+    /// Until when the free space is known to be enough.
+    ample_until: std::sync::Mutex<Instant>,
     is_founding: bool,
 }
 
@@ -104,6 +111,7 @@ impl MemberDisk {
                 first: redb::config(&from),
                 folder: folder.join(CLUSTER),
                 data: config.data.clone(),
+                ample_until: Instant::now().into(),
                 reserve_bytes,
                 is_founding,
             }))
@@ -209,11 +217,24 @@ impl ZoneDisk for ZoneFiles {
     /// Returns whether both disks have enough free space. A disk that cannot be queried is ignored,
     /// because the write itself then fails with a specific error.
     fn has_room(&self) -> bool {
+        let now = Instant::now();
+        let mut ample_until = self
+            .ample_until
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if now < *ample_until {
+            return true;
+        }
         let disks = [&self.folder, &self.data]
             .into_iter()
             .filter_map(|folder| rustix::fs::statvfs(folder).ok());
-        let mut free = disks.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        free.all(|free| free >= self.reserve_bytes.saturating_add(LOG_ROOM_BYTES))
+        let free = disks.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let needed = self.reserve_bytes.saturating_add(LOG_ROOM_BYTES);
+        let spare = free.min().unwrap_or(u64::MAX).checked_sub(needed);
+        if spare.is_some_and(|spare| spare >= AMPLE_BYTES) {
+            *ample_until = now + AMPLE_FOR;
+        }
+        spare.is_some()
     }
 
     async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>> {

@@ -19,8 +19,11 @@ use super::state::Behind;
 pub(super) struct BehindFile {
     behind: Arc<Behind>,
     inner: Inner,
-    /// The number of the volume's refusals that this file need not report.
+    /// The number of the volume's refusals that came before the open or the last `fsync`.
     refusals_seen: Mutex<u64>,
+    /// Whether the file was truncated on open and not written since. That alone is committed only at
+    /// the final close, because a shell closes a duplicate of the descriptor before it writes.
+    is_only_truncated: AtomicBool,
     is_closed: AtomicBool,
 }
 
@@ -41,12 +44,19 @@ impl BehindFile {
         Self::new(behind, Inner::OnNode { file, writes })
     }
 
+    /// Notes whether the file was truncated on open.
+    pub(super) fn truncated(mut self, is_truncated: bool) -> Self {
+        *self.is_only_truncated.get_mut() = is_truncated;
+        self
+    }
+
     fn new(behind: Arc<Behind>, inner: Inner) -> Self {
-        let reported = behind.state.lock().refusals.reported();
+        let earlier = behind.state.lock().refusals.count();
         Self {
             behind,
             inner,
-            refusals_seen: Mutex::new(reported),
+            refusals_seen: Mutex::new(earlier),
+            is_only_truncated: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
         }
     }
@@ -88,6 +98,7 @@ impl VolumeFile for BehindFile {
     }
 
     async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()> {
+        self.is_only_truncated.store(false, Ordering::Release);
         match &self.inner {
             Inner::Draft(draft) => draft.write(offset, bytes).await,
             Inner::OnNode { file, .. } => file.write(offset, bytes).await,
@@ -95,6 +106,7 @@ impl VolumeFile for BehindFile {
     }
 
     async fn truncate(&self, size: u64) -> Result<()> {
+        self.is_only_truncated.store(false, Ordering::Release);
         self.remote().await?.truncate(size).await
     }
 
@@ -102,6 +114,7 @@ impl VolumeFile for BehindFile {
         match &self.inner {
             Inner::Draft(draft) => draft.flush().await,
             Inner::OnNode { writes: false, .. } => Ok(()),
+            Inner::OnNode { .. } if self.is_only_truncated.load(Ordering::Acquire) => Ok(()),
             Inner::OnNode { file, .. } => {
                 self.behind.drain().await;
                 file.flush().await
@@ -122,7 +135,8 @@ impl VolumeFile for BehindFile {
             }
         };
         let mut seen = self.refusals_seen.lock();
-        self.behind.report_refusal(Some(&mut seen)).and(synced)
+        let refusals = &mut self.behind.state.lock().refusals;
+        refusals.report_to_file(self.ino(), &mut seen).and(synced)
     }
 
     async fn lock(&self, lock: &FileLock) -> Result<Revision> {
@@ -135,7 +149,8 @@ impl VolumeFile for BehindFile {
     async fn unlock(&self, lock: &FileLock) -> Result<bool> {
         let file = self.remote().await?;
         self.behind.drain().await;
-        file.unlock(lock).await
+        let flushed = file.flush().await;
+        flushed.and(file.unlock(lock).await)
     }
 
     async fn lock_in_the_way(&self, lock: &FileLock, wait: Duration) -> Result<Option<FileLock>> {

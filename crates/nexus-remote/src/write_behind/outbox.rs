@@ -86,10 +86,13 @@ impl Outbox {
         let Some(Queued { change, .. }) = found else {
             return false;
         };
-        let DeferredAction::Make { content, .. } = &mut change.action else {
+        let DeferredAction::Make {
+            content, written, ..
+        } = &mut change.action
+        else {
             return false;
         };
-        (*content, change.time) = (bytes.clone(), time);
+        (*content, *written) = (bytes.clone(), Some(time));
         self.bytes += bytes.len();
         true
     }

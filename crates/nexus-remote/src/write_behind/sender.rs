@@ -1,10 +1,12 @@
 //! Sends the queued changes in batches, and keeps what the node has refused for `fsync` to report.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Kind, Result};
-use nexus_types::{DeferredAction, DeferredChange};
+use nexus_types::{DeferredAction, DeferredChange, Ino};
+use tokio::time::Instant;
 
 use super::outbox::{Batch, affected};
 use super::state::{Behind, State};
@@ -14,19 +16,56 @@ use crate::volume::RemoteVolume;
 /// How long changes are collected for a batch if nobody waits for them.
 const GATHER_FOR: Duration = Duration::from_millis(5);
 
+/// How long every `fsync` of a directory fails after a refusal. One failure would not be enough,
+/// because it might go to another program than the one whose changes were lost.
+const DIRECTORIES_FAIL_FOR: Duration = Duration::from_mins(1);
+/// The maximum number of files that are remembered as incomplete.
+const INCOMPLETE_MAX: usize = 1 << 16;
+
 /// The refusals of deferred changes.
 #[derive(Default)]
 pub(super) struct Refusals {
     count: u64,
-    /// The number of refusals up to the last one that a caller was told of.
-    reported: u64,
-    last: Option<Error>,
+    /// The last refusal, and when it came.
+    last: Option<(Error, Instant)>,
+    /// Whether an `fsync` of a directory has reported the last refusal.
+    is_reported: bool,
+    /// The files that lack a change, until an `fsync` of the file has reported that.
+    incomplete: HashSet<Ino>,
 }
 
 impl Refusals {
-    /// Returns the number of refusals that a file which is opened now need not report.
-    pub(super) fn reported(&self) -> u64 {
-        self.reported
+    pub(super) fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Fails if a change to a file was refused, or any change after the first `seen` refusals.
+    pub(super) fn report_to_file(&mut self, ino: Ino, seen: &mut u64) -> Result<()> {
+        let has_news = std::mem::replace(seen, self.count) < self.count;
+        let is_affected = self.incomplete.remove(&ino) || has_news;
+        match &self.last {
+            Some((cause, _)) if is_affected => Err(late(cause)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if a change was refused lately, or if no directory has reported that yet.
+    pub(super) fn report_to_directory(&mut self) -> Result<()> {
+        let was_reported = std::mem::replace(&mut self.is_reported, true);
+        match &self.last {
+            Some((cause, at)) if !was_reported || at.elapsed() < DIRECTORIES_FAIL_FOR => {
+                Err(late(cause))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn add(&mut self, error: Error, lost: &[DeferredChange]) {
+        let room = INCOMPLETE_MAX - self.incomplete.len();
+        self.incomplete
+            .extend(lost.iter().take(room).map(|change| change.ino));
+        self.count += 1;
+        (self.last, self.is_reported) = (Some((error, Instant::now())), false);
     }
 }
 
@@ -56,21 +95,6 @@ impl Behind {
             self.done.send_replace(state.outbox.done());
         }
     }
-
-    /// Fails if a change was refused that no caller was told of, or that came after the `seen`
-    /// refusals of an open file. Linux reports failed write-back in the same way.
-    pub(super) fn report_refusal(&self, seen: Option<&mut u64>) -> Result<()> {
-        let refusals = &mut self.state.lock().refusals;
-        let known = match seen {
-            Some(seen) => std::mem::replace(seen, refusals.count),
-            None => refusals.reported,
-        };
-        refusals.reported = refusals.count;
-        match refusals.last.as_ref().filter(|_| known < refusals.count) {
-            Some(cause) => Err(late(cause)),
-            None => Ok(()),
-        }
-    }
 }
 
 async fn apply(by: &RemoteVolume, batch: &Batch) -> Result<()> {
@@ -94,10 +118,9 @@ impl State {
             %error,
             changes = lost.len(),
             first = lost.first().map(describe),
-            "the node did not apply changes that programs were already told of; they are lost, and the next fsync fails"
+            "the node did not apply changes that programs were already told of; they are lost, and fsync reports that"
         );
-        self.refusals.count += 1;
-        self.refusals.last = Some(error);
+        self.refusals.add(error, &lost);
         self.lease.pause();
         self.end_lease();
     }

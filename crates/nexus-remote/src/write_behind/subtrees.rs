@@ -100,8 +100,16 @@ impl Subtrees {
         }
     }
 
+    /// Records what the node has for a name and for its directory.
+    pub(super) fn update(&mut self, name: Name<'_>, entry: Option<Entry>, directory: Stat) {
+        self.set_entry(name, entry, directory.modified);
+        if let Some(stat) = self.stats.get_mut(&name.0) {
+            *stat = directory;
+        }
+    }
+
     /// Sets or removes a name, and forgets the inode that it led to.
-    pub(super) fn set_entry(&mut self, name: Name<'_>, entry: Option<Entry>, now: Timestamp) {
+    fn set_entry(&mut self, name: Name<'_>, entry: Option<Entry>, now: Timestamp) {
         if let Some((before, _)) = self.swap_entry(name, entry, now)
             && entry.is_none_or(|(ino, _)| ino != before)
         {
@@ -118,7 +126,7 @@ impl Subtrees {
     ) -> Option<Entry> {
         let entries = &mut self.directories.get_mut(&directory)?.entries;
         if let Some(stat) = self.stats.get_mut(&directory) {
-            (stat.modified, stat.changed) = (now, now);
+            (stat.modified, stat.changed) = (stat.modified.max(now), stat.changed.max(now));
         }
         match entry {
             Some(entry) => entries.insert(name.into(), entry),
@@ -183,6 +191,7 @@ impl Subtrees {
             at: owned(at),
             new: new.clone(),
             content: Bytes::new(),
+            written: None,
         };
         let stat = Some(stat);
         Some(Deferred { ino, action, stat })
@@ -251,7 +260,7 @@ impl Subtrees {
         stat.gid = set.gid.unwrap_or(stat.gid);
         stat.accessed = set.accessed.unwrap_or(stat.accessed);
         stat.modified = set.modified.unwrap_or(stat.modified);
-        stat.changed = now;
+        stat.changed = stat.changed.max(now);
         let (action, stat) = (DeferredAction::SetAttributes(set), Some(stat.clone()));
         Some(Deferred { ino, action, stat })
     }

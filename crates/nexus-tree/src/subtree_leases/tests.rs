@@ -60,4 +60,7 @@ async fn nobody_waits_for_a_holder_that_has_gone_or_is_silent() {
     leases.grant(&holder, 5);
     advance(TERM).await;
     assert!(!leases.are_held_by_others(&other));
+    leases.grant(&holder, 5);
+    leases.withdraw(&holder, 5);
+    assert!(!leases.are_held_by_others(&other));
 }

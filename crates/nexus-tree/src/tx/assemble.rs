@@ -162,7 +162,8 @@ impl Tx<'_> {
             });
         }
         for dir in &self.touched {
-            let time = Bytes::copy_from_slice(&self.now.0.to_be_bytes());
+            let time = self.entries_changed.unwrap_or(self.now);
+            let time = Bytes::copy_from_slice(&time.0.to_be_bytes());
             txn.ops.push(Op::Max(keys::directory_time(*dir), time));
         }
     }

@@ -4,6 +4,7 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
@@ -71,6 +72,33 @@ async fn new_files_take_no_questions_and_their_directory_is_as_the_node_has_it()
             (there.modified.0, there.mode)
         );
     }
+    remote.unmount();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_attributes_of_a_new_file_before_its_close_are_those_that_it_keeps() {
+    let home = Home::new();
+    let node = home.start();
+    let (remote, client) = (Remote::mount(node.cli()), node.client().await);
+    fs::create_dir(remote.path("new")).unwrap();
+    for name in (0..20).map(|n| format!("new/{n}")) {
+        let mut file = fs::File::create(remote.path(&name)).unwrap();
+        file.write_all(name.as_bytes()).unwrap();
+        let here = file.metadata().unwrap();
+        drop(file);
+        let there = client
+            .stat(&format!("/{name}"), At::latest())
+            .await
+            .unwrap();
+        let modified = here.mtime() * 1_000_000_000 + here.mtime_nsec();
+        let changed = here.ctime() * 1_000_000_000 + here.ctime_nsec();
+        assert_eq!(
+            (here.len(), modified, changed),
+            (there.size, there.modified.0, there.changed.0)
+        );
+    }
+    // Two a file, were the bytes sent before the close.
+    assert!(requests(&node, &["Write"]) < 30);
     remote.unmount();
 }
 

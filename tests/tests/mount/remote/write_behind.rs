@@ -41,11 +41,12 @@ for n in range(100):
     os.rename('top/new', f'top/below/{n % 60}')
 os.symlink('below/7', 'top/link')
 os.unlink('top/below/0')
+os.link('top/below/2', 'top/below/0'); os.unlink('top/below/2')
 os.utime('top/below/1', (5, 7))";
-    let list = "find top ! -type d -printf '%p %i %s %m %T@ %C@ %l\\n' | sort";
+    let list = "find top -printf '%p %i %s %m %T@ %C@ %l\\n' | sort";
     let script = format!("NEXUS_SESSION=batch python3 - <<'END'\n{work}\nEND\n{list}");
     let shown = sh(remote.root(), &script);
-    assert_eq!(shown.lines().count(), 60);
+    assert_eq!(shown.lines().count(), 62);
     let one_by_one = ["Make", "Write", "Rename", "Remove", "SetAttributes"];
     assert_eq!(requests(&node, &one_by_one), 1);
     remote.unmount();
@@ -129,19 +130,54 @@ assert os.getxattr("top/facts", "user.nexus.etag").startswith(b"b3-")
 }
 
 #[test]
+fn a_redirection_of_the_shell_leaves_no_empty_version() {
+    let home = Home::new();
+    let node = home.start();
+    node.http().write("/file", "one").ok();
+    let remote = relaxed(node.cli());
+    let script = r#"echo two > file; python3 -c 'import os; print(int(os.getxattr("file", "user.nexus.version")))'"#;
+    assert_eq!(sh(remote.root(), script).trim(), "2");
+    sh(remote.root(), ": > file");
+    remote.unmount();
+    assert_eq!(node.http().read("/file").ok().text(), "");
+}
+
+#[test]
+fn a_program_learns_of_a_full_quota_from_the_call_that_exceeds_it() {
+    let home = Home::new();
+    let node = home.start();
+    // The second quota has room for a lease at first.
+    for (zone, files) in [("small", 20), ("large", 1100)] {
+        let key = ok(&node.cli(), &format!("zone create {zone} --files {files}"));
+        let remote = relaxed(node.cli_with(&key));
+        let top = remote.path("top");
+        fs::create_dir(&top).unwrap();
+        let create = |n: usize| std::os::unix::fs::symlink("x", top.join(n.to_string())).err();
+        let refused = (1..).find_map(|n| Some((n, create(n)?.kind())));
+        assert_eq!(refused, Some((files, ErrorKind::QuotaExceeded)));
+        sync(&top).unwrap();
+        remote.unmount();
+    }
+}
+
+#[test]
 fn a_late_refusal_fails_the_next_fsync_and_keeps_what_came_before() {
     let home = Home::new();
     let node = home.start();
-    let key = ok(&node.cli(), "zone create a --files 3");
+    let key = ok(&node.cli(), "zone create a");
     let remote = relaxed(node.cli_with(&key));
     let top = remote.path("top");
     fill(&top, 2);
-    drop(File::create(top.join("one too many")).unwrap());
-    assert_eq!(sync(&top).unwrap_err().kind(), ErrorKind::QuotaExceeded);
     sync(&top).unwrap();
-    let refused = fs::write(top.join("at once"), "x").unwrap_err();
+    ok(&node.cli(), "zone set a --files 3");
+    // On a slow machine the lease has ended, and the call itself fails.
+    let created = File::create(top.join("one too many")).map(drop);
+    let is_late = created.is_ok();
+    let refused = created.and(sync(&top)).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::QuotaExceeded);
-    remote.unmount();
+    // Another program is told too, but not about a file that is whole.
+    assert_eq!(sync(remote.root()).is_err(), is_late);
+    sync(&top.join("1")).unwrap();
     assert_eq!(ok(&node.cli_with(&key), "cat /top/1"), "1");
 }
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_dispatch::requests::Raw;
 use nexus_fs::{Ino, OpenMode};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Timestamp};
 use nexus_proto::v1::*;
 
 use super::messages::{self, at};
 use super::{Call, Table};
-use crate::handles::written;
+use crate::handles::{Open, written};
 
 /// The maximum number of bytes returned in the response that opens a file.
 const HEAD_BYTES_MAX: u32 = 64 << 10;
@@ -148,26 +148,38 @@ async fn write(
     Raw(request): Raw<WriteHandleRequest>,
 ) -> Result<Raw<WriteHandleResponse>> {
     let open = call.zone()?.handles.get(&call.files, request.handle)?;
+    write_at(&open, request, None).await.map(Raw)
+}
+
+/// Applies a write that was made at `time`, or now.
+async fn write_at(
+    open: &Open,
+    request: WriteHandleRequest,
+    time: Option<Timestamp>,
+) -> Result<WriteHandleResponse> {
     let finish = messages::finish(request.finish)?;
-    let written = written(&open, request.sequence, request.pieces).await?;
+    let written = written(open, request.sequence, request.pieces).await?;
+    if let Some(time) = time {
+        open.handle.date_writes(time).await?;
+    }
     match finish {
         Finish::Unspecified => {}
         Finish::Flush => open.handle.flush().await?,
         Finish::Fsync => open.handle.fsync().await?,
     }
-    Ok(Raw(written))
+    Ok(written)
 }
 
 async fn write_and_get_attributes(
     call: Call,
     Raw(request): Raw<WriteAndGetAttributesRequest>,
 ) -> Result<Raw<WriteAndGetAttributesResponse>> {
-    let (handles, write_request) = (&call.zone()?.handles, request.write.unwrap_or_default());
+    let (handles, write) = (&call.zone()?.handles, request.write.unwrap_or_default());
     if let Some(locker) = request.locker {
         handles.lockers.get(&call.files, locker)?;
     }
-    let open = handles.get(&call.files, write_request.handle)?;
-    let Raw(written) = write(call, Raw(write_request)).await?;
+    let open = handles.get(&call.files, write.handle)?;
+    let written = write_at(&open, write, request.written_ns.map(Timestamp)).await?;
     Ok(Raw(WriteAndGetAttributesResponse {
         written: Some(written),
         stat: Some(messages::stat(open.handle.stat().await?)),

@@ -67,6 +67,7 @@ fn action_of(action: Action) -> Result<DeferredAction> {
             },
             at: (Ino(make.parent), make.name),
             content: make.content,
+            written: make.written_ns.map(Timestamp),
         },
         Action::Fill(content) => DeferredAction::Fill(content),
         Action::Remove(remove) => DeferredAction::Remove {

@@ -16,7 +16,12 @@ fn make(parent: u64) -> DeferredAction {
         gid: 0,
     };
     let (at, content) = ((Ino(parent), "name".into()), Bytes::new());
-    DeferredAction::Make { at, new, content }
+    DeferredAction::Make {
+        at,
+        new,
+        content,
+        written: None,
+    }
 }
 
 fn fill() -> DeferredAction {
