@@ -129,7 +129,7 @@ impl Runs {
         } else {
             self.places.project_of(here)
         };
-        self.check_free(name)?;
+        check_name(name)?;
         let (runs, folder) = (&self.places.runs, self.places.runs.join(name));
         let verb = "create the run's folder (set XDG_DATA_HOME to store runs elsewhere)";
         DirBuilder::new()
@@ -137,6 +137,10 @@ impl Runs {
             .mode(0o700)
             .create(runs)
             .could_not(verb, runs)?;
+        // Whoever finds the folder waits for this lock, and so never opens a half-created run.
+        let creating = File::open(runs).could_not(verb, runs)?;
+        creating.lock().could_not(verb, runs)?;
+        self.check_free(name)?;
         DirBuilder::new()
             .mode(0o700)
             .create(&folder)
@@ -205,7 +209,10 @@ impl Runs {
             let message = "there is no such run; `nexus run list` lists the runs";
             return Err(Error::not_found(message).with("run", name.escape_debug()));
         }
-        Ok(self.places.runs.join(name).join(JOURNAL))
+        let runs = &self.places.runs;
+        let created = File::open(runs).and_then(|folder| folder.lock_shared());
+        created.could_not("wait until the run is created", runs)?;
+        Ok(runs.join(name).join(JOURNAL))
     }
 
     /// Sends a request to a run. If a command is running in it, the request goes through the
