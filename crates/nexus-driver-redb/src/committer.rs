@@ -85,6 +85,8 @@ pub(crate) struct Committer {
     /// Whether a checkpoint is in progress.
     flushing: bool,
     syncing: VecDeque<Syncing>,
+    /// How long the last flush took that made a commit durable.
+    last_flush: Duration,
 }
 
 /// The state that the committer shares with the rest of the store.
@@ -126,6 +128,7 @@ impl Committer {
             flush_at: None,
             flushing: false,
             syncing: VecDeque::new(),
+            last_flush: Duration::ZERO,
         }
     }
 

@@ -3,7 +3,7 @@
 //! lock is not held while they wait for the barrier, so relaxed commits continue meanwhile.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nexus_kernel::{Error, Revision};
 
@@ -12,6 +12,10 @@ use crate::barrier::Barrier;
 use crate::batch::Failure;
 use crate::queue::{Request, Waiting};
 use crate::wal::Prefix;
+
+/// A caller flushes for its own `sync` only while flushes take at most this long. Its thread may be
+/// the one that brings further requests, which could share a slow flush.
+const QUICK_FLUSH_MAX: Duration = Duration::from_millis(3);
 
 /// A waiting caller of `sync`, and the revision that was visible when it called.
 pub(super) struct Syncing {
@@ -27,13 +31,14 @@ impl Committer {
         self.answer_synced();
     }
 
-    /// Logs what the callers of `sync` wait for, if the barrier is clean. Otherwise it leaves them
-    /// to the committer's thread.
+    /// Logs what the callers of `sync` wait for, if the barrier is clean and the disk is fast.
+    /// Otherwise it leaves them to the committer's thread.
     pub(super) fn serve_syncing(&mut self) {
         if self.syncing.is_empty() {
             return;
         }
-        match self.loggable().filter(|_| self.barrier.is_clean()) {
+        let is_quick = self.barrier.is_clean() && self.last_flush <= QUICK_FLUSH_MAX;
+        match self.loggable().filter(|_| is_quick) {
             Some(prefix) => self.end_sync(prefix, Ok(())),
             None => self.schedule(),
         }
@@ -72,7 +77,8 @@ impl Committer {
     pub(super) fn became_durable(&mut self, revision: Revision, started: Instant) {
         if revision > self.durable {
             self.durable = revision;
-            self.counters.synced(started.elapsed());
+            self.last_flush = started.elapsed();
+            self.counters.synced(self.last_flush);
         }
         if self.durable == self.visible {
             self.unlogged.restart(self.visible);
