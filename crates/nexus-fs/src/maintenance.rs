@@ -13,7 +13,7 @@ use crate::content::{BLOB_PREFIX, blob_key, parse_blob_key};
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
-use crate::manifests::{PAGE, chunks, manifest_release, page};
+use crate::manifests::{PAGE, chunks, is_zero, manifest_release, page};
 use crate::records::{self, InodeRecord, place};
 use crate::retention::{CollectionMode, PathResolver};
 use crate::session::Session;
@@ -383,16 +383,4 @@ async fn has_inode(view: &View<'_>, ino: u64) -> Result<bool> {
         Some(row) => Ok(row.bytes != WHITEOUT),
         None => Ok(view.shown_inode(ino).await?.is_some()),
     }
-}
-
-pub(crate) fn is_zero(count: &Value) -> bool {
-    count.bytes.iter().all(|byte| *byte == 0)
-}
-
-/// Returns the value of a reference count.
-pub(crate) fn number(count: &Value) -> i64 {
-    count
-        .bytes
-        .first_chunk()
-        .map_or(0, |bytes| i64::from_be_bytes(*bytes))
 }

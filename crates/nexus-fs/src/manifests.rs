@@ -1,9 +1,9 @@
-//! Reads the chunk lists of large contents, a page of rows at a time.
+//! Reads the chunk lists of large contents and the reference counts, a page of rows at a time.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use nexus_kernel::{Entry, KeyRange, Op, Result};
+use nexus_kernel::{Entry, KeyRange, Op, Result, Value};
 
 use crate::etag::Etag;
 use crate::keys;
@@ -53,4 +53,17 @@ pub(crate) async fn chunks(view: &View<'_>, etag: &Etag) -> Result<Vec<(u32, Eta
         range.start = next;
     }
     Ok(chunks)
+}
+
+/// Returns whether a reference count is zero.
+pub(crate) fn is_zero(count: &Value) -> bool {
+    count.bytes.iter().all(|byte| *byte == 0)
+}
+
+/// Returns the value of a reference count.
+pub(crate) fn number(count: &Value) -> i64 {
+    count
+        .bytes
+        .first_chunk()
+        .map_or(0, |bytes| i64::from_be_bytes(*bytes))
 }

@@ -96,7 +96,8 @@ fn what_was_refused_is_not_shown() {
         ..Faults::OFF
     });
     let file = File::options().append(true).open(&path).unwrap();
-    (&file).write_all(b"more").unwrap();
+    // A shorter append would be stored in the metastore.
+    (&file).write_all(&[2; LARGE / 2]).unwrap();
     assert_eq!(errno(file.sync_all()), Errno::NOSPC.raw_os_error());
     drop(file);
     eventually("it is shown as it is stored", || read() == vec![1; LARGE]);
