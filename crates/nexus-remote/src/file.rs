@@ -1,8 +1,8 @@
 //! An open file on a remote node: buffers writes, sends them in order, and resends them if the node
 //! restarts.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use nexus_types::{CONTENT_BYTES_MAX, Ino};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use crate::content_cache::Use;
 use crate::locks::{self, Locks};
 use crate::read_ahead::ReadAhead;
 use crate::retry::{Retry, with_retries};
@@ -39,6 +40,8 @@ pub(crate) struct OpenFile {
     ino: u64,
     writes: bool,
     read_ahead: parking_lot::Mutex<ReadAhead>,
+    /// The cache's entry for the content, and the generation for which it holds.
+    on_disk: OnceLock<(Arc<Use>, u64)>,
     state: Mutex<State>,
     /// Whether there are unsent writes. It can be read without locking `state`.
     buffered: AtomicBool,
@@ -91,6 +94,7 @@ impl OpenFile {
                 extent: Extent::of(opened),
             }),
             read_ahead: parking_lot::Mutex::default(),
+            on_disk: OnceLock::new(),
             buffered: AtomicBool::new(false),
             written: AtomicBool::new(false),
             counted: AtomicUsize::new(0),

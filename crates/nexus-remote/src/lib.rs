@@ -16,9 +16,11 @@
 //! | `write_behind` | a volume that answers changes below its own directories before the node has them |
 //! | `file` | an open file |
 //! | `read_ahead` | the bytes that are fetched before they are read |
+//! | `content_cache` | the contents of files on the local disk |
 //! | `remote_file` | one open of a file by the kernel |
 //! | `past` | past states of the zone |
 //! | `write_ahead_log` | the unflushed writes of a file |
+//! | `covered` | a set of byte ranges |
 //! | `locks` | `flock` and `fcntl` locks, which the node holds for all mounts |
 //! | `open_files` | the table of open files, their leases and background flushing |
 //! | `retry` | retrying calls with backoff |
@@ -26,7 +28,9 @@
 //! | `convert` | conversions between client and filesystem types |
 #![deny(missing_docs)]
 
+mod content_cache;
 mod convert;
+mod covered;
 mod directory_cache;
 mod feed;
 mod file;
@@ -42,5 +46,6 @@ mod volume;
 mod write_ahead_log;
 mod write_behind;
 
+pub use content_cache::ContentCache;
 pub use volume::{Options, RemoteVolume};
 pub use write_behind::WriteBehindVolume;

@@ -1,7 +1,7 @@
 //! The state that a remote volume shares with the per-caller volumes that `acting_for` derives from
 //! it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use nexus_client::Client;
@@ -9,6 +9,7 @@ use nexus_kernel::{Durability, Result};
 use nexus_service_api::Clock;
 use nexus_types::Record;
 
+use crate::content_cache::ContentCache;
 use crate::leases::Leases;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
@@ -23,6 +24,7 @@ pub(crate) struct Shared {
     pub(crate) open: Arc<OpenFiles>,
     pub(crate) leases: Arc<Leases>,
     pub(crate) prefetching: Prefetching,
+    pub(crate) contents: OnceLock<Arc<ContentCache>>,
     /// `None` if the kernel manages locks.
     pub(crate) locks: Option<Arc<Locks>>,
     pub(crate) clock: Arc<dyn Clock>,

@@ -108,6 +108,9 @@ impl RemoteVolume {
             .inspect_err(|_| self.shared.prefetching.invalidate_all())?;
         let file = self.open_file(&opened, false);
         file.begin_reading(ReadAhead::new(opened.stat.size, opened.head, generation));
+        if !self.is_being_written(ino) {
+            file.use_content_cache(&opened.stat, generation).await;
+        }
         Ok(RemoteFile::new(file, opened.stat.version))
     }
 

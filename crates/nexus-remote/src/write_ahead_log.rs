@@ -7,9 +7,7 @@ use std::ops::Range;
 use bytes::{Bytes, BytesMut};
 use nexus_client::{Piece, Written};
 
-use covered::Covered;
-
-mod covered;
+use crate::covered::Covered;
 
 #[cfg(test)]
 mod tests;

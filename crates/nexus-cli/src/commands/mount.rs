@@ -9,11 +9,12 @@ use nexus_api::{MountZone, ask};
 use nexus_client::{Client, Error, Kind, Result};
 use nexus_dispatch::{Remote, ZoneClient};
 use nexus_fuse_engine::{Locks, Options, Volume};
-use nexus_remote::{RemoteVolume, WriteBehindVolume};
+use nexus_remote::{ContentCache, RemoteVolume, WriteBehindVolume};
 use nexus_service_api::{Clock, Context, Entropy, SystemClock, SystemEntropy};
 use serde_json::json;
 
 use crate::app::App;
+use crate::format::parse_size;
 use crate::shared_args::DurabilityArgument;
 use crate::style::has_colors;
 
@@ -59,7 +60,7 @@ pub struct Mount {
     directory: PathBuf,
     /// PEER:/DIRECTORY or ZONE:/DIRECTORY. With it, DIRECTORY is a path in the zone, and the command
     /// is the same as `nexus zones mount SOURCE DIRECTORY`
-    #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout"])]
+    #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout", "cache"])]
     source: Option<String>,
     /// The zone to mount [default: the key's zone]; an administrator of the root zone can name any
     /// zone
@@ -77,6 +78,12 @@ pub struct Mount {
     /// The scope of the locks that programs take with flock and fcntl
     #[arg(long, value_name = "AMONG", default_value = "zone")]
     locks: LockScope,
+    /// Keep the contents of the files that programs read in this local folder, for later mounts too
+    #[arg(long, value_name = "FOLDER", conflicts_with = "at")]
+    cache: Option<PathBuf>,
+    /// The most space that --cache uses
+    #[arg(long, value_name = "SIZE", default_value = "10GiB", requires = "cache", value_parser = parse_size)]
+    cache_size: u64,
     /// How many seconds programs wait for a node that does not respond
     #[arg(
         long,
@@ -144,7 +151,12 @@ impl Mount {
             .client_named(&request_id, self.run_name().as_deref())
             .await
         {
-            Err(error) if error.kind() == Kind::Unavailable && local::is_local(app.url()) => {
+            // A local mount has no use for a cache.
+            Err(error)
+                if error.kind() == Kind::Unavailable
+                    && local::is_local(app.url())
+                    && self.cache.is_none() =>
+            {
                 self.zone = self
                     .zone
                     .or_else(|| Some(app.url().split_once("/zone:")?.1.to_owned()));
@@ -198,6 +210,9 @@ impl Mount {
         };
         let is_relaxed = options.durability == nexus_client::Durability::Relaxed;
         let volume = RemoteVolume::start(client, options).await?;
+        if let Some(folder) = &self.cache {
+            volume.cache_contents_in(ContentCache::open(folder, self.cache_size)?);
+        }
         match &self.at {
             None if is_relaxed => Ok(Arc::new(WriteBehindVolume::new(volume))),
             None => Ok(Arc::new(volume)),

@@ -1,8 +1,8 @@
 //! Creates a [`RemoteVolume`]: for a zone, for a zone that is mounted in it, or for a program.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use nexus_client::{Client, PrincipalKind};
@@ -12,6 +12,7 @@ use nexus_service_api::Clock;
 use nexus_types::Ino;
 
 use super::{RemoteVolume, latest};
+use crate::content_cache::ContentCache;
 use crate::leases::Leases;
 use crate::locks::Locks;
 use crate::open_files::OpenFiles;
@@ -64,6 +65,7 @@ impl RemoteVolume {
             open,
             leases: Leases::start(inodes.clone()),
             prefetching: Prefetching::default(),
+            contents: OnceLock::new(),
             locks,
             client: client.clone(),
             clock: options.clock,
@@ -80,6 +82,12 @@ impl RemoteVolume {
             caller: Caller::default(),
             shared,
         })
+    }
+
+    /// Keeps the contents of the files that are read in a cache on the local disk. The node still
+    /// decides each open. A volume keeps the first cache that it is given.
+    pub fn cache_contents_in(&self, cache: Arc<ContentCache>) {
+        self.shared.contents.get_or_init(|| cache);
     }
 
     /// Opens the zone that is mounted on the inode `point` of the client's zone.
@@ -106,7 +114,11 @@ impl RemoteVolume {
             clock: Arc::clone(&self.shared.clock),
             request_id: self.shared.request_id.clone(),
         };
-        Self::start_below(&self.shared.client, options, point).await
+        let (volume, top) = Self::start_below(&self.shared.client, options, point).await?;
+        if let Some(cache) = self.shared.contents.get() {
+            volume.cache_contents_in(Arc::clone(cache));
+        }
+        Ok((volume, top))
     }
 
     async fn start_below(client: &Client, mut options: Options, point: Ino) -> Result<(Self, Ino)> {

@@ -42,3 +42,38 @@ fn a_large_file_is_read_in_large_calls_and_changes_overtake_what_was_fetched() {
     drop(file);
     remote.unmount();
 }
+
+#[test]
+fn a_later_mount_reads_a_content_from_the_cache_until_it_changes() {
+    let home = Home::new();
+    let node = home.start();
+    let mut content = Random::new(2).content(3 << 20).to_vec();
+    for path in ["/one", "/same"] {
+        node.http().write(path, content.clone()).ok();
+    }
+    let cache = home.folder().join("cache");
+    let mount = || Remote::mount_with(node.cli(), &["--cache", cache.to_str().unwrap()]);
+    let remote = mount();
+    assert!(fs::read(remote.path("one")).unwrap() == content);
+    eventually("the cache has the content", || {
+        let mut names = fs::read_dir(&cache)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name());
+        names.any(|name| name.as_encoded_bytes().starts_with(b"b3-"))
+    });
+    remote.unmount();
+
+    let (remote, reads) = (mount(), requests(&node, &["Read\""]));
+    assert!(fs::read(remote.path("same")).unwrap() == content);
+    assert_eq!(requests(&node, &["Read\""]), reads);
+    let open = File::open(remote.path("one")).unwrap();
+    content[2 << 20] ^= 1;
+    node.http().write("/one", content.clone()).ok();
+    eventually("the open file shows the change", || {
+        let mut byte = [0];
+        open.read_exact_at(&mut byte, 2 << 20).unwrap();
+        byte[0] == content[2 << 20]
+    });
+    drop(open);
+    remote.unmount();
+}

@@ -1,17 +1,17 @@
-//! A set of byte ranges, used to find the parts of a write that later writes have not overwritten.
+//! A set of byte ranges, for finding the parts of a file that something does not cover.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// A set of byte ranges in which adjacent and overlapping ranges are merged.
 #[derive(Default)]
-pub(super) struct Covered {
+pub(crate) struct Covered {
     /// Maps the start of each range to its end.
     ranges: BTreeMap<u64, u64>,
 }
 
 impl Covered {
-    pub(super) fn add(&mut self, Range { mut start, mut end }: Range<u64>) {
+    pub(crate) fn add(&mut self, Range { mut start, mut end }: Range<u64>) {
         while let Some((&from, &to)) = self.ranges.range(..=end).next_back()
             && to >= start
         {
@@ -22,7 +22,7 @@ impl Covered {
     }
 
     /// Returns the parts of a range that are not in the set.
-    pub(super) fn gaps(&self, range: &Range<u64>) -> Vec<Range<u64>> {
+    pub(crate) fn gaps(&self, range: &Range<u64>) -> Vec<Range<u64>> {
         let mut gaps = Vec::new();
         let mut at = range.start;
         let before = self.ranges.range(..=at).next_back();
