@@ -16,9 +16,9 @@ const UNDER_STRACE: [&str; 5] = [
     "--trace=fsync,fdatasync,sync_file_range,syncfs,sync",
 ];
 
-/// Delays each flush by 20 ms, so that all threads can call `fsync` during one flush, even if the
+/// Delays each flush by 100 ms, so that all threads can call `fsync` during one flush, even if the
 /// disk is fast or the machine is busy.
-const SLOW_FLUSHES: &str = "--inject=fsync,fdatasync:delay_enter=20000";
+const SLOW_FLUSHES: &str = "--inject=fsync,fdatasync:delay_enter=100000";
 
 /// Returns the number of flushes so far. `strace` prints each call before the call returns to the
 /// node.

@@ -31,10 +31,11 @@ fn a_large_file_is_read_in_large_calls_and_changes_overtake_what_was_fetched() {
     drop(writer);
     read_more(4 << 20);
     content[10 << 20..][..6].copy_from_slice(b"theirs");
-    content.push(1);
+    // The kernel remembers that this name is missing, until the change feed says otherwise.
+    assert!(!remote.path("heard").exists());
     node.http().write("/large", content.clone()).ok();
-    let size = || fs::metadata(remote.path("large")).unwrap().len();
-    eventually("the mount hears of it", || size() == content.len() as u64);
+    node.http().write("/heard", "").ok();
+    eventually("the mount hears of it", || remote.path("heard").exists());
     read_more(u64::MAX);
     assert!(read == content);
     // The kernel's own reads have 128 KiB.
