@@ -252,6 +252,11 @@ impl OpenFile {
         Ok(())
     }
 
+    /// Returns the locker whose locks the writes to this file depend on, if any.
+    fn fence(&self) -> Option<u64> {
+        self.shared.locks.as_ref()?.fence_for(self.ino)
+    }
+
     fn flushes(&self) -> Finish {
         match self.shared.durability {
             Durability::Sync => Finish::Fsync,
@@ -328,8 +333,7 @@ impl OpenFile {
         } = state;
         let time = times.as_ref().and_then(NewFileTimes::shown);
         *stat = None;
-        let fence = self.shared.locks.as_ref();
-        let fence = fence.and_then(|locks| locks.fence_for(self.ino));
+        let fence = self.fence();
         match wal.next() {
             Next::Check(offset, bytes) => {
                 let there = self.inodes.read(handle, offset, bytes.len()).await?;

@@ -23,6 +23,7 @@
 //! | `covered` | a set of byte ranges |
 //! | `locks` | `flock` and `fcntl` locks, which the node holds for all mounts |
 //! | `open_files` | the table of open files, their leases and background flushing |
+//! | `node_clock` | the node's time, as estimated here |
 //! | `retry` | retrying calls with backoff |
 //! | `feed` | the change feed, with reconnection |
 //! | `convert` | conversions between client and filesystem types |
@@ -36,6 +37,7 @@ mod feed;
 mod file;
 mod leases;
 mod locks;
+mod node_clock;
 mod open_files;
 mod past;
 mod read_ahead;

@@ -116,7 +116,7 @@ impl RemoteVolume {
 
     /// Returns `stat`, or fetches the attributes again if the file has unflushed writes.
     async fn settled(&self, stat: nexus_client::Stat) -> Result<Stat> {
-        if self.shared.open.is_unsettled(stat.ino) {
+        if self.is_being_written(Ino(stat.ino)) {
             return self.getattr(Ino(stat.ino)).await;
         }
         Stat::try_from(stat)
@@ -256,10 +256,7 @@ impl Volume for RemoteVolume {
         match cached {
             Found::Stat(stat) if !self.is_being_written(stat.ino) => return Ok(*stat),
             // The node refuses a name that is too long with another error.
-            Found::Missing if name.len() <= NAME_BYTES_MAX => {
-                let missing = Error::not_found("no such file or directory");
-                return Err(missing.with("name", name.escape_debug()));
-            }
+            Found::Missing if name.len() <= NAME_BYTES_MAX => return Err(missing(name)),
             _ => {}
         }
         let (at, call) = (latest(), self.cache().begin_read());
@@ -499,6 +496,11 @@ impl Volume for RemoteVolume {
         let volume = Arc::new(volume);
         Ok(MountedVolume { volume, top })
     }
+}
+
+/// Returns the error for a name that a lease shows to be unused.
+pub(crate) fn missing(name: &str) -> Error {
+    Error::not_found("no such file or directory").with("name", name.escape_debug())
 }
 
 fn latest() -> nexus_client::At {

@@ -14,13 +14,13 @@ use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::BoxStream;
 use nexus_fuse_engine::{Caller, MountedVolume, Name, Volume, VolumeFile};
-use nexus_kernel::{Error, Kind, Outcome, Result, Revision, Timestamp};
+use nexus_kernel::{Kind, Outcome, Result, Revision, Timestamp};
 use nexus_types::{
     At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, Record, Replace,
     SetAttributes, Stat, Version,
 };
 
-use crate::volume::RemoteVolume;
+use crate::volume::{RemoteVolume, missing};
 
 mod draft;
 mod file;
@@ -183,10 +183,7 @@ impl Volume for WriteBehindVolume {
         };
         match local {
             Some(Some((ino, _))) => self.getattr(ino).await,
-            Some(None) => {
-                let missing = Error::not_found("no such file or directory");
-                Err(missing.with("name", name.1.escape_debug()))
-            }
+            Some(None) => Err(missing(name.1)),
             None => {
                 self.behind.settle(name.0).await;
                 self.with_deferred(self.remote.lookup(name).await?).await

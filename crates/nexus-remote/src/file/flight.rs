@@ -30,8 +30,7 @@ impl OpenFile {
         else {
             return self.send(state, Finish::Nothing).await;
         };
-        let fence = self.shared.locks.as_ref();
-        let fence = fence.and_then(|locks| locks.fence_for(self.ino));
+        let fence = self.fence();
         // This drops the file's cached attributes, which are not used until it is flushed.
         drop(
             self.shared

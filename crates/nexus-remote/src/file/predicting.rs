@@ -3,14 +3,13 @@
 
 use nexus_kernel::Timestamp;
 use nexus_types::{Ino, Stat};
-use tokio::time::Instant;
 
 use super::OpenFile;
+use crate::node_clock::NodeClock;
 
 /// The times of a file that this volume has just created, by the node's clock.
 pub(super) struct NewFileTimes {
-    /// The node's time, and when that was here at the latest.
-    clock: (Timestamp, Instant),
+    clock: NodeClock,
     /// When the file was last written, and whether a program was told so.
     written: Timestamp,
     is_shown: bool,
@@ -18,8 +17,7 @@ pub(super) struct NewFileTimes {
 
 impl NewFileTimes {
     pub(super) fn note_write(&mut self) {
-        let (then, since) = self.clock;
-        self.written = Timestamp(then.0 + since.elapsed().as_nanos() as i64);
+        self.written = self.clock.now();
         self.is_shown = false;
     }
 
@@ -34,7 +32,7 @@ impl OpenFile {
     pub(crate) fn note_created(&self, created: Timestamp) {
         if let Ok(mut state) = self.state.try_lock() {
             state.times = Some(NewFileTimes {
-                clock: (created, Instant::now()),
+                clock: NodeClock::starting_at(created),
                 written: created,
                 is_shown: false,
             });

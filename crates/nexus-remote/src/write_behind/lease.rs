@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::state::{Behind, State};
 use super::subtrees::Subtrees;
+use crate::node_clock::NodeClock;
 
 /// The leases are released after this time without a deferred change.
 const IDLE: Duration = Duration::from_secs(2);
@@ -46,8 +47,7 @@ enum Phase {
 struct Held {
     /// The first leased directory.
     top: Ino,
-    /// The node's time, and when it was received.
-    clock: (Timestamp, Instant),
+    clock: NodeClock,
     used: Instant,
     ended: Arc<Notify>,
 }
@@ -81,7 +81,7 @@ impl Lease {
         let Phase::Held(Held { clock, .. }) = &self.phase else {
             return None;
         };
-        Some(Timestamp(clock.0.0 + clock.1.elapsed().as_nanos() as i64))
+        Some(clock.now())
     }
 
     pub(super) fn note_use(&mut self) {
@@ -151,7 +151,7 @@ impl Behind {
                 tokio::spawn(Arc::clone(self).hold(Arc::clone(&ended)));
                 state.lease.phase = Phase::Held(Held {
                     top: directory.ino,
-                    clock: (now, Instant::now()),
+                    clock: NodeClock::starting_at(now),
                     used: Instant::now(),
                     ended,
                 });
