@@ -124,6 +124,8 @@ pub struct Find {
     pub limit: Option<usize>,
     /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
+    /// Only find entries at or below this path. Symbolic links in it are not followed.
+    pub path_prefix: Option<String>,
 }
 
 /// Find the files and directories that have a tag.
@@ -137,6 +139,8 @@ pub struct FindByTag {
     pub limit: Option<usize>,
     /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
+    /// Only find entries at or below this path. Symbolic links in it are not followed.
+    pub path_prefix: Option<String>,
 }
 
 /// Find the files and directories that have a key in their custom metadata.
@@ -155,4 +159,6 @@ pub struct FindByMetadata {
     pub limit: Option<usize>,
     /// The `next` value of the previous page. Omit it for the first page.
     pub cursor: Option<String>,
+    /// Only find entries at or below this path. Symbolic links in it are not followed.
+    pub path_prefix: Option<String>,
 }

@@ -137,17 +137,6 @@ impl Table {
         self.catalog.add_message::<O>();
     }
 
-    /// Adds an operation, and offers it in JSON only.
-    fn serve_json<O, F>(&mut self, run: fn(Call, O) -> F)
-    where
-        O: Operation<Answer: ToJson> + FromJson,
-        F: Future<Output = Result<O::Answer>> + Send + 'static,
-    {
-        self.handle(run);
-        let decode = |bytes: Bytes| from_json::<O>(&bytes).map(AnyRequest::local);
-        self.catalog.add_json::<O>(decode, |_| None);
-    }
-
     /// Adds an operation with a streamed response. It may share its name with an operation that has
     /// a single response.
     fn stream<O, F>(&mut self, run: fn(Call, Items<O>) -> F)

@@ -6,11 +6,12 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use nexus_api::page::Page;
 use nexus_api::{
-    At, DirEntry, Duplicates, FindDuplicates, GetMetadata, GetRevision, GetTags, ListDirectory,
-    MeasureUsage, Retry, Stat, StatPath, Usage, ask,
+    At, DirEntry, Duplicates, EntryPage, FindDuplicates, GetMetadata, GetRevision, GetTags,
+    ListDirectory, MeasureUsage, Operation, Retry, Stat, StatPath, Usage, ask,
 };
 use nexus_kernel::{ByteStream, Error, Result, Revision};
 use nexus_macros::compile_once;
+use nexus_proto::Wire;
 use nexus_proto::v1::{self, read_response::Part};
 use tonic::Streaming;
 
@@ -95,8 +96,17 @@ impl Client {
         path: &str,
         options: ListOptions,
     ) -> BoxStream<'static, Result<DirEntry>> {
-        let first = (self.clone(), Some(list_request(path, options)), Vec::new());
-        let pages = stream::try_unfold(first, |(client, request, mut missing)| async move {
+        self.all_entries(list_request(path, options), |it| &mut it.cursor)
+    }
+
+    /// Streams the entries of all pages, and then an error if mounted zones did not answer.
+    pub(crate) fn all_entries<R: Operation<Answer = EntryPage> + Wire + Clone>(
+        &self,
+        request: R,
+        cursor: fn(&mut R) -> &mut Option<String>,
+    ) -> BoxStream<'static, Result<DirEntry>> {
+        let first = (self.clone(), Some(request), Vec::new());
+        let pages = stream::try_unfold(first, move |(client, request, mut missing)| async move {
             let Some(mut request) = request else {
                 return match missing.is_empty() {
                     true => Ok(None),
@@ -109,8 +119,8 @@ impl Client {
             };
             let page = client.call(request.clone()).await?;
             missing.extend(page.unreachable);
-            request.cursor = page.next;
-            let next = request.cursor.is_some().then_some(request);
+            *cursor(&mut request) = page.next;
+            let next = cursor(&mut request).is_some().then_some(request);
             let entries = stream::iter(page.entries.into_iter().map(Ok));
             Ok(Some((entries, (client, next, missing))))
         });

@@ -8,7 +8,6 @@ use nexus_macros::compile_once;
 
 use crate::connection::Client;
 use crate::options::{GlobQuery, GrepQuery};
-use crate::paging::all_pages;
 
 #[compile_once]
 impl Client {
@@ -70,8 +69,14 @@ impl Client {
     /// Streams the files and directories that have this tag.
     #[must_use]
     pub fn find_by_tag(&self, tag: &str) -> BoxStream<'static, Result<DirEntry>> {
-        let tag = tag.to_owned();
-        all_pages!(self, ask!(FindByTag { tag }), entries)
+        self.find_by_tag_below("/", tag)
+    }
+
+    /// Works like [`find_by_tag`](Self::find_by_tag), at and below a path.
+    #[must_use]
+    pub fn find_by_tag_below(&self, path: &str, tag: &str) -> BoxStream<'static, Result<DirEntry>> {
+        let (tag, path_prefix) = (tag.to_owned(), Some(path.to_owned()));
+        self.all_entries(ask!(FindByTag { tag, path_prefix }), |it| &mut it.cursor)
     }
 
     /// Streams the files and directories that have this metadata key, and this value if one is
@@ -82,7 +87,23 @@ impl Client {
         key: &str,
         value: Option<Bytes>,
     ) -> BoxStream<'static, Result<DirEntry>> {
-        let key = key.to_owned();
-        all_pages!(self, ask!(FindByMetadata { key, value }), entries)
+        self.find_by_metadata_below("/", key, value)
+    }
+
+    /// Works like [`find_by_metadata`](Self::find_by_metadata), at and below a path.
+    #[must_use]
+    pub fn find_by_metadata_below(
+        &self,
+        path: &str,
+        key: &str,
+        value: Option<Bytes>,
+    ) -> BoxStream<'static, Result<DirEntry>> {
+        let (key, path_prefix) = (key.to_owned(), Some(path.to_owned()));
+        let request = ask!(FindByMetadata {
+            key,
+            value,
+            path_prefix
+        });
+        self.all_entries(request, |it| &mut it.cursor)
     }
 }

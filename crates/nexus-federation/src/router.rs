@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::{
-    At, Copy, ErasePath, Glob, Grep, ListDirectory, ListLocks, ListMounts, MakeSymlink,
-    MeasureUsage, Right, SearchPassages, Undo, Whoami, ZONE_MOUNT,
+    At, Copy, ErasePath, FindByMetadata, FindByTag, Glob, Grep, ListDirectory, ListLocks,
+    ListMounts, MakeSymlink, MeasureUsage, Right, SearchPassages, Undo, Whoami, ZONE_MOUNT,
 };
 use nexus_dispatch::requests::{
     BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, Watch, WriteFile,
@@ -25,8 +25,8 @@ use crate::space::{Point, Space};
 
 mod copying;
 mod erasing;
+mod in_turn;
 mod listing;
-mod locking;
 mod merging;
 mod searching;
 mod undoing;
@@ -91,7 +91,9 @@ impl Router {
             ListDirectory => list,
             MeasureUsage => usage,
             ListMounts => list_mounts,
-            ListLocks => list_locks,
+            ListLocks => in_turn,
+            FindByTag => in_turn,
+            FindByMetadata => in_turn,
             Items<Glob> => glob,
             Items<Grep> => grep,
             FindMissingGlobBase => missing_glob_base,

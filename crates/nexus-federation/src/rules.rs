@@ -190,6 +190,8 @@ fn reads(rules: &mut Rules) {
         ReadFile => p.enters([&mut r.0.path]).at(&r.0.options.at);
         GetMetadata => p.enters([&mut r.path]).at(&r.at);
         GetTags => p.enters([&mut r.path]).at(&r.at);
+        FindByTag => p.searches(r.path_prefix.get_or_insert_default());
+        FindByMetadata => p.searches(r.path_prefix.get_or_insert_default());
         Items<Glob> => p.searches(&mut r.0.path).globs([&mut r.0.pattern]).at(&r.0.at);
         Items<Grep> => p.searches(&mut r.0.path).globs(&mut r.0.file_pattern).at(&r.0.at);
         SearchPassages => p.enters(&mut r.path).globs(&mut r.include).at(&r.at);

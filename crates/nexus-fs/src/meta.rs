@@ -117,7 +117,23 @@ impl Session {
         limit: usize,
         cursor: Option<&str>,
     ) -> Result<ListPage> {
-        self.find(&format!("{TAG}{tag}"), None, limit, cursor).await
+        self.find_by_tag_below("/", tag, limit, cursor).await
+    }
+
+    /// Works like [`find_by_tag`](Self::find_by_tag), at and below a path.
+    ///
+    /// # Errors
+    ///
+    /// Also `NotFound` if the path does not exist.
+    pub async fn find_by_tag_below(
+        &self,
+        path: &str,
+        tag: &str,
+        limit: usize,
+        cursor: Option<&str>,
+    ) -> Result<ListPage> {
+        self.find_by_metadata_below(path, &format!("{TAG}{tag}"), None, limit, cursor)
+            .await
     }
 
     /// Returns one page of the files and directories that have a metadata key, and `value` if
@@ -133,11 +149,18 @@ impl Session {
         limit: usize,
         cursor: Option<&str>,
     ) -> Result<ListPage> {
-        self.find(key, value, limit, cursor).await
+        self.find_by_metadata_below("/", key, value, limit, cursor)
+            .await
     }
 
-    async fn find(
+    /// Works like [`find_by_metadata`](Self::find_by_metadata), at and below a path.
+    ///
+    /// # Errors
+    ///
+    /// Also `NotFound` if the path does not exist.
+    pub async fn find_by_metadata_below(
         &self,
+        path: &str,
         key: &str,
         value: Option<&[u8]>,
         limit: usize,
@@ -154,6 +177,15 @@ impl Session {
             ));
         }
         let view = self.zone.view(At::Latest).await?;
+        let top = match path::normalize(path)? {
+            "/" => "/".into(),
+            path => {
+                self.resolve_permitted(&view, Action::Stat, path, true)
+                    .await?
+                    .place
+                    .path
+            }
+        };
         let after = cursor.map_or(Ok(0), parse_cursor)?;
         let mut entries = Vec::new();
         let mut looked = 0;
@@ -161,9 +193,8 @@ impl Session {
         while let Some(page) = index.next_page().await? {
             for entry in page {
                 let after = keys::last_number(&entry.key);
-                if let Some(found) = self.found(&view, after, key, value).await? {
-                    entries.push(found);
-                }
+                let found = self.found(&view, after, key, value).await?;
+                entries.extend(found.filter(|found| path::is_within(&found.path, &top)));
                 looked += 1;
                 if entries.len() == limit || looked == LOOK_MAX {
                     return Ok(ListPage {

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use nexus_tests::{Cli, Home, Polling, Process, WAIT_MAX, sh};
+use nexus_tests::{Cli, Home, Http, Polling, Process, WAIT_MAX, sh};
 
-use super::mount_both;
+use super::{lines, mount_both};
 use crate::sharing::{key, ok, refused};
 
 fn notes(cli: &Cli, line: &str) -> String {
@@ -190,4 +190,48 @@ fn locks_are_listed_and_access_is_explained_across_mounts() {
     assert!(!cli.run(["why", "eve", "read", "/eng"]).status.success());
     ok(&cli, "share /eng --with group:engineers");
     assert!(ok(&cli, "why eve read /eng").contains("engineers"));
+}
+
+#[test]
+fn tags_are_found_in_the_mounted_directories_that_the_caller_may_enter() {
+    let (home, other) = (Home::new(), Home::new());
+    let (node, peer) = (home.start(), other.start());
+    let (cli, http) = (node.cli(), node.http());
+    mount_both(&node, &peer);
+    let tag = |http: &Http, path: &str| {
+        let tags = serde_json::json!({"path": path, "add": ["t"]});
+        http.post("/api/v2/tags", &tags).ok();
+    };
+    let paths = ["/own", "/local/a", "/local/d/b", "/remote/a"];
+    for path in paths {
+        http.write(path, "").ok();
+        tag(&http, path);
+    }
+    peer.http().write("/team/not-shared", "").ok();
+    tag(&peer.http(), "/team/not-shared");
+    tag(&peer.http(), "/team");
+    assert_eq!(lines(&cli, "find --tag t"), paths);
+    assert_eq!(lines(&cli, "find /local/d --tag t"), ["/local/d/b"]);
+
+    let (mut found, mut cursor) = (Vec::new(), Some(String::new()));
+    while let Some(more) = cursor {
+        let page = http
+            .get(&format!("/api/v2/find?tag=t&limit=1{more}"))
+            .ok()
+            .json();
+        found.extend(page["entries"][0]["path"].as_str().map(str::to_owned));
+        cursor = page["next"].as_str().map(|next| format!("&cursor={next}"));
+    }
+    assert_eq!(found, paths);
+
+    let eve = node.cli_with(&key(&node, "eve"));
+    assert!(!ok(&eve, "find --tag t").contains("/local"));
+    ok(&cli, "zone mount local:/d /mine --for user:eve");
+    assert_eq!(lines(&eve, "find --tag t"), ["/mine/b"]);
+
+    peer.kill();
+    assert!(cli.fails(["find", "--tag", "t"]).contains("/remote"));
+    let partial = cli.command(["find", "--tag", "t"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&partial.stdout).contains("/mine/b"));
+    assert_eq!(lines(&cli, "find /local --tag t"), paths[1..3]);
 }

@@ -102,10 +102,10 @@ impl Find {
         // `.` means the root, because the node has no working directory.
         let top = top.filter(|top| top != "/.").unwrap_or_else(|| "/".into());
         let found = match (&self.tag, &self.meta) {
-            (Some(tag), _) => client.find_by_tag(tag),
+            (Some(tag), _) => client.find_by_tag_below(&top, tag),
             (_, Some(meta)) => {
                 let (key, value) = key_and_value(meta);
-                client.find_by_metadata(key, value.map(|value| value.to_owned().into()))
+                client.find_by_metadata_below(&top, key, value.map(|value| value.to_owned().into()))
             }
             _ => {
                 let query = GlobQuery {

@@ -137,6 +137,12 @@ impl RootSpace {
             self.stat(&stat.path).map(AnyAnswer::new)
         } else if let Some(list) = request.get::<ListDirectory>() {
             check_top(&list.path).map(|()| AnyAnswer::new(page_of(self.entries(), list)))
+        } else if request.get::<FindByTag>().is_some() || request.get::<FindByMetadata>().is_some()
+        {
+            Ok(AnyAnswer::new(page_of(
+                Vec::new(),
+                &ListDirectory::default(),
+            )))
         } else if let Some(measure) = request.get::<MeasureUsage>() {
             let directories = 1 + self.entries().len() as u64;
             let usage = Usage {

@@ -40,8 +40,8 @@ requests! {
     SetMetadata = SetMetadataRequest { path, set, remove, durability, }
     GetTags = TagsRequest { path, at, }
     SetTags = SetTagsRequest { path, add, remove, durability, }
-    FindByTag = FindByTagRequest { tag, limit, cursor, }
-    FindByMetadata = FindByMetadataRequest { key, value, limit, cursor, }
+    FindByTag = FindByTagRequest { tag, limit, cursor, path_prefix, }
+    FindByMetadata = FindByMetadataRequest { key, value, limit, cursor, path_prefix, }
 }
 
 impl Field<String> for At {

@@ -22,9 +22,9 @@ const SUITES: [&str; 9] = [
     "inodes::",
 ];
 
-/// The tests of keys, cursors, snapshots, workspaces, indexes and maintenance, which belong to one zone,
+/// The tests of keys, cursors, snapshots, workspaces and maintenance, which belong to one zone,
 /// and the tests that open the zone themselves.
-const NOT_FOR_GUESTS: [&str; 13] = [
+const NOT_FOR_GUESTS: [&str; 12] = [
     "forwarded::",
     "grpc::a_key_is_changed",
     "grpc::a_watch_is_narrowed_and_begins_at_a_cursor",
@@ -36,7 +36,6 @@ const NOT_FOR_GUESTS: [&str; 13] = [
     "json_rpc_files::a_workspace_is_registered",
     "mcp::an_agent_finds_and_calls_any_operation",
     "mcp::watching::",
-    "rest::metadata_and_tags_are_set_and_found",
     "rest::the_zone_is_cared_for",
 ];
 
