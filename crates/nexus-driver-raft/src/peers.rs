@@ -25,6 +25,8 @@ pub(crate) mod port;
 /// The maximum message size, which comfortably fits an entry with the largest transaction.
 const MESSAGE_BYTES_MAX: usize = 96 << 20;
 const WINDOW_BYTES: u32 = 8 << 20;
+/// The largest HTTP/2 frame. The default of 16 KiB costs a system call each.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between keep-alive pings. `PING_TIMEOUT` is how long a response may take.
 const PING_EVERY: Duration = Duration::from_secs(1);
@@ -73,6 +75,7 @@ impl Dialer {
             async move { dialer.dial(&address, id, PEERS).await.map(TokioIo::new) }
         });
         Endpoint::from_static("http://member.cluster.invalid")
+            .max_frame_size(FRAME_BYTES_MAX)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(4 * WINDOW_BYTES)
             .http2_keep_alive_interval(PING_EVERY)

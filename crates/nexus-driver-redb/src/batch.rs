@@ -5,14 +5,14 @@ use redb::{StorageError, WriteTransaction};
 
 use crate::layers::FileRows;
 use crate::layout::{
-    self, FACTS, FORMAT, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, RESERVED_FACT, REVISION_FACT,
-    ROWS, WAL_FACTS, bounds,
+    FACTS, FORMAT, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, RESERVED_FACT, REVISION_FACT, ROWS,
+    WAL_FACTS, bounds,
 };
 use crate::memtable::Memtable;
 use crate::open::Opened;
 use crate::recent::TxnIds;
 use crate::wal::WalFacts;
-use crate::{damage, error};
+use crate::{damage, error, sorted_changes};
 
 /// The changes that become durable together.
 pub(crate) struct Batch<'a> {
@@ -75,25 +75,15 @@ impl Batch<'_> {
     /// Writes each row once, with its value from the newest layer.
     fn fill_rows(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {
         let mut rows = txn.open_table(ROWS)?;
-        let mut row = Vec::new();
         let mut newer = self.layers;
         while let Some((layer, rest)) = newer.split_first() {
             newer = rest;
             for range in layer.removed().iter() {
                 rows.retain_in(bounds(&range), |_, _| false)?;
             }
-            for (key, value) in layer.iter() {
-                if newer.iter().any(|layer| layer.get(key).is_some()) {
-                    continue;
-                }
-                match value {
-                    Some(value) => {
-                        layout::encode(&mut row, value.revision, &value.bytes);
-                        rows.insert(&key[..], &row[..])?;
-                    }
-                    None => drop(rows.remove(&key[..])?),
-                }
-            }
+            let is_newest = |key: &[u8]| newer.iter().all(|layer| layer.get(key).is_none());
+            let changes: Vec<_> = layer.iter().filter(|(key, _)| is_newest(key)).collect();
+            sorted_changes::apply(&mut rows, &changes)?;
         }
         Ok(())
     }

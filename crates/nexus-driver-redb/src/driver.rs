@@ -56,18 +56,21 @@ impl RedbMetastore {
     /// `Unavailable` if another node has the file open or it cannot be read, `Unsupported` if a
     /// newer version wrote it, `Corrupt` if it is damaged.
     pub fn open(config: &RedbConfig) -> Result<Arc<Self>> {
-        Self::open_file(config, |progress| progress.revision)
+        let (opened, wal, progress) = recover(config)?;
+        Self::start(config, progress, opened, Some(wal), Some(config.clone()))
     }
 
     /// Opens the file like [`open`](Self::open), for a caller that keeps its own log and replays,
     /// in order, every commit that a crash lost. No revisions are skipped, so each replayed commit
-    /// gets its original revision.
+    /// gets its original revision. The store keeps no write-ahead log beside the caller's.
     ///
     /// # Errors
     ///
     /// The errors of [`open`](Self::open).
     pub fn open_to_replay(config: &RedbConfig) -> Result<Arc<Self>> {
-        Self::open_file(config, |progress| progress.stored)
+        let (opened, _, mut progress) = recover(config)?;
+        progress.revision = progress.stored;
+        Self::start(config, progress, opened, None, Some(config.clone()))
     }
 
     /// Opens a database on `backend`, or creates it there; `config.path` is not used. The store has
@@ -130,16 +133,6 @@ impl RedbMetastore {
         let mut newest = self.newest.clone();
         while newest.changed().await.is_ok() {}
         self.queue.check_closed_gracefully()
-    }
-
-    fn open_file(config: &RedbConfig, resume_at: fn(&Progress) -> Revision) -> Result<Arc<Self>> {
-        let opened = open::file(config)?;
-        let at = |error: Error| error.with("file", config.path.display());
-        let real_path = config.path.canonicalize();
-        let wal = WalPlace::Beside(real_path.map_err(|cause| at(error::io(&cause)))?);
-        let mut progress = Progress::recover(&opened, Some(&wal)).map_err(at)?;
-        progress.revision = resume_at(&progress);
-        Self::start(config, progress, opened, Some(wal), Some(config.clone()))
     }
 
     fn start(
@@ -237,6 +230,16 @@ impl RedbMetastore {
         let lost = |_| self.queue.why_closed().outcome_unknown();
         answered.await.map_err(lost)?
     }
+}
+
+/// Opens the file, and applies the write-ahead log that a crash has left beside it.
+fn recover(config: &RedbConfig) -> Result<(Opened, WalPlace, Progress)> {
+    let opened = open::file(config)?;
+    let at = |error: Error| error.with("file", config.path.display());
+    let real_path = config.path.canonicalize();
+    let wal = WalPlace::Beside(real_path.map_err(|cause| at(error::io(&cause)))?);
+    let progress = Progress::recover(&opened, Some(&wal)).map_err(at)?;
+    Ok((opened, wal, progress))
 }
 
 /// Returns whether a flush may run in the caller's task. A flush blocks a runtime worker, so the

@@ -69,6 +69,7 @@ mod recovery;
 mod restore;
 mod rewrite;
 mod snapshots;
+mod sorted_changes;
 mod space;
 mod stats;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Instant;
 
 use nexus_kernel::{Commit, Durability, Error, Kind, Result, Revision, Txn};
@@ -26,8 +26,8 @@ pub(crate) struct Queue {
     state: Mutex<State>,
     /// Wakes the committer's thread.
     work: Condvar,
-    /// Whether the last group had at most one request.
-    quiet: AtomicBool,
+    /// One bit for each of the last eight groups, which is set if it had several requests.
+    crowded: AtomicU8,
     /// Whether the queue was closed with [`Closed::Damaged`].
     damaged: AtomicBool,
     room: Arc<Semaphore>,
@@ -88,7 +88,7 @@ impl Queue {
         Self {
             state: Mutex::default(),
             work: Condvar::new(),
-            quiet: AtomicBool::new(true),
+            crowded: AtomicU8::new(0),
             damaged: AtomicBool::new(false),
             room: Arc::new(Semaphore::new(permits_max)),
             permits_max,
@@ -170,7 +170,11 @@ impl Queue {
             bytes += next.bytes;
             group.push(next);
         }
-        self.quiet.store(group.len() <= 1, Ordering::Relaxed);
+        if !group.is_empty() {
+            let earlier = self.crowded.load(Ordering::Relaxed) << 1;
+            self.crowded
+                .store(earlier | u8::from(group.len() > 1), Ordering::Relaxed);
+        }
         group
     }
 
@@ -190,7 +194,7 @@ impl Queue {
 
     /// Returns whether callers are arriving one at a time.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.quiet.load(Ordering::Relaxed)
+        self.crowded.load(Ordering::Relaxed) == 0
     }
 
     /// Rejects new requests. After a failure the queued requests are rejected too; otherwise they

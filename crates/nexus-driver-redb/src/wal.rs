@@ -3,7 +3,8 @@
 //! The log is a ring in a file of its own. A position counts all bytes that were ever appended, and
 //! a record lies at its position modulo the capacity. The database records the position from which
 //! it needs the log, so each checkpoint frees the part of the ring before that position. The file
-//! grows in steps that are filled with zeros, so most flushes have no file metadata to write.
+//! grows in steps that are filled with zeros, so most flushes have no file metadata to write. It is
+//! emptied again when a checkpoint ends without a commit having arrived.
 
 mod changes;
 mod place;
@@ -12,6 +13,7 @@ mod replay;
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use nexus_kernel::Revision;
@@ -30,6 +32,9 @@ pub(crate) const CHANGES_BYTES_MAX: usize = 512 << 10;
 const GROWTH_MIN: u64 = 64 << 10;
 /// The largest step by which the file grows.
 pub(crate) const GROWTH_MAX: u64 = 1 << 20;
+/// Linux caches a file in units as large as the writes that filled it, and each small append and
+/// flush then has to go through a whole unit.
+static ZEROS: [u8; 32 << 10] = [0; _];
 
 /// What the database records about its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +50,8 @@ pub(crate) struct WalFacts {
 pub(crate) struct Wal {
     file: Arc<dyn StorageBackend>,
     file_bytes: u64,
+    /// The positions that have been filled with zeros since the file was empty, up to one lap.
+    allocated: Range<u64>,
     facts: WalFacts,
     /// The position of the next record.
     end: u64,
@@ -60,6 +67,7 @@ impl Wal {
         Ok(Self {
             file: place.create()?,
             file_bytes: 0,
+            allocated: 0..0,
             facts: WalFacts {
                 id: RandomState::new().hash_one(0),
                 capacity: capacity.next_multiple_of(CAPACITY_MIN) as u64,
@@ -81,6 +89,14 @@ impl Wal {
     /// Frees the records that a finished checkpoint includes.
     pub(crate) fn checkpointed(&mut self, facts: WalFacts) {
         self.facts = facts;
+        let is_large = self.allocated.end - self.allocated.start > facts.capacity / 8;
+        if self.used() == 0 && is_large {
+            // No flush is needed, because a replay accepts no record from an earlier position.
+            if let Err(cause) = self.file.set_len(0) {
+                tracing::warn!(%cause, "could not free the disk space of the write-ahead log");
+            }
+            (self.file_bytes, self.allocated) = (0, self.end..self.end);
+        }
     }
 
     /// Returns whether a record with `bytes` of encoded changes may be appended.
@@ -110,7 +126,7 @@ impl Wal {
         header.encode(id, changes, &mut self.record);
         let (offset, bytes) = (self.end % capacity, self.record.len() as u64);
         let before_wrap = bytes.min(capacity - offset);
-        self.grow_to(offset + before_wrap)?;
+        self.allocate_until(self.end + bytes)?;
         let (first, wrapped) = self.record.split_at(index(before_wrap));
         self.file.write(offset, first)?;
         if !wrapped.is_empty() {
@@ -126,16 +142,23 @@ impl Wal {
         self.end - self.facts.start
     }
 
-    fn grow_to(&mut self, needed: u64) -> io::Result<()> {
-        if needed <= self.file_bytes {
-            return Ok(());
+    fn allocate_until(&mut self, position: u64) -> io::Result<()> {
+        let capacity = self.facts.capacity;
+        let lap_end = self.allocated.start + capacity;
+        while self.allocated.end < position.min(lap_end) {
+            let Range { start, end } = self.allocated;
+            let (step, from) = ((end - start).clamp(GROWTH_MIN, GROWTH_MAX), end % capacity);
+            let to = (from + step.min(lap_end - end)).min(capacity);
+            if to > self.file_bytes {
+                self.file.set_len(to)?;
+                self.file_bytes = to;
+            }
+            for offset in (from..to).step_by(ZEROS.len()) {
+                self.file
+                    .write(offset, &ZEROS[..ZEROS.len().min(index(to - offset))])?;
+            }
+            self.allocated.end += to - from;
         }
-        let step = self.file_bytes.clamp(GROWTH_MIN, GROWTH_MAX);
-        let length = needed.next_multiple_of(step).min(self.facts.capacity);
-        self.file.set_len(length)?;
-        let zeros = vec![0; index(length - self.file_bytes)];
-        self.file.write(self.file_bytes, &zeros)?;
-        self.file_bytes = length;
         Ok(())
     }
 }

@@ -24,7 +24,9 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Streaming};
 
 use super::client_router::ClientRouter;
-use super::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES};
+use super::{
+    CONNECT_TIMEOUT, FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES,
+};
 use crate::credentials::{Credentials, TUNNEL};
 use crate::error::to_status;
 use crate::founding::id_of;
@@ -133,6 +135,7 @@ impl Port {
         }
         builder
             .http2()
+            .max_frame_size(FRAME_BYTES_MAX)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(4 * WINDOW_BYTES);
         let routes = Routes::new(

@@ -34,6 +34,41 @@ async fn every_read_answers_what_the_reference_does() {
     }
 }
 
+#[tokio::test]
+async fn runs_of_new_rows_are_stored_between_and_over_existing_rows() {
+    let (mut random, model, folder) = (StdRng::seed_from_u64(0), MemoryMetastore::new(), folder());
+    let all = Scan::forward(KeyRange::prefix("k/"), 5_000);
+    for round in 0..40 {
+        let store = RedbMetastore::open(&in_folder(&folder)).unwrap();
+        let have = store.scan(all.clone(), Freshness::Local).await.unwrap();
+        assert!(
+            have == model.scan(all.clone(), Freshness::Local).await.unwrap(),
+            "round {round}"
+        );
+        let (start, stride) = (
+            random.random_range(0..3_000),
+            *[1, 1, 17, 40].choose(&mut random).unwrap(),
+        );
+        let keys = (start..3_000).step_by(stride).take(150);
+        let ops =
+            keys.map(
+                |key| match (format!("k/{key:04}").into(), random.random_range(0..20)) {
+                    (key, 0) => Op::Delete(key),
+                    (key, 1) => Op::Put(key, vec![round; 5_000].into()),
+                    (key, _) => Op::Put(key, random_value(&mut random)),
+                },
+            );
+        let txn = Txn {
+            ops: ops.collect(),
+            ..Txn::default()
+        };
+        assert_eq!(
+            store.commit(txn.clone()).await.unwrap(),
+            model.commit(txn).await.unwrap()
+        );
+    }
+}
+
 fn config(folder: &TempDir, random: &mut StdRng) -> RedbConfig {
     let millis = *[0, 1, 1000].choose(random).unwrap();
     RedbConfig {

@@ -239,3 +239,29 @@ async fn a_log_whose_database_is_missing_is_kept_for_it() {
     RedbMetastore::remove(&config).unwrap();
     RedbMetastore::open(&config).unwrap();
 }
+
+#[tokio::test]
+async fn an_idle_log_frees_its_space_and_later_commits_are_replayed() {
+    let folder = folder();
+    let config = RedbConfig {
+        memtable_bytes_max: 64 << 10,
+        ..without_timer(&folder.path().join("store"))
+    };
+    let store: Store = RedbMetastore::open(&config).unwrap();
+    // The rounds begin at different offsets, and some wrap around.
+    for round in 1..=8 {
+        // This commit exceeds the log, so it is a checkpoint.
+        write(&store, [put("large", vec![0; 100_000])]).await;
+        assert_eq!(
+            fs::metadata(with_suffix(&config.path, ".wal"))
+                .unwrap()
+                .len(),
+            0
+        );
+        for _ in 0..5 {
+            write(&store, [add("n", 1), put("k", vec![7; 5_000])]).await;
+        }
+        let replayed = open(&folder, &Files::read(&config.path)).unwrap();
+        assert_eq!(counter(&replayed, "n").await, 5 * round);
+    }
+}

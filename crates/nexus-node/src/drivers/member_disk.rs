@@ -69,7 +69,9 @@ impl MemberDisk {
         // The Raft log is read only when a zone opens, so a small cache is enough.
         let log = RedbConfig {
             path: config.data.join(CLUSTER).join("log.redb"),
-            cache_bytes: 8 << 20,
+            // redb buffers writes in half of its cache. If a checkpoint does not fit there, it writes
+            // each page twice.
+            cache_bytes: 24 << 20,
             ..redb::config(&StoreOpener::root(&config))
         };
         Ok(Self {
