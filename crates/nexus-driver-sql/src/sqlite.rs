@@ -48,6 +48,7 @@ impl SqlRecordStore {
             .synchronous(SqliteSynchronous::Normal)
             .pragma("cache_size", format!("-{}", CACHE_BYTES >> 10))
             .pragma("journal_size_limit", CACHE_BYTES.to_string())
+            .pragma("wal_autocheckpoint", "256")
             .pragma("temp_store", "memory")
             .disable_statement_logging();
         let file = config.file.clone();

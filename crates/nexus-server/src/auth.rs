@@ -45,7 +45,7 @@ const FENCE: &str = "x-nexus-fence";
 pub(crate) const ZONE_HEADERS: [&str; 2] = ["x-nexus-zone-id", "x-tenant-id"];
 
 /// Middleware that admits a request with a valid key, and adds its [`Context`] to the request's
-/// extensions.
+/// extensions. It then checks the request's other headers.
 pub(crate) async fn require_key(
     State(shared): State<Shared>,
     request: Request,
@@ -59,7 +59,7 @@ pub(crate) async fn require_key(
         context(&shared, &parts).await
     };
     match context.and_then(|context| attach(&shared, &mut parts, context)) {
-        Ok(()) => next.run(Request::from_parts(parts, body)).await,
+        Ok(()) => crate::request_headers::check(Request::from_parts(parts, body), next).await,
         Err(error) => Protocol::of(parts.uri.path()).refuse(error),
     }
 }

@@ -1,17 +1,19 @@
 //! Middleware that wraps every request: it assigns a request id, opens a tracing span, records
-//! metrics and slow requests, and catches panics.
+//! metrics and slow requests, ends a body that stalls, and catches panics.
 
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
 
+use axum::body::Body;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use futures::FutureExt;
 use http::{HeaderValue, Method};
 use nexus_kernel::Result;
+use tower_http::timeout::TimeoutBody;
 use tracing::Instrument;
 use tracing::field::Empty;
 
@@ -51,6 +53,8 @@ pub(crate) async fn observe(
         );
     }
     request.extensions_mut().insert(RequestId(Arc::clone(&id)));
+    let silence_max = shared.app.limits.silence_max;
+    let request = request.map(|body| Body::new(TimeoutBody::new(silence_max, body)));
     let answer = async {
         let stopwatch = Stopwatch {
             slow: watching.slow,

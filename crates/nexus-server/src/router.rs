@@ -9,14 +9,13 @@ use http::{Extensions, HeaderMap, Method, StatusCode};
 use nexus_kernel::Error;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
-use tower_http::timeout::RequestBodyTimeoutLayer;
 
 use crate::auth::require_key;
 use crate::observe::observe;
 use crate::rest::Problem;
 use crate::shared::Shared;
 use crate::{App, Services};
-use crate::{authzen, browsers, cross_origin, grpc, health, mcp, request_headers, rest, rpc};
+use crate::{authzen, browsers, cross_origin, grpc, health, mcp, rest, rpc};
 use nexus_app::encoded::catalog;
 
 /// Returns a router that serves all protocols for `app`.
@@ -41,15 +40,14 @@ pub(crate) fn routes(shared: Shared) -> Router {
         .merge(rest::links::router())
         .merge(rest::triggers::router())
         .merge(grpc::router(catalog()))
-        .layer(middleware::from_fn(request_headers::check))
         .layer(middleware::from_fn_with_state(shared.clone(), require_key));
+    // Each request clones every layer once for each layer outside it, so there are few of them.
     let all = keyed
         .merge(health::router())
         .merge(rest::described())
         .merge(rpc::described())
         .fallback(unknown)
         .method_not_allowed_fallback(wrong_method)
-        .layer(RequestBodyTimeoutLayer::new(shared.app.limits.silence_max))
         .layer(middleware::from_fn_with_state(shared.clone(), observe));
     let origins: Arc<[String]> = shared.services.origins.as_slice().into();
     match origins.is_empty() {

@@ -35,6 +35,8 @@ const PING_EVERY: Duration = Duration::from_secs(30);
 pub(crate) const STREAMS_MAX: u32 = 1_000;
 /// The HTTP/2 flow-control window, which is large enough to keep a fast link busy.
 const WINDOW_BYTES: u32 = 4 << 20;
+/// The largest HTTP/2 frame that a client may send. The default of 16 KiB costs a system call each.
+const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// The pause after `accept` fails, for example because too many files are open.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -179,6 +181,7 @@ pub(crate) fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_EVERY)
         .max_concurrent_streams(STREAMS_MAX)
+        .max_frame_size(FRAME_BYTES_MAX)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
     builder

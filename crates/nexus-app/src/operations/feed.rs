@@ -1,6 +1,5 @@
 //! Handlers for the change feed and for the cursors of its consumers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,8 +8,8 @@ use nexus_api::{
     RewindCursor, convert,
 };
 use nexus_dispatch::requests::{Feed, FeedBatch, Watch, WatchStart};
-use nexus_fs::{CursorOwner, FeedQuery, FeedStart};
-use nexus_kernel::Result;
+use nexus_fs::{CursorOwner, FeedQuery, FeedStart, Session};
+use nexus_kernel::{Result, Revision};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Call, Table};
@@ -72,16 +71,18 @@ async fn watch(call: Call, Watch { query, zone }: Watch) -> Result<Box<dyn Feed>
     });
     Ok(Box::new(LocalFeed {
         feed: call.files.feed(query).await?,
-        request_id: call.context().request_id.clone(),
+        files: call.files,
         paused_until: None,
+        due: Revision::ZERO,
     }))
 }
 
 struct LocalFeed {
     feed: nexus_fs::Feed,
-    /// The request id of the watcher. A mount makes all its changes under it.
-    request_id: Option<Arc<str>>,
+    files: Session,
     paused_until: Option<Instant>,
+    /// The newest revision at the end of the last pause. The watch does not rest before it is there.
+    due: Revision,
 }
 
 #[async_trait]
@@ -91,17 +92,17 @@ impl Feed for LocalFeed {
     }
 
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
-        if let Some(until) = self.paused_until {
-            // A watch that is behind must not rest.
-            if let Some(batch) = self.feed.next_within(Duration::ZERO).await? {
-                return Ok(Some(batch));
-            }
+        if let Some(until) = self.paused_until
+            && self.feed.position().revision >= self.due
+        {
             sleep_until(until).await;
+            self.due = self.files.revision().await?;
         }
         let batch = self.feed.next_within(wait).await?;
         let newest = batch.as_ref().and_then(|batch| batch.records().last());
         let author = newest.and_then(|record| record.request_id.as_deref());
-        let is_own = author.is_some() && author == self.request_id.as_deref();
+        // A mount makes all its changes under the request id of its watch.
+        let is_own = author.is_some() && author == self.files.context().request_id.as_deref();
         self.paused_until = is_own.then(|| Instant::now() + OWN_CHANGE_PAUSE);
         Ok(batch)
     }

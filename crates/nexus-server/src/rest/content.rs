@@ -1,14 +1,14 @@
 //! The REST routes under `/api/v2/files`, which read, write, append to and remove files. Reads and
 //! writes stream their content.
 
-use axum::body::{Body, HttpBody};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures::TryStreamExt;
 use futures::stream::{self, StreamExt};
 use http::header::{
     ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
-    IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, RANGE, X_CONTENT_TYPE_OPTIONS,
+    IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, RANGE, TRANSFER_ENCODING, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use nexus_api::{
@@ -336,7 +336,7 @@ pub(super) async fn write(
     }
     let conditional = is_conditional(request.headers());
     let written = async {
-        let (options, body) = (options?, incoming(request.into_body()).await?);
+        let (options, body) = (options?, incoming(request).await?);
         zone.call(WriteFile {
             path,
             body,
@@ -412,8 +412,15 @@ pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
     headers
 }
 
-async fn incoming(body: Body) -> Result<requests::Body> {
-    Ok(match body.size_hint().exact() {
+async fn incoming(request: Request) -> Result<requests::Body> {
+    // hyper ends a body that exceeds this header. The body's own size hint does not pass the timeout.
+    let length = request
+        .headers()
+        .get(CONTENT_LENGTH)
+        .filter(|_| !request.headers().contains_key(TRANSFER_ENCODING));
+    let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    let body = request.into_body();
+    Ok(match length {
         Some(bytes) if bytes <= SMALL_BYTES_MAX => {
             let collected = http_body_util::BodyExt::collect(body).await;
             requests::Body::Whole(collected.map_err(interrupted)?.to_bytes())

@@ -8,7 +8,7 @@ use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_store_api::{CLAIM_EVERY, Claim, Fit, Mark, RecordSource, RecordStore, Update};
 use tokio::time::Instant;
 
-use super::pace::{Pace, TICK};
+use super::pace::{BatchTimes, Pace};
 use super::progress::{Phase, Progress};
 
 /// The delay before a retry. It doubles after each failure, up to the maximum.
@@ -26,10 +26,10 @@ pub(super) struct Projector {
 
 impl Projector {
     pub(super) async fn run(self) {
-        let mut pause = RETRY_AFTER;
+        let (mut pause, mut times) = (RETRY_AFTER, BatchTimes::default());
         loop {
             let attempted = Instant::now();
-            let Err(error) = self.round().await else {
+            let Err(error) = self.round(&mut times).await else {
                 pause = RETRY_AFTER;
                 continue;
             };
@@ -51,7 +51,8 @@ impl Projector {
     /// Runs one round of projection. The position always comes from the database, never from
     /// memory: the database may have been restored or emptied, and a failed update may have been
     /// applied.
-    async fn round(&self) -> Result<()> {
+    async fn round(&self, times: &mut BatchTimes) -> Result<()> {
+        let began = Instant::now();
         let claim = self.store.claim().await?;
         let newest = self.newest().await?;
         let reached = match self.usable(claim).await? {
@@ -68,7 +69,8 @@ impl Projector {
         self.progress.succeeded(reached >= newest);
         self.progress.found(Phase::Projecting, Some(reached));
         if reached >= newest {
-            self.gather(reached).await?;
+            times.note(began.elapsed());
+            self.gather(reached, times.gathering()).await?;
         }
         Ok(())
     }
@@ -127,15 +129,15 @@ impl Projector {
         Ok(mark.revision)
     }
 
-    /// Waits for a change, then briefly for more changes to accumulate.
-    async fn gather(&self, reached: Revision) -> Result<()> {
+    /// Waits for a change, then for more changes to accumulate.
+    async fn gather(&self, reached: Revision, time: Duration) -> Result<()> {
         let newest = tokio::select! {
             newest = self.source.changed(reached) => newest?,
             () = self.progress.rest(CLAIM_EVERY) => return Ok(()),
         };
         self.progress.fell_behind();
         let mut pace = self.pace(newest);
-        self.progress.rest(TICK).await;
+        self.progress.rest(time).await;
         pace.yield_to_writers().await
     }
 
