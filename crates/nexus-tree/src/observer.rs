@@ -43,7 +43,7 @@ impl Observer {
                 let mut in_memory = self.settled.iter().chain(&cached);
                 in_memory.all(|other| range.end <= other.start || other.end <= range.start)
             }
-            Op::Put(key, format) if key == keys::FORMAT => {
+            Op::Put(key, format) | Op::Max(key, format) if key == keys::FORMAT => {
                 records::decode::<FormatRecord>(format.clone())
                     .is_ok_and(|format| format.check().is_ok())
             }
