@@ -55,6 +55,10 @@ impl Backlog {
         self.changed.notify_all();
     }
 
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state.lock().idle
+    }
+
     /// Waits until the backlog is within its limit. Returns the error if a checkpoint fails.
     pub(crate) fn wait_for_room(&self) -> Result<()> {
         self.wait_until_at_most(self.behind_max)

@@ -11,8 +11,9 @@ use crate::disk::DiskFile;
 use crate::error::Failure;
 use crate::lookup::{Opened, Source};
 
-/// The largest range that is read immediately instead of being streamed.
-const AT_ONCE_BYTES_MAX: u64 = 1 << 20;
+/// The largest range that is read immediately instead of being streamed. A whole chunk of a file
+/// fits, so its reader need not join pieces.
+const AT_ONCE_BYTES_MAX: u64 = 4 << 20;
 /// The size of the chunks in a streamed read.
 const PIECE_BYTES: u64 = 1 << 20;
 
@@ -96,7 +97,7 @@ impl Reader {
             )));
         }
         self.at += length as u64;
-        Ok(bytes.into())
+        Ok(bytes)
     }
 }
 

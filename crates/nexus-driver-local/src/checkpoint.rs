@@ -36,6 +36,10 @@ pub(crate) fn run(core: &Core) {
             );
         }
         drop(sealed);
+        if core.backlog.is_idle() {
+            // Spares only make bursts of writes faster, and a node may have many idle zones.
+            core.segments.lock().give_back_spares();
+        }
         core.backlog.ended(ended);
     }
 }

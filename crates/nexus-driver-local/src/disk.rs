@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use nexus_kernel::Timestamp;
 
 mod real;
@@ -73,11 +74,11 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], at: u64) -> io::Result<()>;
 
     /// Reads `length` bytes from byte `at`, or fewer at the end of the file.
-    fn read_at(&self, at: u64, length: usize) -> io::Result<Vec<u8>>;
+    fn read_at(&self, at: u64, length: usize) -> io::Result<Bytes>;
 
     /// Reads like `read_at`, but returns `None` if the read would wait for the disk or be
     /// incomplete.
-    fn read_at_once(&self, at: u64, length: usize) -> Option<Vec<u8>>;
+    fn read_at_once(&self, at: u64, length: usize) -> Option<Bytes>;
 
     /// Allocates disk space for the first `length` bytes.
     fn reserve(&self, length: u64) -> io::Result<()>;

@@ -231,13 +231,14 @@ impl LocalObjectStore {
         let modified = self.clock.now();
         let mut stager: Option<Stager> = None;
         loop {
-            while content.size < WRITE_BYTES_MIN
-                && let Some(piece) = rest.try_next().await?
-            {
+            // Reading one piece ahead lets a body of one piece be staged in a single step.
+            let mut next = rest.try_next().await?;
+            while let Some(piece) = next.take_if(|_| content.size < WRITE_BYTES_MIN) {
                 content.push(piece);
+                next = rest.try_next().await?;
             }
-            let last = content.size < WRITE_BYTES_MIN;
-            let written = std::mem::take(&mut content);
+            let (last, written) = (next.is_none(), std::mem::take(&mut content));
+            next.into_iter().for_each(|piece| content.push(piece));
             let core = Arc::clone(&self.core);
             let (now, done) = blocking(move || {
                 core.check_room()?;

@@ -19,6 +19,7 @@
 
 use std::io;
 
+use bytes::Bytes;
 use nexus_kernel::{ObjectKey, Timestamp};
 
 use crate::disk::DiskFile;
@@ -242,7 +243,7 @@ impl Record {
 struct Window<'a> {
     file: &'a dyn DiskFile,
     start: u64,
-    bytes: Vec<u8>,
+    bytes: Bytes,
 }
 
 impl<'a> Window<'a> {
@@ -252,7 +253,7 @@ impl<'a> Window<'a> {
         Self {
             file,
             start: 0,
-            bytes: Vec::new(),
+            bytes: Bytes::new(),
         }
     }
 

@@ -165,9 +165,10 @@ impl Segments {
         Ok(file)
     }
 
-    /// Removes all spare segments except one, which the next segment needs.
+    /// Removes all spare segments. If space is low, one stays, because the next segment needs it.
     pub(crate) fn give_back_spares(&mut self) {
-        for spare in self.spares.drain(1.min(self.spares.len())..) {
+        let kept = usize::from(self.room.above_reserve() < self.bytes);
+        for spare in self.spares.drain(kept.min(self.spares.len())..) {
             if let Err(cause) = self.disk.remove(&layout::spare(spare)) {
                 tracing::warn!(%cause, spare, "could not remove a spare segment; the next start will remove it");
             }

@@ -84,6 +84,12 @@ impl Session {
         self.open_for(ino, mode, actions).await
     }
 
+    /// Returns whether hooks are called when this caller reads a file.
+    #[must_use]
+    pub fn has_read_hooks(&self) -> bool {
+        self.caller.interceptor(true).is_some()
+    }
+
     async fn open_for(&self, ino: Ino, mode: OpenMode, actions: &[Action]) -> Result<Handle> {
         let file = self.open_inode(ino, actions).await?;
         let mut handle = Handle {
@@ -97,7 +103,7 @@ impl Session {
         // Register the handle before reading the inode, so that a concurrent unlink keeps it.
         let inode = handle.file.refresh(&self.zone).await?;
         handle.version = inode.record.version;
-        if actions.contains(&Action::Read) && self.caller.interceptor(true).is_some() {
+        if actions.contains(&Action::Read) && self.has_read_hooks() {
             let (path, _) = handle.file.place();
             self.caller.intercept_read(&path, inode.record.size).await?;
         }

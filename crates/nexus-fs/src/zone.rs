@@ -115,10 +115,11 @@ impl Zone {
         let aging = tokio::spawn(crate::handles::write_back_by_age(Arc::clone(&shared)));
         let sweep = tokio::spawn(crate::locks::sweep(Arc::clone(&shared.tree)));
         let tail = tokio::spawn(crate::feed::run(Arc::clone(&shared)));
+        let deltas = tokio::spawn(Arc::clone(&shared.content).consolidate_in_background());
         Ok(Self {
             shared,
             background: Some(Arc::new(Background(vec![
-                purge, aging, sweep, retention, tail,
+                purge, aging, sweep, retention, tail, deltas,
             ]))),
         })
     }

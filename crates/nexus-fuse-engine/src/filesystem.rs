@@ -312,7 +312,7 @@ impl Filesystem for ZoneFilesystem {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let (core, data) = (self.core(), Bytes::copy_from_slice(data));
+        let (core, data) = (self.core(), nexus_buffers::copy(data));
         let work = async move { core.write(file, offset, data, flags, from).await };
         self.bridge.serve("write", reply, work, |reply, written| {
             reply.written(written);

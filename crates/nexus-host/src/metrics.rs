@@ -21,7 +21,18 @@ impl Gauges for DriverGauges {
             };
             Sample { name, help, figure }
         };
-        self.0.metrics().into_iter().map(sample).collect()
+        let all = self.0.metrics().into_iter().chain(buffer_metrics());
+        all.map(sample).collect()
+    }
+}
+
+fn buffer_metrics() -> Vec<Metric> {
+    let stats = nexus_buffers::installed().stats();
+    metrics! {
+        "buffers_pooled" = Total(stats.pooled), "Large buffers that came from the buffer pool";
+        "buffers_from_heap" = Total(stats.from_heap), "Large buffers that came from the heap, because the pool was full or there is none";
+        "buffers_used_bytes" = Now(stats.used_bytes), "Bytes of the buffer pool that are in use";
+        "buffers_resident_bytes" = Now(stats.resident_bytes), "Bytes of the buffer pool that take memory";
     }
 }
 

@@ -20,6 +20,7 @@ pub use key_source::KeySource;
 pub use raw::{RawConfig, Sources};
 pub(crate) use values::some_time;
 
+mod buffers;
 mod key_source;
 mod member;
 mod observing;
@@ -31,6 +32,7 @@ mod settings;
 mod show;
 mod values;
 
+pub(crate) use buffers::{BufferConfig, BufferDriver};
 pub use member::MemberConfig;
 pub(crate) use observing::ObservingConfig;
 pub use sandboxes::SandboxConfig;
@@ -106,6 +108,8 @@ pub struct Config {
     pub memory: MemoryConfig,
     /// The settings for storing file contents.
     pub content: ContentConfig,
+    /// The allocator for the buffers of large reads and writes.
+    pub(crate) buffers: BufferConfig,
     /// The limits on buffered writes to open files.
     pub handles: HandleConfig,
     /// The maximum number of concurrent change feeds.
@@ -284,11 +288,8 @@ impl Config {
             origins: raw.read(&set::CORS_ORIGINS, values::origins)?,
             provider: provider(raw)?,
             disk_reserve_bytes: raw.read(&set::DISK_RESERVE, values::bytes)?,
-            memory: MemoryConfig {
-                metastore_bytes: raw.read(&set::MEMORY_METASTORE, values::bytes)?,
-                metadata_bytes: raw.read(&set::MEMORY_METADATA, values::bytes)?,
-                content_bytes: raw.read(&set::MEMORY_CONTENT, values::bytes)?,
-            },
+            memory: memory(raw)?,
+            buffers: BufferConfig::read(raw)?,
             content: ContentConfig {
                 hash: raw.read(&set::CONTENT_HASH, values::hash)?,
                 inline_bytes_max: raw.read(&set::CONTENT_INLINE_MAX, values::inline_bytes)?,
@@ -343,6 +344,14 @@ fn tls(raw: &RawConfig) -> Result<Option<TlsConfig>> {
             "tls.certificate and tls.key must be set together",
         )),
     }
+}
+
+fn memory(raw: &RawConfig) -> Result<MemoryConfig> {
+    Ok(MemoryConfig {
+        metastore_bytes: raw.read(&set::MEMORY_METASTORE, values::bytes)?,
+        metadata_bytes: raw.read(&set::MEMORY_METADATA, values::bytes)?,
+        content_bytes: raw.read(&set::MEMORY_CONTENT, values::bytes)?,
+    })
 }
 
 fn cache(raw: &RawConfig) -> Result<CacheConfig> {

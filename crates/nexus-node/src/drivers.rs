@@ -27,6 +27,7 @@ pub(crate) mod automation;
 mod azure;
 #[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
 mod bucket;
+pub(crate) mod buffers;
 #[cfg(feature = "driver-postgres")]
 mod database;
 #[cfg(feature = "driver-folder")]

@@ -12,8 +12,10 @@ use nexus_service_api::{Entropy, SystemEntropy};
 use crate::config::Config;
 use crate::{drivers, system_files};
 
-/// Builds the environment. This reads the configured secrets but opens no store.
+/// Builds the environment. This reads the configured secrets and installs the allocator for
+/// buffers, but opens no store.
 pub(crate) fn environment(config: &Config) -> Result<Environment> {
+    drivers::buffers::install(config.buffers)?;
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;
     let mut automation = drivers::automation::means(config, &entropy)?;

@@ -29,6 +29,7 @@ use crate::floor::Floor;
 use crate::keys;
 
 mod attached;
+mod background;
 mod barrier;
 mod change;
 mod chunk_reader;
@@ -39,9 +40,11 @@ mod extents;
 mod layers;
 mod outline;
 mod pins;
+mod plan;
 mod reader;
 mod rehash;
 mod upload;
+mod windows;
 
 use barrier::RelaxedPuts;
 pub use chunk_reader::ChunkReader;
@@ -52,6 +55,7 @@ pub use extents::Change;
 pub use layers::Layers;
 pub use pins::Pinned;
 pub use reader::collect;
+pub(crate) use upload::manifest_rows;
 pub use upload::{Placement, Stored, Upload};
 
 /// The size of the largest content that is stored as a single blob.
@@ -91,6 +95,7 @@ pub struct ContentStore {
     cache: Cache<Etag, Bytes, ByBytes>,
     deltas: Cache<Etag, Arc<Delta>, delta::ByMemory>,
     outlines: outline::RecentOutlines,
+    consolidations: background::Consolidations,
     pub pins: pins::Pins,
     /// The oldest readable revision.
     floor: Floor,
@@ -119,6 +124,7 @@ impl ContentStore {
             cache: Cache::with_weighter(entries, bytes, ByBytes),
             deltas: Cache::with_weighter(entries, bytes / DELTA_CACHE_SHARE, delta::ByMemory),
             outlines: outline::RecentOutlines::default(),
+            consolidations: background::Consolidations::default(),
             pins: pins::Pins::default(),
             floor,
             algorithm: config.hash,

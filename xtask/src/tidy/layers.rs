@@ -9,6 +9,8 @@ const API: &str = "nexus-api";
 const STORE_API: &str = "nexus-store-api";
 const ARCHIVE: &str = "nexus-archive";
 const MACROS: &str = "nexus-macros";
+const BUFFERS: &str = "nexus-buffers";
+const COMPRESSION: &str = "nexus-compression";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
@@ -82,13 +84,14 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
         TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
-        KERNEL | MACROS | TEXT | RANKING | "nexus-nemesis" | "nexus-peers" => &[],
+        KERNEL | MACROS | BUFFERS | COMPRESSION | TEXT | RANKING => &[],
+        "nexus-nemesis" | "nexus-peers" => &[],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API | TYPES => &[KERNEL, API],
         "nexus-proto" => &[KERNEL, API],
-        "nexus-backup" => &[KERNEL, API, ARCHIVE],
-        "nexus-tree" => &[KERNEL, API, SERVICE_API, TYPES],
+        "nexus-backup" => &[KERNEL, API, ARCHIVE, COMPRESSION],
+        "nexus-tree" => &[KERNEL, API, SERVICE_API, TYPES, COMPRESSION],
         FS => &[
             KERNEL,
             API,
@@ -195,9 +198,9 @@ fn is_allowed(package: &str, allowed: Option<&[&str]>, dependency: &Dependency) 
             || KERNEL_LIBRARIES.contains(&name);
     }
     let for_tests = dependency.kind == Kind::Dev && may_test_with(package, name);
-    // The macro crate only changes how code is compiled, so it belongs to no layer.
-    let is_attribute = name == MACROS && package != KERNEL;
-    for_tests || is_attribute || allowed.is_none_or(|allowed| allowed.contains(&name))
+    // These crates only change how code is compiled and where bytes lie, so they belong to no layer.
+    let has_no_layer = [MACROS, BUFFERS].contains(&name) && package != KERNEL;
+    for_tests || has_no_layer || allowed.is_none_or(|allowed| allowed.contains(&name))
 }
 
 fn may_test_with(package: &str, name: &str) -> bool {

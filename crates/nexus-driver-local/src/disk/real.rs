@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
 use rustix::fs::{
     AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
@@ -190,26 +191,26 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    fn read_at(&self, at: u64, length: usize) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; length];
-        let mut filled = 0;
-        while filled < length {
-            match self.0.read_at(&mut bytes[filled..], at + filled as u64) {
+    fn read_at(&self, at: u64, length: usize) -> io::Result<Bytes> {
+        let mut buffer = nexus_buffers::allocate(length);
+        while buffer.room() > 0 {
+            let from = at + (length - buffer.room()) as u64;
+            match self.0.read_at(buffer.unfilled(), from) {
                 Ok(0) => break,
-                Ok(read) => filled += read,
+                Ok(read) => buffer.advance(read),
                 Err(cause) if cause.kind() == io::ErrorKind::Interrupted => {}
                 Err(cause) => return Err(cause),
             }
         }
-        bytes.truncate(filled);
-        Ok(bytes)
+        Ok(buffer.freeze())
     }
 
-    fn read_at_once(&self, at: u64, length: usize) -> Option<Vec<u8>> {
-        let mut bytes = vec![0; length];
-        let buffer = &mut [IoSliceMut::new(&mut bytes)];
-        let read = rustix::io::preadv2(&self.0, buffer, at, ReadWriteFlags::NOWAIT);
-        (read == Ok(length)).then_some(bytes)
+    fn read_at_once(&self, at: u64, length: usize) -> Option<Bytes> {
+        let mut buffer = nexus_buffers::allocate(length);
+        let into = &mut [IoSliceMut::new(buffer.unfilled())];
+        let read = rustix::io::preadv2(&self.0, into, at, ReadWriteFlags::NOWAIT).ok()?;
+        buffer.advance(read);
+        (read == length).then(|| buffer.freeze())
     }
 
     fn reserve(&self, length: u64) -> io::Result<()> {

@@ -15,6 +15,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
 use nexus_kernel::Timestamp;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -336,7 +337,7 @@ impl DiskFile for SimFile {
         written.map_or(Ok(()), |_| Err(Errno::IO.into()))
     }
 
-    fn read_at(&self, at: u64, length: usize) -> io::Result<Vec<u8>> {
+    fn read_at(&self, at: u64, length: usize) -> io::Result<Bytes> {
         let mut state = self.disk.0.lock();
         let file = state.file_mut(self.inode)?;
         let start = file
@@ -344,10 +345,10 @@ impl DiskFile for SimFile {
             .len()
             .min(usize::try_from(at).expect("files are small here"));
         let end = file.now.len().min(start + length);
-        Ok(file.now[start..end].to_vec())
+        Ok(Bytes::copy_from_slice(&file.now[start..end]))
     }
 
-    fn read_at_once(&self, at: u64, length: usize) -> Option<Vec<u8>> {
+    fn read_at_once(&self, at: u64, length: usize) -> Option<Bytes> {
         let bytes = self.read_at(at, length).ok()?;
         (bytes.len() == length).then_some(bytes)
     }

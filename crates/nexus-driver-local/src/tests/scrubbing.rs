@@ -1,6 +1,8 @@
-//! Tests that scrubbing removes a deleted blob from every file of the write-ahead log.
+//! Tests that scrubbing removes a deleted blob from every file of the write-ahead log, and that
+//! spare files do not stay.
 
 use std::fs;
+use std::time::Duration;
 
 use nexus_kernel::{Durability, ObjectStore, PutMode, PutOptions};
 use nexus_testkit::object_store::{Store, body, key, read};
@@ -34,4 +36,22 @@ async fn a_deleted_blob_leaves_spare_and_reused_segments() {
     assert_eq!(segments_with_it(), 0);
     let store: Store = store;
     assert_eq!(read(&store, "c").await.unwrap(), "stays");
+}
+
+#[tokio::test]
+async fn an_idle_store_keeps_no_spare_segment() {
+    let (store, dir) = fresh(|config| config.idle_ms = 1);
+    let (mode, durability) = (PutMode::Overwrite, Durability::Sync);
+    store
+        .put(&key("a"), body("a"), PutOptions { mode, durability })
+        .await
+        .unwrap();
+    let segments = || fs::read_dir(dir.path().join("journal")).unwrap().count();
+    let settled = async {
+        while store.stats().checkpoints == 0 || segments() > 1 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let settled = tokio::time::timeout(Duration::from_secs(60), settled).await;
+    assert!(settled.is_ok(), "{} segments", segments());
 }

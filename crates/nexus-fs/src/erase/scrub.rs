@@ -99,6 +99,7 @@ impl Session {
     }
 
     async fn release_contents(&self) -> Result<()> {
+        let _paused = self.zone.content.pause_consolidations().await;
         // This also deletes the versions that retention has released, and blobs without a reference
         // count.
         self.gc(false).await?;

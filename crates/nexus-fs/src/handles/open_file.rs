@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use nexus_kernel::{Durability, Error, Outcome, Result};
 use nexus_service_api::Context;
 use tokio::sync::MutexGuard;
@@ -375,16 +375,11 @@ async fn read_parts(
     reader: &ChunkReader,
     parts: Vec<Part>,
 ) -> Result<Bytes> {
-    let mut bytes = BytesMut::new();
-    let single = parts.len() == 1;
+    let mut pieces = Vec::with_capacity(parts.len());
     for part in parts {
-        let part = read_part(zone, record, reader, part).await?;
-        if single {
-            return Ok(part);
-        }
-        bytes.extend_from_slice(&part);
+        pieces.push(read_part(zone, record, reader, part).await?);
     }
-    Ok(bytes.freeze())
+    Ok(nexus_buffers::concat(&pieces))
 }
 
 async fn read_part(

@@ -2,6 +2,8 @@
 //! result like any other content.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -11,11 +13,13 @@ use nexus_fs::{
 };
 use nexus_kernel::{Commit, Durability, Entry, Freshness, KeyRange, Op, Scan, Txn};
 use nexus_service_api::Context;
+use nexus_test_model::rows;
 use nexus_testkit::object_store::Layered;
 
 use crate::spilling::Counting;
 use crate::support::{memory_stores, open_with};
 
+mod background;
 mod costs;
 mod damage;
 mod features;
@@ -154,10 +158,27 @@ impl Bench {
         self.files.set_retention("/**", limits).await.unwrap();
     }
 
+    async fn assert_sound(&self) {
+        assert_eq!(rows::problems(&*self.stores.metastore).await, [""; 0]);
+        assert_eq!(self.problems().await, [""; 0]);
+    }
+
+    /// Returns the bytes of blobs written and read since the last call.
+    fn traffic(&self) -> (usize, usize) {
+        let counts = &self.objects.0;
+        let [put, read] = [&counts.put, &counts.read].map(|it| it.swap(0, Ordering::Relaxed));
+        (put as usize, read as usize)
+    }
+
     async fn problems(&self) -> Vec<String> {
         let reports: Vec<_> = self.files.verify().try_collect().await.unwrap();
         reports.into_iter().filter_map(|it| it.problem).collect()
     }
+}
+
+/// Waits until the zone's tasks have nothing to do. A paused clock advances only then.
+async fn background_work() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
 }
 
 /// Returns bytes that no other seed has.

@@ -178,6 +178,13 @@ settings! {
     MEMORY_METADATA: "memory.metadata" = "48MiB";
     /// The maximum memory for cached file contents.
     MEMORY_CONTENT: "memory.content" = "64MiB";
+    /// Where the buffers of large reads and writes come from: system (the heap), pool (one region
+    /// that is reused), huge-pages (a pool on transparent huge pages) or numa (a pool on each NUMA
+    /// node).
+    MEMORY_BUFFERS: "memory.buffers" = "system";
+    /// The size of that pool. Memory that it has used once is not returned to the system. When the
+    /// pool is full, buffers come from the heap.
+    MEMORY_BUFFER_POOL: "memory.buffer_pool" = "128MiB";
     /// The hash algorithm that identifies file contents: blake3 or sha256. It is fixed when a zone
     /// is created.
     CONTENT_HASH: "content.hash" = "blake3";

@@ -2,19 +2,19 @@
 //!
 //! A change normally becomes a delta. Like the digits of a counter, [`FAN_IN`] deltas of one level
 //! are merged into one delta of the next level, so the length of a chain is logarithmic in the
-//! number of changes. When enough has changed, the content is stored as ordinary chunks again.
+//! number of changes. When enough has changed, the content is stored as ordinary chunks again,
+//! in the [background](super::background) if that is much work.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use nexus_kernel::{Durability, Result};
 
 use super::chunker::Chunk;
-use super::delta::{Delta, DeltaRecord, damaged};
-use super::extents::{Change, Source, union};
+use super::delta::{Delta, damaged};
+use super::extents::{Change, Source};
 use super::layers::{DEPTH_MAX, Layers};
+use super::plan::{Merge, Plan};
 use super::rehash::Rehashed;
 use super::upload::check_size;
 use super::{ChunkReader, ContentStore, Pinned, Placement, Stored};
@@ -31,11 +31,18 @@ const AMPLIFICATION_MAX: u64 = 4;
 const MANIFEST_SHARE: u64 = 256;
 /// A delta holds at most this many times the bytes of the largest chunk.
 const DELTA_CHUNKS_MAX: u64 = 4;
+/// A content up to this size is consolidated by the change itself, which takes a few milliseconds.
+const FOREGROUND_BYTES_MAX: u64 = 4 << 20;
+/// The length of a chain at which consolidation starts in the background, so that it can end before
+/// the chain is full.
+const DEPTH_DUE: usize = DEPTH_MAX * 3 / 4;
 
-/// The deltas that a new delta replaces in the chain.
-struct Merge {
-    deltas: usize,
-    level: u32,
+/// When a content is stored as ordinary chunks again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Consolidate {
+    Later,
+    InBackground,
+    Now,
 }
 
 #[nexus_macros::declare_send]
@@ -66,20 +73,23 @@ impl ContentStore {
                 return Stored::of_the_past(record).map(Some);
             }
             let merge = self.merge(&layers, &change);
-            let consolidates = layers.deltas.len() - merge.deltas >= DEPTH_MAX
-                || self.is_worth_consolidating(&layers, &change);
             let keeps_chunks =
                 layers.base.1 == place::CHUNKS && change.size > self.sizes.whole_bytes_max as u64;
-            if consolidates && !keeps_chunks {
+            let when = self.when_to_consolidate(&layers, &change, &merge);
+            if when == Consolidate::Now && !keeps_chunks {
                 return Ok(None);
             }
             let hashed = self.rehash(&mut layers, &reader, &before, change).await?;
-            if !consolidates
-                && let Some(stored) = self
-                    .store_delta(&layers, &merge, &hashed, durability)
-                    .await?
-            {
-                return Ok(Some(stored));
+            if when != Consolidate::Now {
+                let rebased = self.plan_on_new_base(&layers).await?;
+                let is_due = when == Consolidate::InBackground && rebased.is_none();
+                let plan = rebased.unwrap_or_else(|| Plan::merging(&layers, &merge, &hashed));
+                let stored = self.store_delta(&layers, plan, &hashed, durability);
+                if let Some((id, stored)) = stored.await? {
+                    self.consolidations
+                        .note(&layers, id, is_due.then_some((record, before)));
+                    return Ok(Some(stored));
+                }
             }
             match keeps_chunks {
                 true => self
@@ -88,6 +98,17 @@ impl ContentStore {
                     .map(Some),
                 false => Ok(None),
             }
+        })
+    }
+
+    /// Returns whether a [stored change](Self::store_change) has the same base as the content of
+    /// `before`.
+    pub async fn keeps_base(&self, before: &InodeRecord, change: &Stored) -> Result<bool> {
+        Ok(match &change.placement {
+            Placement::Delta(delta) if delta.parent.1 != place::DELTA => {
+                delta.parent == self.layers(before).await?.base
+            }
+            placement => !matches!(placement, Placement::Chunks(_)),
         })
     }
 
@@ -134,38 +155,66 @@ impl ContentStore {
         Merge { deltas, level }
     }
 
-    fn is_worth_consolidating(&self, layers: &Layers, change: &Change) -> bool {
-        let chunk_max = self.sizes.bytes_max as u64;
+    fn when_to_consolidate(&self, layers: &Layers, change: &Change, merge: &Merge) -> Consolidate {
+        let (chunk_max, depth) = (
+            self.sizes.bytes_max as u64,
+            layers.deltas.len() - merge.deltas,
+        );
         let held = change.bytes() + layers.deltas.iter().map(|delta| delta.bytes).sum::<u64>();
         // Overwritten and truncated bytes stay stored for as long as the chain refers to them.
         let is_mostly_hidden = layers.base_size + held > 2 * change.size;
-        if is_mostly_hidden || change.bytes() > DELTA_CHUNKS_MAX * chunk_max {
-            return true;
+        if is_mostly_hidden || depth >= DEPTH_MAX || change.bytes() > DELTA_CHUNKS_MAX * chunk_max {
+            return Consolidate::Now;
         }
         // Each extent within the base makes consolidation write about one chunk again.
         let within_base: usize = (layers.extents().chain([&change.extents[..]]))
             .map(|layer| layer.partition_point(|extent| extent.range.start < layers.base_size))
             .sum();
         let written = held + (within_base as u64 + 1) * self.sizes.bytes_average as u64;
-        held >= chunk_max.max(change.size / MANIFEST_SHARE)
-            && written.min(change.size) <= AMPLIFICATION_MAX * held
+        let is_worth_it = held >= chunk_max.max(change.size / MANIFEST_SHARE)
+            && written.min(change.size) <= AMPLIFICATION_MAX * held;
+        // A change that holds most of the new bytes would only have them written twice.
+        let can_wait = layers.base.1 == place::CHUNKS
+            && change.size > FOREGROUND_BYTES_MAX
+            && 2 * change.bytes() < held
+            && self.consolidations.has_room_for(layers);
+        match (is_worth_it || (can_wait && depth >= DEPTH_DUE), can_wait) {
+            (true, true) => Consolidate::InBackground,
+            (true, false) => Consolidate::Now,
+            (false, _) => Consolidate::Later,
+        }
     }
 
-    /// Stores the change in `layers` as a delta. Returns `None` if the delta exceeds one row.
+    /// Plans a delta on the result of a finished consolidation, unless too much has changed since.
+    async fn plan_on_new_base(&self, layers: &Layers) -> Result<Option<Plan>> {
+        let plan = self
+            .new_base(layers)
+            .await?
+            .map(|base| Plan::on(base, layers));
+        Ok(plan.filter(|plan| {
+            let bytes: u64 = plan
+                .ranges
+                .iter()
+                .map(|range| range.end - range.start)
+                .sum();
+            bytes <= DELTA_CHUNKS_MAX * self.sizes.bytes_max as u64
+        }))
+    }
+
+    /// Stores the change in `layers` as a delta, and returns its id too. Returns `None` if the delta
+    /// exceeds one row.
     async fn store_delta(
         self: &Arc<Self>,
         layers: &Layers,
-        merge: &Merge,
+        plan: Plan,
         hashed: &Rehashed,
         durability: Durability,
-    ) -> Result<Option<Stored>> {
-        let extents = layers.extents().take(1 + merge.deltas).flatten();
-        let ranges = union(extents.map(|it| it.range.start..it.range.end.min(layers.size)));
+    ) -> Result<Option<(Etag, Stored)>> {
         let (mut bytes, reader) = (BytesMut::new(), ChunkReader::default());
-        for range in &ranges {
+        for range in &plan.ranges {
             bytes.extend_from_slice(&layers.read(self, &reader, range.clone()).await?);
         }
-        let (mut record, mut blobs) = (describe(layers, merge, hashed, &ranges), Vec::new());
+        let (mut record, mut blobs) = (plan.describe(layers.size, hashed), Vec::new());
         let mut bytes = bytes.freeze();
         if self.is_inline(bytes.len()) {
             record.inline = std::mem::take(&mut bytes);
@@ -183,13 +232,14 @@ impl ContentStore {
         let id = Etag::of(self.algorithm, &row);
         let delta = Delta::decode(id, row).map_err(|why| damaged(&id, why))?;
         let pinned = self.put_delta_blobs(&blobs, durability).await?;
-        Ok(Some(Stored {
+        let stored = Stored {
             etag: hashed.etag,
             size: layers.size,
-            pinned: vec![Arc::new(pinned)],
+            pinned: vec![Arc::new(pinned), Arc::new(plan.pinned)],
             counted: Some(keys::content_references(&delta.parent.0, delta.parent.1)),
             placement: Placement::Delta(Arc::new(delta)),
-        }))
+        };
+        Ok(Some((id, stored)))
     }
 
     /// Caches a new blob that the next change is likely to read.
@@ -219,46 +269,6 @@ impl ContentStore {
         }
         Ok(pinned)
     }
-}
-
-/// Returns the record of a new delta with these extents, still without their bytes.
-fn describe(
-    layers: &Layers,
-    merge: &Merge,
-    hashed: &Rehashed,
-    ranges: &[Range<u64>],
-) -> DeltaRecord {
-    let (merged, below) = layers.deltas.split_at(merge.deltas);
-    let ((parent, parent_place), parent_size) = match below.first() {
-        Some(delta) => ((delta.id, place::DELTA), delta.size),
-        None => (layers.base, layers.base_size),
-    };
-    let mut record = DeltaRecord {
-        parent: Bytes::copy_from_slice(&parent.to_bytes()),
-        parent_place,
-        parent_size,
-        size: layers.size,
-        level: merge.level,
-        ..DeltaRecord::default()
-    };
-    let mut at = 0;
-    for range in ranges {
-        record
-            .extents
-            .extend([range.start - at, range.end - range.start]);
-        at = range.end;
-    }
-    let earlier = merged.iter().flat_map(|delta| &delta.groups);
-    let groups = earlier.map(|(index, _)| index).chain(&hashed.groups);
-    let mut hashes = Vec::new();
-    for index in groups.collect::<BTreeSet<_>>() {
-        if let Some(hash) = hashed.outline.get(*index) {
-            record.groups.push(*index as u32);
-            hashes.extend_from_slice(hash);
-        }
-    }
-    record.group_hashes = hashes.into();
-    record
 }
 
 fn common_length<'a>(a: impl Iterator<Item = &'a u8>, b: impl Iterator<Item = &'a u8>) -> usize {

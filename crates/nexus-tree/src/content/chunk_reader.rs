@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use nexus_kernel::Result;
 use parking_lot::Mutex;
 
@@ -109,8 +109,7 @@ impl ChunkReader {
         content: Etag,
         range: Range<u64>,
     ) -> Result<Bytes> {
-        let mut bytes = BytesMut::new();
-        let mut at = range.start;
+        let (mut parts, mut at) = (Vec::new(), range.start);
         while at < range.end {
             let page = self.page(store, &content, at).await?;
             let index = page.chunks.partition_point(|chunk| chunk.end() <= at);
@@ -118,13 +117,9 @@ impl ChunkReader {
             let chunk = &page.chunks[index];
             let part = chunk.part(&self.chunk(store, chunk).await?, at..range.end)?;
             at += part.len() as u64;
-            if bytes.is_empty() && at == range.end {
-                return Ok(part);
-            }
-            bytes.reserve(usize::try_from(range.end - at).unwrap_or(0) + part.len());
-            bytes.extend_from_slice(&part);
+            parts.push(part);
         }
-        Ok(bytes.freeze())
+        Ok(nexus_buffers::concat(&parts))
     }
 
     async fn page(&self, store: &ContentStore, content: &Etag, at: u64) -> Result<Arc<Page>> {

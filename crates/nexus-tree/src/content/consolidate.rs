@@ -9,13 +9,14 @@ use nexus_kernel::{Durability, Result};
 use super::chunker::{Chunk, cut};
 use super::extents::overlapping;
 use super::layers::Layers;
-use super::outline::GROUP_BYTES;
+use super::outline::{GROUP_BYTES, Outline};
 use super::rehash::Rehashed;
 use super::upload::pages;
 use super::{ChunkReader, ContentStore, Pinned, Placement, Stored};
 use crate::compute::compute;
+use crate::etag::Etag;
 use crate::keys;
-use crate::records::ChunkRecord;
+use crate::records::{ChunkRecord, ManifestPage};
 
 #[nexus_macros::declare_send]
 impl ContentStore {
@@ -26,6 +27,29 @@ impl ContentStore {
         hashed: &Rehashed,
         durability: Durability,
     ) -> Result<Stored> {
+        let (pages, pinned) = self
+            .chunk_again(layers, &hashed.etag, &hashed.outline)
+            .await?;
+        if durability == Durability::Sync {
+            self.sync().await?;
+        }
+        Ok(Stored {
+            etag: hashed.etag,
+            size: layers.size,
+            placement: Placement::Chunks(pages),
+            pinned: vec![Arc::new(pinned)],
+            // The base's manifest protects the reused chunks.
+            counted: Some(keys::manifest_references(&layers.base.0)),
+        })
+    }
+
+    /// Stores the chunks that differ from those of the base, and returns the pages of the manifest.
+    pub(super) async fn chunk_again(
+        self: &Arc<Self>,
+        layers: &Layers,
+        etag: &Etag,
+        outline: &Outline,
+    ) -> Result<(Vec<(u64, ManifestPage)>, Pinned)> {
         let (base, _) = &layers.base;
         let (mut chunks, mut pinned, mut at) = (Vec::new(), Pinned::default(), 0);
         for page in self.all_pages(base, layers.base_size).await? {
@@ -39,18 +63,8 @@ impl ContentStore {
             }
         }
         chunks.extend(self.rechunk(layers, at..layers.size, &mut pinned).await?);
-        if durability == Durability::Sync {
-            self.sync().await?;
-        }
-        self.pins.pin(&mut pinned, &hashed.etag).await;
-        Ok(Stored {
-            etag: hashed.etag,
-            size: layers.size,
-            placement: Placement::Chunks(pages(&chunks, &hashed.outline)),
-            pinned: vec![Arc::new(pinned)],
-            // The base's manifest protects the reused chunks.
-            counted: Some(keys::manifest_references(base)),
-        })
+        self.pins.pin(&mut pinned, etag).await;
+        Ok((pages(&chunks, outline), pinned))
     }
 
     /// Stores a range as new chunks, a window at a time.

@@ -42,7 +42,8 @@ impl ContentStore {
             });
         }
         let mut outline = self.outline(layers, reader, before).await?;
-        let groups = changed_groups(&change, layers.size);
+        let written = change.extents.iter().map(|extent| extent.range.clone());
+        let groups = changed_groups(written, change.size, layers.size);
         layers.apply(change);
         outline.truncate(groups_before(layers.size));
         for index in &groups {
@@ -90,13 +91,13 @@ impl ContentStore {
     }
 
     /// Returns the outline of a stored content, after checking that it yields the content's etag.
-    async fn outline(
+    pub(super) async fn outline(
         self: &Arc<Self>,
         layers: &Layers,
         reader: &ChunkReader,
         etag: &Etag,
     ) -> Result<Outline> {
-        if layers.size <= GROUP_BYTES {
+        if self.algorithm != HashAlgorithm::Blake3 || layers.size <= GROUP_BYTES {
             return Ok(Outline::default());
         }
         if let Some(outline) = self.outlines.take(etag) {
@@ -145,11 +146,15 @@ impl ContentStore {
     }
 }
 
-/// Returns the groups to hash after changing a content of `size_before` bytes.
-fn changed_groups(change: &Change, size_before: u64) -> Vec<usize> {
+/// Returns the groups to hash after writing to a content whose size changes from `size_before` to
+/// `size`.
+pub(super) fn changed_groups(
+    written: impl Iterator<Item = Range<u64>>,
+    size: u64,
+    size_before: u64,
+) -> Vec<usize> {
     let groups = |bytes: Range<u64>| bytes.start / GROUP_BYTES..bytes.end.div_ceil(GROUP_BYTES);
-    let written = change.extents.iter().map(|extent| extent.range.clone());
-    let shortened = (change.size < size_before).then(|| change.size - 1..change.size);
+    let shortened = (size < size_before).then(|| size - 1..size);
     // A content of one group has no outline to start from.
     let first = (size_before <= GROUP_BYTES).then_some(0..1);
     let changed = union(written.chain(shortened).chain(first).map(groups));

@@ -3,18 +3,20 @@
 use crate::Compiled;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use futures::StreamExt;
 use futures::stream::{FuturesUnordered, TryStreamExt};
-use nexus_kernel::{ByteStream, Durability, Error, Result};
+use nexus_kernel::{ByteStream, Durability, Error, Guard, Op, Result, Txn};
 
 use super::chunker::{Chunk, cut};
 use super::delta::Delta;
 use super::outline::{Outline, OutlineHasher, groups_before};
 use super::pins::Pinned;
+use super::windows::Windows;
 use super::{CONTENT_BYTES_MAX, ContentStore};
 use crate::compute::compute;
 use crate::etag::Etag;
+use crate::keys;
 use crate::records::{self, ChunkRecord, ExternalRecord, InodeRecord, ManifestPage, place};
 
 /// The number of chunks that one upload stores concurrently.
@@ -102,23 +104,18 @@ impl ContentStore {
     /// memory at a time.
     pub fn store_stream<'a>(
         &'a self,
-        mut body: ByteStream,
+        body: ByteStream,
         durability: Durability,
     ) -> Compiled<'a, Stored> {
         Box::pin(async move {
-            let window_bytes = self.sizes.window();
-            let mut upload = Upload::new(self);
-            let mut window = BytesMut::new();
-            while let Some(piece) = body.try_next().await? {
-                window.extend_from_slice(&piece);
-                if window.len() >= window_bytes {
-                    let full = window.split().freeze();
-                    let chunks = upload.push(self, full.clone()).await?;
-                    let taken = chunks.iter().map(|chunk| chunk.bytes.len()).sum();
-                    window.extend_from_slice(&full[taken..]);
-                }
+            let (mut upload, mut windows) = (Upload::new(self), Windows::new(body, self.sizes));
+            let mut window = windows.first().await?;
+            while window.len() == self.sizes.window() {
+                let chunks = upload.push(self, window.clone()).await?;
+                window.advance(chunks.iter().map(|chunk| chunk.bytes.len()).sum());
+                window = windows.after(window).await?;
             }
-            upload.finish(self, window.freeze(), durability).await
+            upload.finish(self, window, durability).await
         })
     }
 
@@ -279,6 +276,24 @@ pub(super) fn pages(chunks: &[ChunkRecord], outline: &Outline) -> Vec<(u64, Mani
         offset += size;
     }
     pages
+}
+
+/// Adds the rows of a manifest that must not exist yet to a transaction. Returns the row key of the
+/// reference count of each chunk, which the transaction must raise.
+pub(crate) fn manifest_rows(
+    etag: &Etag,
+    pages: &[(u64, ManifestPage)],
+    txn: &mut Txn,
+) -> Result<Vec<Bytes>> {
+    txn.guards.push(Guard::Absent(keys::manifest_page(etag, 0)));
+    for (offset, page) in pages {
+        let key = keys::manifest_page(etag, *offset);
+        txn.ops.push(Op::Put(key, records::encode(page)));
+    }
+    let chunks = pages.iter().flat_map(|(_, page)| &page.chunks);
+    chunks
+        .map(|chunk| Ok(keys::references(&Etag::from_bytes(&chunk.etag)?)))
+        .collect()
 }
 
 impl Stored {

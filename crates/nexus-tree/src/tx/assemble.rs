@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nexus_kernel::{Durability, Guard, Op, Result, Revision, Txn};
 
 use super::{Manifest, Slot, Tx};
-use crate::content::Delta;
+use crate::content::{Delta, manifest_rows};
 use crate::etag::Etag;
 use crate::forks::{WHITEOUT, is_forked};
 use crate::keys;
@@ -319,19 +319,13 @@ fn assemble_manifest(
     txn: &mut Txn,
     counts: &mut BTreeMap<Bytes, i64>,
 ) -> Result<()> {
-    let first = keys::manifest_page(etag, 0);
     let Manifest::New(pages) = manifest else {
-        txn.guards.push(Guard::Present(first));
+        txn.guards
+            .push(Guard::Present(keys::manifest_page(etag, 0)));
         return Ok(());
     };
-    txn.guards.push(Guard::Absent(first));
-    for (offset, page) in pages {
-        let key = keys::manifest_page(etag, *offset);
-        txn.ops.push(Op::Put(key, records::encode(page)));
-        for chunk in &page.chunks {
-            let key = keys::references(&Etag::from_bytes(&chunk.etag)?);
-            *counts.entry(key).or_default() += 1;
-        }
+    for count in manifest_rows(etag, pages, txn)? {
+        *counts.entry(count).or_default() += 1;
     }
     Ok(())
 }

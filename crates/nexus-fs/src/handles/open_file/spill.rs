@@ -14,7 +14,7 @@ use nexus_kernel::{Durability, Result};
 
 use super::{in_background, read_parts};
 use crate::cache::CachedInode;
-use crate::content::{Change, Chunk, ChunkReader, Placement, Stored};
+use crate::content::{Change, Chunk, ChunkReader, Stored};
 use crate::handles::draft::{Draft, Part};
 use crate::handles::file_state::{OpenFile, Progress};
 use crate::shared::Shared;
@@ -60,8 +60,10 @@ pub(super) async fn store(
             .store_change(record, change, Durability::Relaxed)
             .await?
     {
-        // A delta keeps the uploaded chunks referenced, but a new manifest may not.
-        progress.take_if(|_| matches!(stored.placement, Placement::Chunks(_)));
+        // The old base keeps the uploaded chunks referenced, but a new one may not.
+        if progress.is_some() && !store.keeps_base(record, &stored).await? {
+            *progress = None;
+        }
         return Ok(stored);
     }
     if size <= store.sizes.whole_bytes_max as u64 {

@@ -1,21 +1,10 @@
 //! Counts the bytes that changes store and read.
 
-use std::sync::atomic::Ordering;
-
 use nexus_fs::{HashAlgorithm, OpenMode, ZoneConfig};
 
-use super::{Bench, noise, scaled_down};
+use super::{Bench, background_work, noise, scaled_down};
 
 const MIB: usize = 1 << 20;
-
-impl Bench {
-    /// Returns the bytes of blobs written and read since the last call.
-    fn traffic(&self) -> (usize, usize) {
-        let counts = &self.objects.0;
-        let [put, read] = [&counts.put, &counts.read].map(|it| it.swap(0, Ordering::Relaxed));
-        (put as usize, read as usize)
-    }
-}
 
 #[tokio::test]
 async fn an_append_of_200_bytes_stores_about_a_kilobyte() {
@@ -98,7 +87,7 @@ async fn a_change_reads_only_the_chunks_around_it() {
     bench.assert_has("/f", &content).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn appends_become_ordinary_chunks_without_touching_the_rest_of_the_file() {
     let bench = Bench::new(scaled_down(16, HashAlgorithm::Blake3)).await;
     let mut content = noise(0, 20 * MIB);
@@ -107,6 +96,7 @@ async fn appends_become_ordinary_chunks_without_touching_the_rest_of_the_file() 
     for line in noise(1, MIB).chunks(1_000) {
         bench.append("/f", line).await;
         content.extend(line);
+        background_work().await;
         let (put, read) = bench.traffic();
         assert!(put < MIB && read < MIB, "{put} and {read}");
     }

@@ -11,7 +11,6 @@ use nexus_fs::{
 };
 use nexus_kernel::{Result, Revision};
 use nexus_service_api::{Context, Principal, PrincipalKind};
-use nexus_test_model::rows;
 
 use super::{Bench, contains, noise};
 use crate::forks::fork;
@@ -33,11 +32,6 @@ async fn appended(size: usize) -> (Bench, Vec<u8>) {
 }
 
 impl Bench {
-    async fn assert_sound(&self) {
-        assert_eq!(rows::problems(&*self.stores.metastore).await, [""; 0]);
-        assert_eq!(self.problems().await, [""; 0]);
-    }
-
     async fn copy(&self, from: &str, to: &str) {
         let copied = self.files.copy(from, to, MoveOptions::default());
         copied.await.unwrap();
