@@ -5,7 +5,7 @@ use nexus_api::*;
 use nexus_dispatch::AnyRequest;
 use nexus_dispatch::requests::{CheckReady, OpenFile, Raw, ReadFile, Watch, WriteFile};
 use nexus_fs::{Ino, Reach};
-use nexus_proto::v1;
+use nexus_proto::{OPEN_AHEAD_MAX, v1};
 
 /// Returns the parts that a request touches, or `None` if it may touch anything.
 pub(crate) fn reach_of(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
@@ -43,6 +43,16 @@ fn by_path(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
 
 fn by_inode(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
     let inode = |ino| Reach::Inode(Ino(ino));
+    if let Some(Raw(open)) = request.get::<Raw<v1::OpenAheadRequest>>() {
+        return Some(
+            open.inos
+                .iter()
+                .copied()
+                .take(OPEN_AHEAD_MAX)
+                .map(inode)
+                .collect(),
+        );
+    }
     reach! { request, |r|
         Raw<v1::LookupRequest> => [inode(r.0.parent)];
         Raw<v1::GetAttributesRequest> => [inode(r.0.ino)];

@@ -6,6 +6,9 @@ use std::process::ExitCode;
 use nexus_cli::{App, Cli, Output, has_colors, run};
 use nexus_service_api::{Clock, SystemClock};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     if let Some(exit) = nexus_run::become_sandbox() {
         return exit;

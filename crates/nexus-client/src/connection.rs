@@ -24,6 +24,7 @@ use tonic::{Request, Status};
 
 use crate::dialing;
 use crate::retrying::RetryState;
+use crate::shared_memory::SharedMemory;
 use crate::trust::Trust;
 
 /// The maximum size of a message from the node. A page of 10,000 entries with attributes fits.
@@ -50,6 +51,7 @@ pub struct Client {
     channel: Channel,
     pub(crate) credentials: Credentials,
     pub(crate) calls: Arc<RetryState>,
+    pub(crate) memory: Option<Arc<SharedMemory>>,
 }
 
 /// Options for connecting to a node.
@@ -153,6 +155,7 @@ impl Client {
             channel,
             credentials,
             calls: Arc::new(RetryState::new(url.contains(','))?),
+            memory: None,
         })
     }
 
@@ -235,6 +238,7 @@ impl Client {
             channel: endpoint.connect_with_connector_lazy(tower::service_fn(connect)),
             credentials: Credentials::new(options)?,
             calls: Arc::new(RetryState::new(false)?),
+            memory: None,
         })
     }
 

@@ -52,7 +52,7 @@ fn with_unknown_service_named(status: Status) -> Status {
     }
 }
 
-fn detail(status: &Status) -> Option<ErrorDetail> {
+pub(crate) fn detail(status: &Status) -> Option<ErrorDetail> {
     let bytes = status.metadata().get_bin(DETAIL)?.to_bytes().ok()?;
     ErrorDetail::decode(bytes).ok()
 }

@@ -352,7 +352,10 @@ impl Inodes {
             offset,
             length: length.min(READ_AT_BYTES_MAX) as u32,
         };
-        Ok(ask!(self.read, request)?.data)
+        match self.client.read_shared(request).await? {
+            Some(bytes) => Ok(bytes),
+            None => Ok(ask!(self.read, request)?.data),
+        }
     }
 
     /// Applies up to 1,024 pieces to an open file in order. The encoded request, including the
@@ -390,9 +393,11 @@ impl Inodes {
         finish: Finish,
     ) -> Result<Written> {
         let request = write_request(handle, sequence, pieces, finish);
-        let v1::WriteHandleResponse { ends, version } = match locker {
-            None => change!(self.write, request)?,
-            Some(locker) => {
+        let shared = self.client.write_shared(locker, &request).await?;
+        let v1::WriteHandleResponse { ends, version } = match (shared, locker) {
+            (Some(written), _) => written,
+            (None, None) => change!(self.write, request)?,
+            (None, Some(locker)) => {
                 let write = Some(request);
                 let request = v1::WriteUnderLocksRequest { locker, write };
                 change!(self.write_under_locks, request)?

@@ -53,6 +53,7 @@ mod replay;
 mod retention;
 mod retrying;
 mod search;
+mod shared_memory;
 mod snapshots;
 mod trust;
 mod undo;
@@ -79,6 +80,7 @@ pub use nexus_api::{
     UndoReport, Usage, VerifyProgress, Version, VersionAt, Workspace, WriteOptions,
 };
 pub use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result, Revision, Timestamp};
+pub use nexus_proto::OPEN_AHEAD_MAX;
 pub use options::{
     EditOptions, GlobQuery, GrepQuery, KeyUpdate, LineageQuery, ListOptions, LockQuery, LogQuery,
     NewKeyOptions, ReadOptions, RemoveOptions, SetAttributes, SnapshotQuery, SnapshotUpdate,

@@ -48,7 +48,7 @@ impl RetryState {
     }
 }
 
-fn random() -> Result<u128> {
+pub(crate) fn random() -> Result<u128> {
     let mut bytes = [0; 16];
     let filled = crate::trust::provider().secure_random.fill(&mut bytes);
     filled

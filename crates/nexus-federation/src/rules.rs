@@ -281,5 +281,6 @@ fn inodes(rules: &mut Rules) {
         WriteUnderLocksRequest SetFileLockRequest TestFileLockRequest
         WriteAndGetAttributesRequest LeaseDirectoryRequest AwaitRecallRequest LeaseSubtreeRequest
         AwaitSubtreeRecallRequest ReleaseSubtreesRequest ReserveInodesRequest ApplyDeferredRequest
+        OpenAheadRequest
     }
 }

@@ -21,3 +21,6 @@ pub mod v1 {
 /// The interface as an encoded `google.protobuf.FileDescriptorSet`, for programs that need to list
 /// its services and methods.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// The maximum number of files in one [`v1::OpenAheadRequest`].
+pub const OPEN_AHEAD_MAX: usize = 48;

@@ -12,8 +12,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 mod calls;
+mod small_files;
 
 pub(crate) use calls::Call;
+pub(crate) use small_files::OpenedAhead;
+use small_files::{Content, Streak};
 
 #[derive(Default)]
 pub(crate) struct DirectoryCache(Mutex<Cached>);
@@ -36,12 +39,14 @@ struct Listing {
     /// Every name that may exist, with `None` if the node must be asked about it.
     entries: BTreeMap<Box<str>, Option<(Ino, FileKind)>>,
     ends: Instant,
+    opens: Streak,
 }
 
 struct Covered {
     stat: Option<Stat>,
     /// The directory whose lease covers the inode, which may be the inode itself.
     by: Ino,
+    content: Content,
 }
 
 /// The inodes that changed while a call was in progress, so that its response may be out of date.
@@ -172,7 +177,7 @@ impl Cached {
     fn drop_stat(&mut self, ino: Ino) {
         self.overtake(ino);
         if let Some(covered) = self.inodes.get_mut(&ino) {
-            covered.stat = None;
+            (covered.stat, covered.content) = (None, Content::Seen);
         }
     }
 
@@ -194,7 +199,8 @@ impl Cached {
     fn cover(&mut self, ino: Ino, by: Ino, stat: Option<Stat>) {
         let by = if self.listing(ino).is_some() { ino } else { by };
         let stat = stat.filter(is_cacheable);
-        self.inodes.insert(ino, Covered { stat, by });
+        let content = Content::Unread;
+        self.inodes.insert(ino, Covered { stat, by, content });
     }
 }
 

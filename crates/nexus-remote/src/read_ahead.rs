@@ -47,6 +47,12 @@ impl Default for Prefetching {
 }
 
 impl Prefetching {
+    /// Reserves memory for the heads of this many files, if the volume has it to spare.
+    pub(crate) fn room_for_heads(&self, files: usize) -> Option<OwnedSemaphorePermit> {
+        let blocks = (files * HEAD_BYTES as usize).div_ceil(BLOCK_BYTES) as u32;
+        Arc::clone(&self.blocks).try_acquire_many_owned(blocks).ok()
+    }
+
     /// Invalidates what was fetched of a file.
     pub(crate) fn invalidate(&self, ino: u64) {
         self.changes[ino as usize % COUNTERS].fetch_add(1, Ordering::AcqRel);

@@ -20,11 +20,11 @@ use crate::feed;
 use crate::file::OpenFile;
 use crate::leases::Need;
 use crate::past::RemotePast;
-use crate::read_ahead::{HEAD_BYTES, ReadAhead};
 use crate::remote_file::RemoteFile;
 use crate::retry::{Retry, with_retries};
 use crate::shared::Shared;
 
+mod reading;
 mod start;
 
 pub use start::Options;
@@ -95,23 +95,6 @@ impl RemoteVolume {
             self.shared.open.close_handle(handle);
         }
         RemoteFile::new(file, opened.stat.version)
-    }
-
-    /// Opens a file for reading and prefetches its first bytes, which are usually read next.
-    async fn open_to_read(&self, ino: Ino) -> Result<RemoteFile> {
-        let generation = self.shared.prefetching.generation(ino.0);
-        self.shared.open.send(ino.0).await?;
-        let opened = self.ask(|| self.inodes.open(ino.0, false, HEAD_BYTES));
-        // The key may have lost access, so invalidate the bytes that were prefetched with it.
-        let opened = opened
-            .await
-            .inspect_err(|_| self.shared.prefetching.invalidate_all())?;
-        let file = self.open_file(&opened, false);
-        file.begin_reading(ReadAhead::new(opened.stat.size, opened.head, generation));
-        if !self.is_being_written(ino) {
-            file.use_content_cache(&opened.stat, generation).await;
-        }
-        Ok(RemoteFile::new(file, opened.stat.version))
     }
 
     /// Returns `stat`, or fetches the attributes again if the file has unflushed writes.

@@ -1,11 +1,11 @@
 //! The gRPC front end, which serves the services defined in `proto/nexus/v1` and converts errors to
 //! gRPC statuses.
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response as AnyResponse;
 use axum::routing::any;
-use axum::{Router, middleware};
 use futures::FutureExt;
 use futures::stream::BoxStream;
 use http_body_util::BodyExt;
@@ -19,6 +19,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::Grpc;
 use tonic::{Code, Response, Status};
 use tonic_prost::ProstCodec;
+use tower::ServiceBuilder;
 
 use crate::error_table::codes;
 use crate::protocol::{self, ERROR_HEADER};
@@ -27,6 +28,7 @@ use crate::shared::Shared;
 mod archive;
 mod content;
 mod operations;
+mod shared_memory;
 pub(crate) mod watch;
 
 /// The metadata key that carries an encoded [`ErrorDetail`].
@@ -66,22 +68,24 @@ pub(crate) fn router(table: &'static [Served]) -> Router<Shared> {
         "Files/Read": server_streaming, ProstCodec::default(), usize::MAX, content::read;
         "Files/Write": client_streaming, ProstCodec::default(), usize::MAX, content::write;
         "Files/Watch": server_streaming, Encoded, FEW_NAMES_BYTES_MAX, watch::watch;
+        "Inodes/ShareMemory": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::share;
+        "Inodes/ReadShared": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::read;
+        "Inodes/WriteShared": unary, ProstCodec::default(), FEW_NAMES_BYTES_MAX, shared_memory::write;
         "Archive/Export": streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::export;
         "Archive/Import": client_streaming, ProstCodec::default(), FEW_NAMES_BYTES_MAX, archive::import;
     };
-    router
-        .layer(middleware::map_response(too_large_by_kind))
-        .layer(middleware::map_request(failing_when_cancelled))
+    let layer = ServiceBuilder::new().map_request(failing_when_cancelled);
+    router.layer(layer.map_response(too_large_by_kind))
 }
 
 /// Turns a cancelled request stream into an error. tonic treats cancellation as a normal end of the
 /// stream (`codec/decode.rs`), so partial content would otherwise be committed.
-async fn failing_when_cancelled(request: http::Request<Body>) -> http::Request<Body> {
+fn failing_when_cancelled(request: http::Request<Body>) -> http::Request<Body> {
     request.map(|body| Body::new(body.map_err(|why| Status::aborted(why.to_string()))))
 }
 
 /// Converts tonic's rejection of an oversized message, which no handler sees, into a Nexus error.
-async fn too_large_by_kind(response: AnyResponse) -> AnyResponse {
+fn too_large_by_kind(response: AnyResponse) -> AnyResponse {
     let headers = response.headers();
     if headers.contains_key(ERROR_HEADER) {
         return response;

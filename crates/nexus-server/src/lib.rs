@@ -36,6 +36,7 @@ mod router;
 mod rpc;
 mod serve;
 mod shared;
+mod shared_memory;
 mod stopwatch;
 mod tickets;
 mod tls;

@@ -11,6 +11,7 @@ use nexus_service_api::Context;
 use tokio::sync::Semaphore;
 
 use crate::metrics::Metrics;
+use crate::shared_memory::Regions;
 
 /// The mount points through which a request is to be sent, as a request extension.
 #[derive(Clone)]
@@ -27,6 +28,7 @@ pub(crate) struct Inner {
     pub(crate) metrics: Arc<Metrics>,
     /// The memory budget for buffered request bodies, with one permit per byte.
     pub(crate) buffers: Arc<Semaphore>,
+    pub(crate) regions: Arc<Regions>,
 }
 
 impl Shared {
@@ -37,17 +39,18 @@ impl Shared {
             dispatcher: zone.dispatcher(),
             metrics: Arc::new(Metrics::new(zone.gauges())),
             buffers: Arc::new(Semaphore::new(zone.app.limits.buffered_bytes_max)),
+            regions: Arc::default(),
             zone,
         }))
     }
 
-    /// Creates the state of another zone, which shares the metrics and the memory budget for
-    /// bodies.
+    /// Creates the state of another zone, which shares the metrics and the limits on memory.
     pub(crate) fn beside(&self, zone: ServedZone) -> Self {
         Self(Arc::new(Inner {
             dispatcher: zone.dispatcher(),
             metrics: Arc::clone(&self.metrics),
             buffers: Arc::clone(&self.buffers),
+            regions: Arc::clone(&self.regions),
             zone,
         }))
     }

@@ -98,6 +98,7 @@ async fn under_leases(eve: &Client, ino: u64, own: u64) -> String {
     let inodes = eve.inodes(Durability::Relaxed);
     let leased = (
         inodes.lease_directory(ino).await,
+        inodes.open_ahead(vec![ino]).await,
         inodes.await_recall(0).await,
         inodes.lease_subtree(ino).await,
         inodes.reserve_inodes(ino).await,

@@ -16,6 +16,8 @@ mod leases;
 mod loss;
 mod network;
 mod quota;
+mod shared_memory;
+mod small_files;
 mod work;
 mod write_behind;
 

@@ -207,7 +207,7 @@ async fn make(call: Call, Raw(request): Raw<MakeRequest>) -> Result<Raw<Opened>>
     }
     let stat = call.files.make_at(parent, &name, new, durability).await?;
     if open {
-        match open_files::open(&call, stat.ino, OpenMode::ReadWrite).await {
+        match open_files::open(&call, stat.ino, OpenMode::ReadWrite, 0).await {
             // The file was created regardless. The client gets the limit error when it opens the
             // file.
             Err(error) if error.kind() == Kind::LimitExceeded => {}

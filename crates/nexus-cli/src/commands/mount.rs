@@ -60,7 +60,7 @@ pub struct Mount {
     directory: PathBuf,
     /// PEER:/DIRECTORY or ZONE:/DIRECTORY. With it, DIRECTORY is a path in the zone, and the command
     /// is the same as `nexus zones mount SOURCE DIRECTORY`
-    #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout", "cache"])]
+    #[arg(conflicts_with_all = ["zone", "at", "daemon", "foreground", "locks", "timeout", "cache", "shared_memory"])]
     source: Option<String>,
     /// The zone to mount [default: the key's zone]; an administrator of the root zone can name any
     /// zone
@@ -84,6 +84,9 @@ pub struct Mount {
     /// The most space that --cache uses
     #[arg(long, value_name = "SIZE", default_value = "10GiB", requires = "cache", value_parser = parse_size)]
     cache_size: u64,
+    /// Pass large reads and writes through shared memory; the node must be on this machine
+    #[arg(long, conflicts_with = "at")]
+    shared_memory: bool,
     /// How many seconds programs wait for a node that does not respond
     #[arg(
         long,
@@ -151,11 +154,12 @@ impl Mount {
             .client_named(&request_id, self.run_name().as_deref())
             .await
         {
-            // A local mount has no use for a cache.
+            // A local mount has no use for a cache or for shared memory.
             Err(error)
                 if error.kind() == Kind::Unavailable
                     && local::is_local(app.url())
-                    && self.cache.is_none() =>
+                    && self.cache.is_none()
+                    && !self.shared_memory =>
             {
                 self.zone = self
                     .zone
@@ -209,6 +213,10 @@ impl Mount {
             request_id,
         };
         let is_relaxed = options.durability == nexus_client::Durability::Relaxed;
+        let client = match self.shared_memory {
+            true => client.with_shared_memory().await?,
+            false => client,
+        };
         let volume = RemoteVolume::start(client, options).await?;
         if let Some(folder) = &self.cache {
             volume.cache_contents_in(ContentCache::open(folder, self.cache_size)?);

@@ -1,10 +1,10 @@
-//! Directory leases, under which a client may cache names and attributes.
+//! Directory leases, under which a client may cache names, attributes and small contents.
 
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_proto::v1;
 
-use super::{Inodes, LeasedDirectory, Recall, entry};
+use super::{Inodes, LeasedDirectory, Opened, Recall, entry, opened};
 use crate::call::received;
 use crate::error::from_status;
 
@@ -28,6 +28,18 @@ impl Inodes {
             parent: leased.parent,
             entries: entries.collect::<Result<_>>()?,
         }))
+    }
+
+    /// Opens up to [`OPEN_AHEAD_MAX`](crate::OPEN_AHEAD_MAX) files for reading, and returns their
+    /// whole contents. The node leaves out each file that cannot be opened or has 64 KiB or more,
+    /// and all files if hooks see reads.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the node is too old, and `LimitExceeded` for too many files.
+    pub async fn open_ahead(&self, inos: Vec<u64>) -> Result<Vec<Opened>> {
+        let answer = ask!(self.open_ahead, v1::OpenAheadRequest { inos })?;
+        answer.files.into_iter().map(opened).collect()
     }
 
     /// Confirms the recalls up to a sequence number, which is 0 at first, and waits up to five

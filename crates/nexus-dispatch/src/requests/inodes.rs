@@ -63,6 +63,7 @@ methods! {
     AsOfRequest => Raw<AsOfResponse>: "Inodes/AsOf", Read;
     ReadPastRequest => Raw<ReadHandleResponse>: "Inodes/ReadPast", Read;
     OpenRequest => Raw<Opened>: "Inodes/Open", Change;
+    OpenAheadRequest => Raw<OpenAheadResponse>: "Inodes/OpenAhead", Change;
     ReadHandleRequest => Raw<ReadHandleResponse>: "Inodes/Read", Read;
     WriteHandleRequest => Raw<WriteHandleResponse>: "Inodes/Write", Change;
     CloseRequest => Raw<CloseResponse>: "Inodes/Close", Change;

@@ -5,7 +5,7 @@ use nexus_fuse_engine::Name;
 use nexus_types::{DirEntry, Ino, Stat};
 use tokio::time::Instant;
 
-use super::{Cached, DirectoryCache, Listing, Overtaken, is_cacheable};
+use super::{Cached, DirectoryCache, Listing, Overtaken, Streak, is_cacheable};
 
 /// A call to the node that is in progress until this value is dropped.
 pub(crate) struct Call<'a> {
@@ -106,6 +106,7 @@ impl Call<'_> {
             parent: Some(parent),
             entries: names.collect(),
             ends,
+            opens: Streak::default(),
         };
         cached.listings.insert(directory, listing);
         cached.cover(directory, directory, Some(stat));

@@ -23,7 +23,7 @@ use crate::shared::Shared;
 
 /// The size limit for messages from a mount. A mount splits its writes to fit this limit,
 /// regardless of the node's limit.
-const INODES_BYTES_MAX: usize = 4 << 20;
+pub(super) const INODES_BYTES_MAX: usize = 4 << 20;
 /// The size limit for messages that may list ten thousand paths.
 const MANY_NAMES_BYTES_MAX: usize = 8 << 20;
 

@@ -1,5 +1,7 @@
 //! Tests the gRPC service that accesses files by inode number and handle.
 
+use nexus_api::{PrincipalKind, Rights};
+use nexus_buffers::{Allocator, Rendezvous};
 use nexus_proto::v1::inodes_client::InodesClient;
 use nexus_proto::v1::write_piece::What;
 use nexus_proto::v1::*;
@@ -139,4 +141,77 @@ async fn a_write_that_is_not_numbered_or_too_large_or_another_is_refused() {
     let later = client.write(append(handle, 3, &["three"], none)).await;
     assert!(later.unwrap().into_inner().version > first);
     assert_eq!(&server.get("/api/v2/files/a").await.body[..], b"onetwo");
+}
+
+#[tokio::test]
+async fn shared_memory_belongs_to_its_key_and_has_bounds() {
+    let server = Server::start().await;
+    let mut client = client(&server).await;
+    let (_, handle) = make(&server, &mut client).await;
+    client
+        .write(append(handle, 1, &["text"], Finish::Flush))
+        .await
+        .unwrap();
+    let name = u128::from(handle) << 32 | u128::from(std::process::id());
+    let share = ShareMemoryRequest {
+        socket: name.to_be_bytes().to_vec().into(),
+    };
+    let elsewhere = client.share_memory(share.clone()).await.unwrap_err();
+    assert!(elsewhere.message().contains("same machine"), "{elsewhere}");
+
+    let rendezvous = Rendezvous::open(name).unwrap();
+    let memory = client
+        .share_memory(share.clone())
+        .await
+        .unwrap()
+        .into_inner()
+        .memory;
+    let pool = rendezvous.accept(u128::from_be_bytes(memory[..].try_into().unwrap()));
+    let read = |offset| ReadSharedRequest {
+        memory: memory.clone(),
+        offset,
+        read: Some(ReadHandleRequest {
+            handle,
+            offset: 0,
+            length: 9,
+        }),
+    };
+    assert_eq!(
+        client.read_shared(read(0)).await.unwrap().get_ref().length,
+        4
+    );
+    assert_eq!(pool.unwrap().allocate(5).unfilled(), b"text\0");
+    for (offset, length) in [(0, 5), (32 << 20, 1), (u64::MAX, 1), (0, u32::MAX)] {
+        let (memory, locker) = (memory.clone(), None);
+        let write = WriteSharedRequest {
+            memory,
+            offset,
+            length,
+            locker,
+        };
+        client.write_shared(write).await.unwrap_err();
+    }
+    let beyond = client.read_shared(read(32 << 20)).await.unwrap_err();
+    assert_eq!(beyond.code(), Code::InvalidArgument);
+
+    let other = Bearer(
+        server
+            .key(PrincipalKind::User, "eve", Rights::ReadWrite)
+            .await,
+    );
+    let mut other = InodesClient::with_interceptor(server.channel().await, other);
+    let refused = other.read_shared(read(0)).await.unwrap_err();
+    assert!(
+        refused.message().contains("no such shared memory"),
+        "{refused}"
+    );
+    // A key's oldest region makes way for its seventeenth.
+    for _ in 0..16 {
+        let _rendezvous = Rendezvous::open(name).unwrap();
+        client.share_memory(share.clone()).await.unwrap();
+    }
+    assert_eq!(
+        client.read_shared(read(0)).await.unwrap_err().code(),
+        Code::NotFound
+    );
 }

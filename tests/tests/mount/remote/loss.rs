@@ -101,10 +101,19 @@ fn check(http: &nexus_tests::Http, rounds: usize) {
 /// once.
 #[test]
 fn a_node_that_is_killed_and_comes_back_gets_what_was_written() {
+    write_across_restarts(&[]);
+}
+
+#[test]
+fn writes_through_shared_memory_survive_restarts_of_the_node() {
+    write_across_restarts(&["--shared-memory"]);
+}
+
+fn write_across_restarts(options: &[&str]) {
     let home = Home::new();
     let node = home.start();
     let (address, http) = (node.address().to_owned(), node.http());
-    let mounted = Remote::mount(node.cli());
+    let mounted = Remote::mount_with(node.cli(), options);
     let mut writer = Writer::start(mounted.root(), PROGRAM);
     writer.order("write");
     node_has(&mounted, "log");

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use nexus_dispatch::requests::Raw;
 use nexus_fs::{Ino, OpenMode};
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_proto::OPEN_AHEAD_MAX;
 use nexus_proto::v1::*;
 
 use super::messages::{self, at};
@@ -34,14 +36,11 @@ pub(super) fn serve(table: &mut Table) {
             true => OpenMode::ReadWrite,
             false => OpenMode::Read,
         };
-        let mut opened = open(&call, Ino(request.ino), mode).await?;
-        if let Some(number) = opened.handle.filter(|_| request.head > 0) {
-            let open = call.zone()?.handles.get(&call.files, number)?;
-            let length = request.head.min(HEAD_BYTES_MAX);
-            opened.head = open.handle.read(0, length as usize).await?;
-        }
-        Ok(Raw(opened))
+        open(&call, Ino(request.ino), mode, request.head)
+            .await
+            .map(Raw)
     });
+    table.serve_message(open_ahead);
     table.serve_message(|call, Raw(request): Raw<ReadHandleRequest>| async move {
         check_length(request.length)?;
         let open = call.zone()?.handles.get(&call.files, request.handle)?;
@@ -128,17 +127,49 @@ fn locks(table: &mut Table) {
     });
 }
 
-pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode) -> Result<Opened> {
+async fn open_ahead(
+    call: Call,
+    Raw(request): Raw<OpenAheadRequest>,
+) -> Result<Raw<OpenAheadResponse>> {
+    if request.inos.len() > OPEN_AHEAD_MAX {
+        let error = Error::limit("at most 48 files can be opened in one call");
+        return Err(error.with("limit", OPEN_AHEAD_MAX));
+    }
+    // A hook must not hear of reads that no program has asked for.
+    if call.files.has_read_hooks() {
+        return Ok(Raw(OpenAheadResponse::default()));
+    }
+    let files = request
+        .inos
+        .into_iter()
+        .map(|ino| open_if_small(&call, Ino(ino)));
+    let files = join_all(files).await.into_iter().flatten().collect();
+    Ok(Raw(OpenAheadResponse { files }))
+}
+
+/// An error is left for the program's own open to find.
+async fn open_if_small(call: &Call, ino: Ino) -> Option<Opened> {
+    let stat = call.files.getattr(ino).await.ok();
+    stat.filter(|stat| stat.size < u64::from(HEAD_BYTES_MAX))?;
+    open(call, ino, OpenMode::Read, HEAD_BYTES_MAX).await.ok()
+}
+
+/// Opens a file, and reads its first `head` bytes.
+pub(super) async fn open(call: &Call, ino: Ino, mode: OpenMode, head: u32) -> Result<Opened> {
     let mut context = call.context().clone();
     // A handle outlives the call that opened it.
     context.deadline = None;
     let session = call.zone()?.files(context);
     let handle = Arc::new(session.open_handle(ino, mode).await?);
     let (stat, size_max) = (handle.stat().await?, handle.size_max().await?);
+    let head = match head.min(HEAD_BYTES_MAX) {
+        0 => Bytes::new(),
+        length => handle.read(0, length as usize).await?,
+    };
     Ok(Opened {
         stat: Some(messages::stat(stat)),
         handle: Some(call.zone()?.handles.insert(&call.files, handle)?),
-        head: Bytes::new(),
+        head,
         size_max,
     })
 }
