@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_api::{CreateZone, Role, ShareZone, ask};
@@ -17,7 +16,7 @@ use tempfile::TempDir;
 use crate::http::Server;
 use crate::report::{Report, time};
 use crate::scale::resident_mib;
-use crate::zone::folder;
+use crate::zone::{folder, noise};
 
 const MOUNTS: usize = 10_000;
 /// The delay that a proxy adds to each call from one cluster to the other.
@@ -245,7 +244,7 @@ async fn across_a_remote_mount(report: &mut Report, node: &Path, mib: usize) -> 
         1.25,
     );
 
-    let pieces = (0..mib).map(|number| Ok(Bytes::from(format!("{number:8}").repeat(1 << 17))));
+    let pieces = (0..mib).map(|number| Ok(noise(number, 1 << 20)));
     peer.client
         .write_stream(
             "/near/big",

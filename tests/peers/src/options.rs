@@ -9,7 +9,8 @@ use crate::enclosure::Stage;
 
 /// Benchmarks Nexus against JuiceFS, MinIO and etcd on loopback, and prints medians and ratios.
 ///
-/// Needs root, git, ip, unshare and micromamba. The rows git, small and large also need JuiceFS.
+/// Needs root, git, ip, unshare and micromamba. The rows git, small and large also need pip,
+/// unless --juicefs is given.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask bench peers")]
 pub(crate) struct Options {
@@ -46,9 +47,9 @@ pub(crate) struct Options {
     /// The `nexus` program.
     #[arg(long, value_name = "PROGRAM", default_value = "target/release/nexus")]
     pub(crate) nexus: PathBuf,
-    /// The `juicefs` program. A name without a slash is looked up on the PATH.
-    #[arg(long, value_name = "PROGRAM", default_value = "juicefs")]
-    pub(crate) juicefs: PathBuf,
+    /// The `juicefs` program [default: a third party's build, installed from PyPI].
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) juicefs: Option<PathBuf>,
     /// The folder for the installed peers, the logs and the data. Its disk is the one measured.
     #[arg(long, value_name = "FOLDER", default_value = "target/peers")]
     pub(crate) folder: PathBuf,
@@ -59,12 +60,14 @@ pub(crate) struct Options {
 /// A group of rows that are measured together.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Group {
-    /// git clone, and the first git status on a fresh mount, against JuiceFS.
+    /// git clone, and the first git status and git grep on a fresh mount, against JuiceFS.
     Git,
     /// Creating, renaming and removing small files through a mount, against JuiceFS.
     Small,
     /// Sequential write and cold read of 1 GiB through a mount, against JuiceFS on MinIO.
     Large,
+    /// The same with each driver for buffers, against the system's allocator.
+    Buffers,
     /// Durable HTTP PUT of 4 KiB, against MinIO.
     Put,
     /// The same on three nodes, against etcd.

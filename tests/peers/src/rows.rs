@@ -19,6 +19,7 @@ pub(crate) fn measure(group: Group, site: &Site, report: &mut Report) -> Result<
         Group::Git => git::measure,
         Group::Small => small::measure,
         Group::Large => large::measure,
+        Group::Buffers => large::buffers,
         Group::Put => put::single,
         Group::Cluster => put::cluster,
         Group::Disk => disk::measure,

@@ -26,8 +26,13 @@ impl Site {
         for path in [&mut options.folder, &mut options.node, &mut options.nexus] {
             *path = absolute(&path)?;
         }
-        if options.juicefs.components().count() > 1 {
-            options.juicefs = absolute(&options.juicefs)?;
+        // A name without a slash is looked up on the PATH.
+        if let Some(path) = options
+            .juicefs
+            .as_mut()
+            .filter(|it| it.components().count() > 1)
+        {
+            *path = absolute(&path)?;
         }
         Ok(Self { options })
     }
@@ -55,6 +60,16 @@ impl Site {
     /// Returns the conda environment that has the peers.
     pub(crate) fn environment(&self) -> PathBuf {
         self.options.folder.join("peers-conda")
+    }
+
+    /// Returns the folder for the packages from PyPI.
+    pub(crate) fn wheels(&self) -> PathBuf {
+        self.options.folder.join("peers-pypi")
+    }
+
+    pub(crate) fn juicefs(&self) -> Command {
+        let installed = self.wheels().join("bin/juicefs");
+        self.command(self.options.juicefs.as_ref().unwrap_or(&installed))
     }
 
     pub(crate) fn logs(&self) -> PathBuf {

@@ -46,13 +46,13 @@ pub(crate) struct Network {
 
 pub(crate) struct Volume<'site> {
     site: &'site Site,
-    system: System,
     delay: u32,
     servers: Servers,
 }
 
 enum Servers {
-    Nexus(Nexus),
+    /// A node, and an option of its mounts.
+    Nexus(Nexus, Option<&'static str>),
     JuiceFs(JuiceFs),
 }
 
@@ -60,16 +60,24 @@ impl<'site> Volume<'site> {
     pub(crate) fn start(site: &'site Site, system: System, network: Network) -> Result<Self> {
         let juicefs = |appendfsync| JuiceFs::start(site, appendfsync, network.on_minio);
         let servers = match system {
-            System::Nexus | System::NexusRelaxed => Servers::Nexus(Nexus::single(site)?),
+            System::Nexus => Servers::Nexus(Nexus::single(site)?, None),
+            System::NexusRelaxed => Servers::Nexus(Nexus::single(site)?, Some("--relaxed")),
             System::JuiceFsAlways => Servers::JuiceFs(juicefs("always")?),
             System::JuiceFsEverysec => Servers::JuiceFs(juicefs("everysec")?),
         };
         Ok(Self {
             site,
-            system,
             delay: network.delay,
             servers,
         })
+    }
+
+    pub(crate) fn of_node(site: &'site Site, node: Nexus, option: Option<&'static str>) -> Self {
+        Self {
+            site,
+            delay: 0,
+            servers: Servers::Nexus(node, option),
+        }
     }
 
     /// Runs `work` on the root of a fresh mount, whose caches are empty.
@@ -83,9 +91,8 @@ impl<'site> Volume<'site> {
             Ok(proxies.push_mut(proxy).address)
         };
         let mount = match &self.servers {
-            Servers::Nexus(nexus) => {
-                let relaxed = self.system == System::NexusRelaxed;
-                let command = nexus.mount(self.site, route(nexus.address)?, relaxed);
+            Servers::Nexus(nexus, option) => {
+                let command = nexus.mount(self.site, route(nexus.address)?, *option);
                 Mount::start(self.site, "nexus-mount", command)?
             }
             Servers::JuiceFs(volume) => {
@@ -104,7 +111,7 @@ impl<'site> Volume<'site> {
     /// Removes the server's files from the page cache, so that the next read comes from the disk.
     pub(crate) fn evict(&self) -> Result<()> {
         let folder = match &self.servers {
-            Servers::Nexus(nexus) => nexus.folder(),
+            Servers::Nexus(nexus, _) => nexus.folder(),
             Servers::JuiceFs(volume) => volume.folder(),
         };
         rustix::fs::sync();

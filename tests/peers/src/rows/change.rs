@@ -28,7 +28,7 @@ type Change<'a> = &'a mut dyn FnMut(Subject, &[u8]) -> Result<()>;
 
 pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
     let nexus = Nexus::single(site)?;
-    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, false))?;
+    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, None))?;
     let files = [("large", site.options.shrunk(1024) * MIB), ("small", MIB)];
     let path = |name: &str| mount.root().join(name);
     for (name, length) in files {

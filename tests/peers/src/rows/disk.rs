@@ -47,7 +47,7 @@ fn appends_over_http(site: &Site, report: &mut Report) -> Result<()> {
 
 fn appends_through_mount(site: &Site, report: &mut Report) -> Result<()> {
     let nexus = Nexus::single(site)?;
-    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, false))?;
+    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, None))?;
     let log = mount.root().join("log");
     File::create(&log)?;
     let growth = grow(site, &nexus, APPENDS, |i| {
@@ -73,7 +73,7 @@ fn updates(site: &Site, report: &mut Report) -> Result<()> {
     sqlite(&original, &create)?;
     let content = fs::read(original)?;
     let nexus = Nexus::single(site)?;
-    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, false))?;
+    let mount = Mount::start(site, "nexus-mount", nexus.mount(site, nexus.address, None))?;
     let database = mount.root().join("database");
     super::large::write(&database, &content)?;
     let growth = grow(site, &nexus, UPDATES, |i| {

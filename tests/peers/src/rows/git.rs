@@ -1,12 +1,13 @@
-//! Measures git clone into a mount, and the first git status after mounting again.
+//! Measures git clone into a mount, and the first git status and git grep after mounting again.
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 use super::mounts::{ALL, Comparison};
-use crate::process::output;
+use crate::process::{output, pause};
 use crate::report::{Report, Unit};
 use crate::rounds::timed;
 use crate::site::Site;
@@ -22,15 +23,23 @@ pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
         let figures = [
             format!("git clone of {files} files"),
             format!("first git status of {files} files on a fresh mount"),
+            format!("first git grep in {files} files on a fresh mount"),
         ];
         comparison.run(report, ALL, (figures, Unit::Seconds), |volume| {
             let clone = volume.mounted(|root| {
                 let to = root.join("clone").display().to_string();
                 let clone = ["clone", "-q", "--no-hardlinks", "--template=", ".", &to];
-                timed(|| git(site, source, &clone))
+                let seconds = timed(|| git(site, source, &clone))?;
+                // git reads every file again that was written in the same second as its index. A
+                // faster clone has more of those, so write the index once more.
+                pause(Duration::from_millis(1100));
+                status(site, Path::new(&to))?;
+                Ok(seconds)
             })?;
             let status = volume.mounted(|root| timed(|| status(site, &root.join("clone"))))?;
-            Ok([clone, status])
+            let grep = ["grep", "--count", "function_0_0"];
+            let grep = volume.mounted(|root| timed(|| git(site, &root.join("clone"), &grep)))?;
+            Ok([clone, status, grep])
         })?;
     }
     Ok(())

@@ -11,26 +11,65 @@ use anyhow::{Context, Result, ensure};
 use super::mounts::Comparison;
 use crate::noise::noise;
 use crate::report::{MIB, Report, Unit, size};
-use crate::rounds::timed;
+use crate::rounds::{alternate, timed};
+use crate::servers::nexus::Nexus;
 use crate::site::Site;
-use crate::volume::System;
+use crate::volume::{System, Volume};
 
 pub(super) fn measure(site: &Site, report: &mut Report) -> Result<()> {
     for comparison in Comparison::all(site, true) {
         let content = noise(0, comparison.scaled(1024) * MIB);
-        let figures = ["sequential write + fsync", "cold read"]
-            .map(|what| format!("{what} of {}", size(content.len())));
+        let figures = (figures(&content), Unit::BytesPerSecond);
         let systems = [System::Nexus, System::JuiceFsEverysec];
-        comparison.run(report, systems, (figures, Unit::BytesPerSecond), |volume| {
-            let written = volume.mounted(|root| timed(|| write(&root.join("large"), &content)));
-            let written = written.context("could not write the file")?;
-            volume.evict()?;
-            let read = volume.mounted(|root| timed(|| read(&root.join("large"), &content)));
-            let read = read.context("could not read the file")?;
-            Ok([written, read].map(|seconds| content.len() as f64 / seconds))
-        })?;
+        comparison.run(report, systems, figures, |volume| rates(volume, &content))?;
     }
     Ok(())
+}
+
+/// Compares the node's drivers for buffers, and a mount that shares memory with the node.
+pub(super) fn buffers(site: &Site, report: &mut Report) -> Result<()> {
+    const SUBJECTS: [(&str, Option<&str>); 5] = [
+        ("system", None),
+        ("pool", None),
+        ("huge-pages", None),
+        ("numa", None),
+        ("system", Some("--shared-memory")),
+    ];
+    let content = noise(0, site.options.shrunk(1024) * MIB);
+    let medians = alternate(site.options.rounds, SUBJECTS, |(driver, option)| {
+        let node = Nexus::single_with(site, &["--set", &format!("memory.buffers={driver}")])?;
+        rates(&Volume::of_node(site, node, option), &content)
+    })?;
+    for (index, figure) in figures(&content).iter().enumerate() {
+        for ((driver, option), rates) in SUBJECTS.iter().zip(&medians).skip(1) {
+            let (what, system) = (
+                format!("`{}`: {figure}", option.unwrap_or(driver)),
+                medians[0][index],
+            );
+            report.versus(
+                &what,
+                Unit::BytesPerSecond,
+                rates[index],
+                "`system`",
+                system,
+            );
+        }
+    }
+    Ok(())
+}
+
+fn figures(content: &[u8]) -> [String; 2] {
+    ["sequential write + fsync", "cold read"]
+        .map(|what| format!("{what} of {}", size(content.len())))
+}
+
+fn rates(volume: &Volume<'_>, content: &[u8]) -> Result<[f64; 2]> {
+    let written = volume.mounted(|root| timed(|| write(&root.join("large"), content)));
+    let written = written.context("could not write the file")?;
+    volume.evict()?;
+    let read = volume.mounted(|root| timed(|| read(&root.join("large"), content)));
+    let read = read.context("could not read the file")?;
+    Ok([written, read].map(|seconds| content.len() as f64 / seconds))
 }
 
 /// Writes a new file in blocks of 1 MiB, and makes it durable.

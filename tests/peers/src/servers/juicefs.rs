@@ -46,7 +46,7 @@ impl JuiceFs {
     }
 
     fn format(&self, site: &Site) -> Result<()> {
-        let mut command = site.command(&site.options.juicefs);
+        let mut command = site.juicefs();
         command.args(["--no-agent", "format"]);
         if let Some(minio) = &self.minio {
             command.args(["--storage", "minio", "--bucket", &bucket(minio.address)]);
@@ -67,7 +67,7 @@ impl JuiceFs {
 
 /// Builds `juicefs mount`, without its mount point. It reaches its servers at the given addresses.
 pub(crate) fn mount(site: &Site, redis: SocketAddr, minio: Option<SocketAddr>) -> Command {
-    let mut command = site.command(&site.options.juicefs);
+    let mut command = site.juicefs();
     command.args(["--no-agent", "mount", "--no-usage-report", "--no-syslog"]);
     command.args(["--metrics", &new_address().to_string()]);
     command.args(["--backup-meta", "0"]);

@@ -24,8 +24,12 @@ pub(crate) struct Nexus {
 
 impl Nexus {
     pub(crate) fn single(site: &Site) -> Result<Self> {
+        Self::single_with(site, &[])
+    }
+
+    pub(crate) fn single_with(site: &Site, options: &[&str]) -> Result<Self> {
         let (folder, address) = (site.scratch()?, new_address());
-        let process = start(site, folder.path(), 0, address)?;
+        let process = start(site, folder.path(), 0, address, options)?;
         Ok(Self {
             address,
             key: admin_key(&process.printed())?,
@@ -45,13 +49,13 @@ impl Nexus {
         let for_members = [(); 3].map(|()| new_address().to_string());
         let printed = cluster(0, &["init", "--address", &for_members[0]])
             .context("could not create a cluster; nexus-node needs the feature driver-raft")?;
-        let mut nodes = vec![start(site, folder.path(), 0, for_clients[0])?];
+        let mut nodes = vec![start(site, folder.path(), 0, for_clients[0], &[])?];
         let mut leader = String::new();
         for index in 1..3 {
             let token = nodes[0].wait_until(|_| cluster(0, &["invite"]))?;
             let address = &for_members[index];
             cluster(index, &["join", "--address", address, token.trim()])?;
-            nodes.push(start(site, folder.path(), index, for_clients[index])?);
+            nodes.push(start(site, folder.path(), index, for_clients[index], &[])?);
             leader = nodes[index]
                 .wait_until(|_| settled_leader(&cluster(0, &["status", "--json"])?, index + 1))?;
         }
@@ -70,11 +74,11 @@ impl Nexus {
     }
 
     /// Builds `nexus mount`, without its mount point. It reaches the node at `address`.
-    pub(crate) fn mount(&self, site: &Site, address: SocketAddr, relaxed: bool) -> Command {
+    pub(crate) fn mount(&self, site: &Site, address: SocketAddr, option: Option<&str>) -> Command {
         let mut command = site.command(&site.options.nexus);
         command.env("NEXUS_URL", format!("http://{address}"));
         command.env("NEXUS_API_KEY", &self.key);
-        command.arg("mount").args(relaxed.then_some("--relaxed"));
+        command.arg("mount").args(option);
         command
     }
 
@@ -107,9 +111,18 @@ fn node(site: &Site, folder: &Path, index: usize) -> Command {
     command
 }
 
-fn start(site: &Site, folder: &Path, index: usize, address: SocketAddr) -> Result<Process> {
+fn start(
+    site: &Site,
+    folder: &Path,
+    index: usize,
+    address: SocketAddr,
+    options: &[&str],
+) -> Result<Process> {
     let mut command = node(site, folder, index);
-    command.arg("--listen").arg(address.to_string());
+    command
+        .arg("--listen")
+        .arg(address.to_string())
+        .args(options);
     let mut process = Process::start(site, &format!("nexus-node-{index}"), &mut command)?;
     process.wait_until(|process| {
         let is_listening = process.printed().contains("listening on");
