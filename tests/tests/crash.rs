@@ -154,12 +154,25 @@ async fn collect_garbage(client: &Client) {
     assert_eq!(left.blobs, 0);
 }
 
+/// Unpacks a sample that holds a data folder and its admin key.
+fn sample(name: &str) -> Home {
+    let (home, samples) = (Home::new(), concat!(env!("CARGO_MANIFEST_DIR"), "/samples"));
+    let unpack = format!("tar -xzf '{samples}/{name}.tar.gz' --no-same-owner; cat key");
+    home.knows_admin_key(&sh(home.folder(), &unpack));
+    home
+}
+
+#[test]
+fn the_compressed_blob_of_zone_format_9_is_read_with_compression_off() {
+    let home = sample("zone-format-9");
+    let node = home.start_with(&[("NEXUS_CONTENT_COMPRESSION", "none")]);
+    assert!(node.cli().ok(["cat", "/text.txt"]) == "compressed\n".repeat(10_000));
+    assert!(node.cli().ok(["verify"]).contains("all is well"));
+}
+
 #[test]
 fn the_write_ahead_log_of_store_format_2_is_replayed() {
-    let home = Home::new();
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/samples/store-format-2.tar.gz");
-    let unpack = format!("tar -xzf '{sample}' --no-same-owner; cat key");
-    home.knows_admin_key(&sh(home.folder(), &unpack));
+    let home = sample("store-format-2");
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/old.txt"]), "in the database");
     assert_eq!(node.cli().ok(["cat", "/new.txt"]), "only in the log");

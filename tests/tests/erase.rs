@@ -31,6 +31,7 @@ pub(crate) fn assert_nowhere(home: &Home, text: &str) {
 }
 
 /// Writes three versions of a file: one stored inline, one as a single blob and one in chunks.
+/// Each starts with the marker, which compression therefore leaves readable.
 pub(crate) fn write_versions(cli: &Cli, path: &str) {
     for times in [1, 2_000, 150_000] {
         cli.ok_with_input(["write", "-p", path], MARKER.repeat(times).as_bytes());

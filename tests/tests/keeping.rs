@@ -79,8 +79,8 @@ fn what_retention_lets_go_is_refused_at_every_protocol() {
     let home = Home::new();
     let node = home.start();
     let cli = node.cli();
-    let large = "x".repeat(20_000);
-    cli.ok_with_input(["write", "-p", "/logs/a"], large.as_bytes());
+    let large = nexus_tests::Random::new(1).content(20_000);
+    cli.ok_with_input(["write", "-p", "/logs/a"], &large);
     let first = node.http().revision();
     cli.ok(["write", "/logs/a", "two"]);
     cli.ok(["retention", "set", "/logs/**", "--max-versions", "1"]);

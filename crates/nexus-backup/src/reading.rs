@@ -110,12 +110,11 @@ impl Repository {
         let key = blob_key(BLOBS, name);
         let read = match contents {
             Contents::Stored => self.object(name).await.map(Some),
-            Contents::CopiedFrom(store) => match bucket::read(&**store, &key).await {
-                Ok(bytes) if !name.is_of(&bytes) => {
-                    Err(Error::corrupt("the blob does not match its hash"))
-                }
-                read => read.map(Some),
-            },
+            Contents::CopiedFrom(store) => bucket::read(&**store, &key).await.and_then(|stored| {
+                let content = nexus_compression::content_of(stored, |bytes| name.is_of(bytes));
+                let damaged = || Error::corrupt("the blob does not match its hash");
+                content.map(Some).ok_or_else(damaged)
+            }),
             Contents::LeftIn(store) => store.head(&ObjectKey::new(key)?).await.map(|_| None),
         };
         match read {

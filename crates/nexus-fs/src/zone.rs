@@ -220,6 +220,12 @@ impl Zone {
         set.map_err(|_| Error::already_exists("this zone already retains contents"))
     }
 
+    /// From now on, compresses new contents with LZ4 if that saves at least an eighth. The first such
+    /// content raises the zone to format 9. Compressed contents can be read without this call.
+    pub fn compress_contents(&self) {
+        self.shared.content.compress();
+    }
+
     /// Returns a path lookup for services that identify files by inode.
     #[must_use]
     pub fn places(&self) -> Arc<dyn Places> {

@@ -22,6 +22,8 @@ pub struct Environment {
     pub storage: Storage,
     /// The settings of the root zone's filesystem, with the node's clock.
     pub zone: ZoneConfig,
+    /// Whether new contents are compressed.
+    pub compresses: bool,
     /// The source of ids and secrets.
     pub entropy: Arc<dyn Entropy>,
     /// The keys that encrypt credentials.

@@ -55,10 +55,8 @@ impl OpenZone {
         rates: Arc<Rates>,
         environment: &Environment,
     ) -> Result<Self> {
-        let (name, is_writable) = (
-            listed.map_or(ROOT_ZONE, |zone| &zone.name),
-            !stores.is_read_only,
-        );
+        let name = listed.map_or(ROOT_ZONE, |zone| &zone.name);
+        let is_writable = !stores.is_read_only;
         let authorizer = SharingAuthorizer::new(name);
         let authorizer =
             Arc::new(authorizer.with_private_directories(environment.private_directories));
@@ -72,6 +70,9 @@ impl OpenZone {
             true => Zone::open_metered(stores.stores.clone(), policy, config, quota).await?,
             false => Zone::open_to_read(stores.stores.clone(), policy, config).await?,
         };
+        if environment.compresses && is_writable {
+            zone.compress_contents();
+        }
         if let Some(own) = &environment.backups.own_bucket {
             zone.retain_contents(own.retained_of(name))?;
         }

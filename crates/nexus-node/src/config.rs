@@ -108,6 +108,8 @@ pub struct Config {
     pub memory: MemoryConfig,
     /// The settings for storing file contents.
     pub content: ContentConfig,
+    /// Whether new contents are compressed. `None` means only on a single node.
+    pub(crate) compresses: Option<bool>,
     /// The allocator for the buffers of large reads and writes.
     pub(crate) buffers: BufferConfig,
     /// The limits on buffered writes to open files.
@@ -290,6 +292,7 @@ impl Config {
             disk_reserve_bytes: raw.read(&set::DISK_RESERVE, values::bytes)?,
             memory: memory(raw)?,
             buffers: BufferConfig::read(raw)?,
+            compresses: raw.read(&set::CONTENT_COMPRESSION, values::compression)?,
             content: ContentConfig {
                 hash: raw.read(&set::CONTENT_HASH, values::hash)?,
                 inline_bytes_max: raw.read(&set::CONTENT_INLINE_MAX, values::inline_bytes)?,

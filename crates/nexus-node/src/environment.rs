@@ -30,6 +30,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
     let storage = drivers::zones::storage(config);
     Ok(Environment {
         zone: zone_config(config),
+        compresses: config.compresses.unwrap_or(false),
         masters: masters.transpose()?.unwrap_or_default(),
         provider: provider.transpose()?,
         rate: config.rate,

@@ -377,6 +377,7 @@ async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
         check_kind(data, database.is_some())?;
         restoring::check_finished(data)?;
     }
+    environment.compresses = config.compresses.unwrap_or(database.is_none());
     environment.storage.shared = database.map(|database| database.zones);
     OpenNode::open(environment, lock).await
 }

@@ -34,6 +34,7 @@ mod barrier;
 mod change;
 mod chunk_reader;
 mod chunker;
+mod compression;
 mod consolidate;
 mod delta;
 mod extents;
@@ -96,6 +97,7 @@ pub struct ContentStore {
     deltas: Cache<Etag, Arc<Delta>, delta::ByMemory>,
     outlines: outline::RecentOutlines,
     consolidations: background::Consolidations,
+    compression: compression::Compression,
     pub pins: pins::Pins,
     /// The oldest readable revision.
     floor: Floor,
@@ -125,6 +127,7 @@ impl ContentStore {
             deltas: Cache::with_weighter(entries, bytes / DELTA_CACHE_SHARE, delta::ByMemory),
             outlines: outline::RecentOutlines::default(),
             consolidations: background::Consolidations::default(),
+            compression: compression::Compression::default(),
             pins: pins::Pins::default(),
             floor,
             algorithm: config.hash,
@@ -224,13 +227,10 @@ impl ContentStore {
                 "stored content has the wrong size; restore it from a backup",
             ));
         }
-        let bytes = collect(blob.body, size).await?;
-        if Etag::of(etag.algorithm, &bytes) == *etag {
-            return Ok(bytes);
-        }
-        Err(lost(
-            "stored content is damaged; restore it from a backup or roll the file back",
-        ))
+        let stored = collect(blob.body, size).await?;
+        nexus_compression::content_of(stored, |bytes| has_etag(bytes, etag)).ok_or_else(|| {
+            lost("stored content is damaged; restore it from a backup or roll the file back")
+        })
     }
 
     /// Evicts a blob from the in-memory cache.
@@ -239,7 +239,8 @@ impl ContentStore {
     }
 
     async fn put_blob(&self, etag: &Etag, bytes: Bytes, durability: Durability) -> Result<()> {
-        let body = Box::pin(futures::stream::once(async move { Ok(bytes) }));
+        let stored = self.form_to_store(bytes).await?;
+        let body = Box::pin(futures::stream::once(async move { Ok(stored) }));
         let repairs = self.damaged.lock().contains(etag);
         let options = PutOptions {
             mode: if repairs {
@@ -267,11 +268,18 @@ pub fn blob_key(etag: &Etag) -> ObjectKey {
         .expect("an etag is a legal key")
 }
 
-/// Returns false if `key` is the object key of a blob and `bytes` do not match its hash.
+/// Returns false if `key` is the object key of a blob and the stored `bytes` do not match its hash.
 #[must_use]
 pub fn is_intact_blob(key: &ObjectKey, bytes: &[u8]) -> bool {
     let etag = parse_blob_key(key).filter(|etag| blob_key(etag) == *key);
-    etag.is_none_or(|etag| Etag::of(etag.algorithm, bytes) == etag)
+    etag.is_none_or(|etag| {
+        nexus_compression::decompress(bytes).is_some_and(|content| has_etag(&content, &etag))
+            || has_etag(bytes, &etag)
+    })
+}
+
+fn has_etag(bytes: &[u8], etag: &Etag) -> bool {
+    Etag::of(etag.algorithm, bytes) == *etag
 }
 
 /// Extracts the etag from the object key of a blob.

@@ -102,7 +102,10 @@ const FORMAT_VERSION_EXTENDED: u32 = 6;
 /// The storage format of a zone that has had a mount point, whose kind older versions cannot read.
 const FORMAT_VERSION_MOUNTS: u32 = 7;
 /// The storage format of a zone that has had a delta, which older versions would take for a blob.
-const FORMAT_VERSION_NEWEST: u32 = 8;
+const FORMAT_VERSION_DELTAS: u32 = 8;
+/// The storage format of a zone that has had a compressed blob, which older versions would take for
+/// a damaged one.
+const FORMAT_VERSION_NEWEST: u32 = 9;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -283,6 +286,11 @@ pub fn format_with_mounts(hash: HashAlgorithm) -> Op {
 
 /// Returns the operation that upgrades a zone to the format that deltas require.
 pub fn format_with_deltas(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_DELTAS, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that compressed blobs require.
+pub(crate) fn format_with_compression(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_NEWEST, hash)
 }
 

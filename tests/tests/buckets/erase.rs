@@ -16,12 +16,12 @@ fn an_erased_file_leaves_the_packs_that_it_shares_with_others() {
     write_versions(&cli, "/a");
     // These two relaxed writes are uploaded in the same pack, most of which remains in use after
     // the erasure.
-    let kept = "kept ".repeat(100_000);
+    let kept = nexus_tests::Random::new(1).content(500_000);
     cli.ok_with_input(
         ["write", "--relaxed", "/a"],
         MARKER.repeat(1_000).as_bytes(),
     );
-    cli.ok_with_input(["write", "--relaxed", "/kept"], kept.as_bytes());
+    cli.ok_with_input(["write", "--relaxed", "/kept"], &kept);
     cli.ok(["sync"]);
     let packs_with_it = || {
         let packs = s3.keys().into_iter().filter(|key| key.contains("packs/"));
@@ -34,5 +34,13 @@ fn an_erased_file_leaves_the_packs_that_it_shares_with_others() {
     assert_nowhere(&home, MARKER);
     node.kill();
     lose_cache(&home);
-    assert_eq!(home.start_with(&settings).cli().ok(["cat", "/kept"]), kept);
+    let node = home.start_with(&settings);
+    assert!(
+        node.cli()
+            .command(["cat", "/kept"])
+            .output()
+            .unwrap()
+            .stdout
+            == kept
+    );
 }

@@ -74,3 +74,27 @@ fn a_check_mends_what_a_follower_has_lost() {
         2
     );
 }
+
+#[test]
+fn a_cluster_compresses_only_when_told_and_its_check_accepts_compressed_blobs() {
+    let mut cluster = Cluster::of(1);
+    let contents = ["plain", "small"].map(|word| word.repeat(20_000));
+    write(&cluster, 0, "/plain", contents[0].as_bytes());
+    assert!(cluster.take(0).terminate().success());
+    cluster.start_with(0, &[("NEXUS_CONTENT_COMPRESSION", "lz4")]);
+    write(&cluster, 0, "/small", contents[1].as_bytes());
+    let follower = cluster.join(0);
+    let found = run(&mut cluster.command(0, &["check"]));
+    assert_eq!(
+        found.matches("2 blobs read, 0 repaired, 0 lost").count(),
+        2,
+        "{found}"
+    );
+    assert!(read(&cluster, follower, "/small") == contents[1].as_bytes());
+    assert!(cluster.take(follower).terminate().success());
+    let whole = sh(
+        &cluster.home(follower).data(),
+        "find objects -type f -size 100000c",
+    );
+    assert_eq!(whole.lines().count(), 1);
+}

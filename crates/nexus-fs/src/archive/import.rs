@@ -10,7 +10,7 @@ use prost::Message;
 use tokio::io::AsyncRead;
 
 use super::rows::ZoneRows;
-use crate::content::{blob_key, collect};
+use crate::content::{blob_key, collect, is_intact_blob};
 use crate::etag::Etag;
 use crate::records::encode;
 use crate::tree::Stores;
@@ -252,15 +252,17 @@ impl<'a> Import<'a> {
         let body = Box::pin(futures::stream::once(async { Ok(bytes) }));
         match self.objects.put(&key, body, options).await? {
             PutOutcome::Stored { .. } => Ok(()),
-            PutOutcome::AlreadyExists => {
-                let blob = self.objects.get(&key, None).await?;
-                let size = usize::try_from(blob.meta.size).unwrap_or(usize::MAX);
-                let there = collect(blob.body, size).await?;
-                if name.is_of(&there) {
-                    return Ok(());
-                }
-                Err(damaged_blob(name))
-            }
+            PutOutcome::AlreadyExists => self.verify_blob(name).await,
+        }
+    }
+
+    async fn verify_blob(&self, name: BlobName) -> Result<()> {
+        let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
+        let blob = self.objects.get(&key, None).await?;
+        let size = usize::try_from(blob.meta.size).unwrap_or(usize::MAX);
+        match is_intact_blob(&key, &collect(blob.body, size).await?) {
+            true => Ok(()),
+            false => Err(damaged_blob(name)),
         }
     }
 
@@ -271,8 +273,10 @@ impl<'a> Import<'a> {
             let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
             match self.objects.head(&key).await {
                 Ok(there) if there.size == bytes.len() as u64 => {}
+                // The store may have had the blob before, in compressed form.
+                Ok(_) => self.verify_blob(*name).await?,
                 Err(error) if error.kind() != Kind::NotFound => return Err(error),
-                Ok(_) | Err(_) => return Err(damaged_blob(*name)),
+                Err(_) => return Err(damaged_blob(*name)),
             }
         }
         Ok(())

@@ -20,6 +20,7 @@ use crate::spilling::Counting;
 use crate::support::{memory_stores, open_with};
 
 mod background;
+mod compressed;
 mod costs;
 mod damage;
 mod features;

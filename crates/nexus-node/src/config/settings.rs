@@ -190,6 +190,10 @@ settings! {
     CONTENT_HASH: "content.hash" = "blake3";
     /// File contents up to this size are stored inline with their metadata. The maximum is 64KiB.
     CONTENT_INLINE_MAX: "content.inline_max" = "8KiB";
+    /// How new contents are compressed: lz4, none or auto. Auto means lz4 on a single node, and none
+    /// in a cluster, whose other members may run a version that cannot read compressed contents.
+    /// Stored contents stay readable with every value.
+    CONTENT_COMPRESSION: "content.compression" = "auto";
     /// The maximum memory for buffered writes to open files. Above this limit, buffered writes are
     /// committed early as new versions.
     HANDLES_DRAFT_MAX: "handles.draft_max" = "64MiB";

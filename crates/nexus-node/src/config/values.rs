@@ -123,6 +123,14 @@ pub(super) fn either(yes: &'static str, no: &'static str) -> impl Fn(&str) -> Re
     }
 }
 
+pub(super) fn compression(text: &str) -> Parsed<Option<bool>> {
+    match text {
+        "auto" => Ok(None),
+        "lz4" | "none" => Ok(Some(text == "lz4")),
+        _ => Err("expected auto, lz4 or none"),
+    }
+}
+
 pub(super) fn bytes(text: &str) -> Parsed<u64> {
     const UNITS: [(&str, u64); 4] = [
         ("KiB", 1 << 10),

@@ -151,7 +151,9 @@ impl ContentStore {
             return Ok(None);
         }
         let etag = record.content_etag()?.ok_or_else(|| unreadable("blob"))?;
-        self.objects.local_file(&blob_key(&etag)).await
+        let file = self.objects.local_file(&blob_key(&etag)).await?;
+        // A compressed blob is shorter than its content.
+        Ok(file.filter(|file| file.metadata().is_ok_and(|it| it.len() == record.size)))
     }
 
     /// Returns the manifest page that covers an offset in a content.
