@@ -22,6 +22,7 @@ use redb::{BackendError, StorageBackend};
 use crate::format::{self, FLAGS_AT, Header, Link, PAGE_BYTES, Regions, Rows};
 use crate::known_pages::{Found, KnownPages};
 use crate::wal::MARK_BYTES;
+use crate::write_back::WriteBack;
 
 /// The offset of the write-ahead log's mark: the second sector of the first page, of which redb
 /// uses only the header.
@@ -35,6 +36,8 @@ pub(crate) struct CheckedFile(pub(crate) Arc<Checks>);
 #[derive(Debug)]
 pub(crate) struct Checks {
     file: Box<dyn StorageBackend>,
+    /// `None` if the backend is not a file.
+    write_back: Option<WriteBack>,
     pages: KnownPages,
     /// The header as it was last written, or `None` in a new file.
     header: Mutex<Option<Header>>,
@@ -46,7 +49,10 @@ pub(crate) struct Checks {
 }
 
 impl Checks {
-    pub(crate) fn of(file: impl StorageBackend) -> io::Result<Arc<Self>> {
+    pub(crate) fn of(
+        file: impl StorageBackend,
+        write_back: Option<WriteBack>,
+    ) -> io::Result<Arc<Self>> {
         let length = file.len()?;
         let mut header = [0; Header::BYTES];
         if length >= PAGE_BYTES as u64 {
@@ -58,6 +64,7 @@ impl Checks {
         }
         let checks = Self {
             file: Box::new(file),
+            write_back,
             pages: KnownPages::default(),
             header: Mutex::new(header),
             flushed: Mutex::default(),
@@ -176,6 +183,7 @@ impl StorageBackend for CheckedFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.0.write_back.iter().try_for_each(WriteBack::run)?;
         self.0.file.sync_data()?;
         if self.0.trusted.load(Ordering::Acquire) {
             self.0.mark_commit_complete();
@@ -187,6 +195,9 @@ impl StorageBackend for CheckedFile {
         match offset {
             0 => *self.0.header.lock() = Header::read(data),
             _ => self.0.pages.written(offset, data),
+        }
+        if let Some(write_back) = &self.0.write_back {
+            write_back.note(offset, data.len());
         }
         self.0.file.write(offset, data)
     }

@@ -75,6 +75,7 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod wal;
+mod write_back;
 
 pub use config::RedbConfig;
 pub use driver::RedbMetastore;

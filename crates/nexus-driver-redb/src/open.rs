@@ -15,6 +15,7 @@ use crate::checked_file::{CheckedFile, Checks};
 use crate::config::RedbConfig;
 use crate::layout::{FACTS, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, ROWS};
 use crate::lock::{LastShutdown, Lock};
+use crate::write_back::WriteBack;
 use crate::{damage, error, page_cache, recovery, rewrite};
 
 /// An open database, with its lock if it is backed by a file. Dropping it closes the file and then
@@ -113,8 +114,7 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     builder.set_check_integrity_on_open(last_shutdown == LastShutdown::Damaged);
     recovery::follow(&mut builder, file);
     let file = open_file(&config.path).map_err(|error| at(error::io(&error)))?;
-    let file = FileBackend::new(file).map_err(|error| at(error::opening(error)))?;
-    let opened = open(&builder, file).map_err(at)?;
+    let opened = open_real(&builder, file).map_err(at)?;
     // Clear the shutdown record only now, so that every start reports corruption until the file is
     // replaced.
     lock.begin().map_err(|error| at(error::io(&error)))?;
@@ -138,15 +138,33 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
 
 /// Opens a database on `backend`, and initialises it if it is empty.
 pub(crate) fn backend(config: &RedbConfig, backend: impl StorageBackend) -> Result<Opened> {
-    let opened = open(&builder(config), backend)?;
+    initialised(open(&builder(config), backend, None)?)
+}
+
+/// Creates a database in an empty file.
+pub(crate) fn empty_file(config: &RedbConfig, file: File) -> Result<Opened> {
+    initialised(open_real(&builder(config), file)?)
+}
+
+fn initialised(opened: Opened) -> Result<Opened> {
     if is_blank(opened.db()).map_err(error::storage)? {
         initialise(opened.db()).map_err(error::storage)?;
     }
     Ok(opened)
 }
 
-fn open(builder: &Builder, file: impl StorageBackend) -> Result<Opened> {
-    let checks = Checks::of(file).map_err(|error| error::io(&error))?;
+fn open_real(builder: &Builder, file: File) -> Result<Opened> {
+    let write_back = WriteBack::of(file.try_clone().map_err(|error| error::io(&error))?);
+    let file = FileBackend::new(file).map_err(error::opening)?;
+    open(builder, file, Some(write_back))
+}
+
+fn open(
+    builder: &Builder,
+    file: impl StorageBackend,
+    write_back: Option<WriteBack>,
+) -> Result<Opened> {
+    let checks = Checks::of(file, write_back).map_err(|error| error::io(&error))?;
     let checked = CheckedFile(checks.clone());
     let db = damage::caught(|| builder.create_with_backend(checked));
     let db = db.map_err(error::opening)?;

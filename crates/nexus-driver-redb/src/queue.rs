@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nexus_kernel::{Commit, Durability, Error, Kind, Result, Revision, Txn};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::config::RedbConfig;
@@ -14,6 +14,8 @@ use crate::error;
 
 /// The number of bytes that one permit of [`Queue::room`] represents.
 const PERMIT_BYTES: usize = 4096;
+/// The longest time that a request waits for others to share its flush.
+const GATHER_MAX: Duration = Duration::from_millis(3);
 
 /// A request to the committer, with the channel for its response.
 pub(crate) enum Request {
@@ -38,6 +40,10 @@ pub(crate) struct Queue {
 
 #[derive(Default)]
 struct State {
+    /// An estimate of the number of callers that commit at the same time.
+    callers: usize,
+    /// The number of requests that the committer's thread is waiting for, if more than one.
+    wanted: usize,
     waiting: VecDeque<Waiting>,
     /// When the committer's thread has work, even if the queue is empty.
     wake_at: Option<Instant>,
@@ -116,9 +122,11 @@ impl Queue {
         Ok(())
     }
 
-    /// Wakes the committer's thread if any request is queued.
+    /// Wakes the committer's thread if the requests that it waits for are queued.
     pub(crate) fn wake(&self) {
-        if !self.state.lock().waiting.is_empty() {
+        let state = self.state.lock();
+        if state.waiting.len() >= state.wanted.max(1) {
+            drop(state);
             self.work.notify_one();
         }
     }
@@ -136,7 +144,10 @@ impl Queue {
         let mut state = self.state.lock();
         loop {
             match (state.closed, state.wake_at) {
-                _ if !state.waiting.is_empty() => return true,
+                _ if !state.waiting.is_empty() => {
+                    self.gather(&mut state);
+                    return true;
+                }
                 (Some(_), _) => return false,
                 (None, None) => self.work.wait(&mut state),
                 (None, Some(at)) => {
@@ -146,6 +157,16 @@ impl Queue {
                 }
             }
         }
+    }
+
+    /// Waits briefly until a quarter of the callers are queued. The others keep the processors busy
+    /// meanwhile, and each flush that is saved leaves them more time.
+    fn gather(&self, state: &mut MutexGuard<'_, State>) {
+        state.wanted = state.callers / 4;
+        if state.waiting.len() < state.wanted && self.work.wait_for(state, GATHER_MAX).timed_out() {
+            state.callers = state.callers.min(4 * state.waiting.len());
+        }
+        state.wanted = 0;
     }
 
     /// Takes the first request, unless it is a commit that must be durable before it is visible.
@@ -170,6 +191,7 @@ impl Queue {
             bytes += next.bytes;
             group.push(next);
         }
+        state.callers = state.callers.max(group.len());
         if !group.is_empty() {
             let earlier = self.crowded.load(Ordering::Relaxed) << 1;
             self.crowded

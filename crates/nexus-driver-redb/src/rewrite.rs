@@ -9,7 +9,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-use redb::backends::FileBackend;
 use redb::{
     Database, Key, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, Value,
     WriteTransaction,
@@ -42,8 +41,7 @@ pub(crate) fn copy(from: &Database, config: &RedbConfig) -> Result<Opened> {
         copy.set_permissions(fs::metadata(file)?.permissions())?;
         Ok(copy)
     };
-    let file = FileBackend::new(create().map_err(failed)?).map_err(error::opening)?;
-    let opened = open::backend(config, file)?;
+    let opened = open::empty_file(config, create().map_err(failed)?)?;
     let copied = damage::caught(|| {
         let (from, to) = (from.begin_read()?, opened.db().begin_write()?);
         copy_table(&from, &to, ROWS)?;

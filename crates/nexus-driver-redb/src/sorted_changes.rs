@@ -14,6 +14,8 @@ use crate::layout;
 /// The length from which a run is worth a cursor. It is also the number of single changes between
 /// two searches for a run.
 const RUN_MIN: usize = 16;
+/// A run ends at this size. redb buffers it, and the buffer should stay in the processor's cache.
+const RUN_BYTES_MAX: usize = 100 << 10;
 
 type Rows<'txn> = Table<'txn, &'static [u8], &'static [u8]>;
 /// A key with its new value, or with `None` if it is deleted.
@@ -23,9 +25,13 @@ type Change<'a> = (&'a Bytes, Option<&'a Value>);
 pub(crate) fn apply(rows: &mut Rows<'_>, mut changes: &[Change<'_>]) -> Result<(), Error> {
     let mut row = Vec::new();
     while !changes.is_empty() {
-        let rest = &changes[insert_run(rows, changes, &mut row)?..];
+        let run = insert_run(rows, changes, &mut row)?;
+        if run > 0 {
+            changes = &changes[run..];
+            continue;
+        }
         let single;
-        (single, changes) = rest.split_at(rest.len().min(RUN_MIN));
+        (single, changes) = changes.split_at(changes.len().min(RUN_MIN));
         for (key, value) in single {
             match value {
                 Some(value) => {
@@ -53,12 +59,15 @@ fn insert_run(
         Some((stored, _)) => changes.partition_point(|(key, _)| &key[..] < stored.value()),
         None => changes.len(),
     };
-    let length = if in_gap < RUN_MIN { 0 } else { in_gap };
-    for (key, value) in &changes[..length] {
+    let (mut length, mut bytes) = (0, 0);
+    while in_gap >= RUN_MIN && length < in_gap && bytes < RUN_BYTES_MAX {
+        let (key, value) = changes[length];
+        length += 1;
         // A deletion has nothing to do, because no row is stored in the gap.
         if let Some(value) = value {
             layout::encode(row, value.revision, &value.bytes);
             cursor.insert_before(&key[..], &row[..])?;
+            bytes += key.len() + row.len();
         }
     }
     cursor.close()?;
