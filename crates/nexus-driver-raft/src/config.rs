@@ -21,8 +21,8 @@ pub(crate) const ON_ALL_WITHIN: Duration = Duration::from_secs(10);
 pub(crate) const LOG_BYTES_MAX: usize = 512 << 20;
 /// A member may not lead if its disk has pending work and has completed none for this many ticks.
 pub(crate) const STALL_TICKS: u64 = 200;
-/// How many bytes of applied entries the log retains. A member that has missed more fetches a
-/// snapshot.
+/// How many bytes of applied entries the log retains for a member that lacks them. One that has
+/// missed more fetches a snapshot.
 pub(crate) const KEPT_BYTES: usize = 64 << 20;
 /// A non-root zone retains `KEPT_BYTES` divided by this number, because there may be many zones.
 pub(crate) const KEPT_SHARE: usize = 4;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{Metastore, ObjectStore, Result};
+use nexus_kernel::{Metastore, ObjectStore, Result, Revision};
 
 /// The id of the root zone in this crate's API.
 pub const ROOT: &str = "";
@@ -44,6 +44,12 @@ pub trait ZoneDisk: Send + Sync + 'static {
     /// After a crash the store must resume directly after its last durable revision and skip none,
     /// because the lost commits are replayed from the Raft log.
     async fn open_state(&self, generation: u64) -> Result<Arc<dyn Metastore>>;
+
+    /// Returns a revision of that metastore that is already durable, if one is known. It must not
+    /// cause a flush. With it, the Raft log can drop its entries much earlier.
+    async fn durable_revision(&self, _generation: u64) -> Option<Revision> {
+        None
+    }
 
     /// Closes and deletes the metastore of the given generation, if it exists.
     async fn discard_state(&self, generation: u64) -> Result<()>;

@@ -21,6 +21,7 @@ use crate::wire::{Head, Member, Membership, shown};
 mod alignment;
 mod catching_up;
 mod checks;
+mod compaction;
 mod entries;
 mod leading;
 mod logger;
@@ -375,36 +376,6 @@ impl Group {
         (self.applied, self.rows) = (index, rows);
         self.moved[1] = self.ticks;
         self.pass_reached();
-    }
-
-    fn ask_for_compaction(&mut self) {
-        let (log, kept) = (self.raw.store(), self.tuning.kept_bytes);
-        let is_long = log.bytes() > kept + kept / 4
-            && self.dispensable(self.applied) > log.head.compacted_index;
-        // Delay compaction for a lagging member. After a long snapshot fetch it would otherwise
-        // need another snapshot at once.
-        let is_awaited = log.bytes() < 4 * kept && self.has_laggard();
-        if is_long && !is_awaited && !self.is_syncing {
-            self.is_syncing = true;
-            self.send_to_state(Task::Sync);
-        }
-    }
-
-    /// Returns the last entry that may be compacted once the state machine has applied `index`.
-    fn dispensable(&self, index: u64) -> u64 {
-        match self.is_witness() {
-            true => index.min(self.kept_by_all),
-            false => index,
-        }
-    }
-
-    /// Records that the state machine is durable up to `index`, and compacts the log.
-    pub(crate) fn synced(&mut self, index: u64, revision: u64) {
-        self.raw.mut_store().head.revision = revision;
-        self.is_syncing = false;
-        let (index, kept) = (self.dispensable(index), self.tuning.kept_bytes);
-        self.raw.mut_store().compact(index, kept);
-        self.write(false, Vec::new());
     }
 
     /// Sends the current head and `entries` to the log task to be persisted.

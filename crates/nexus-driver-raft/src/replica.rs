@@ -203,6 +203,9 @@ impl Replica {
                         // Raft loop.
                         tokio::task::consume_budget().await;
                     }
+                    if let Some((index, revision)) = state.newly_flushed().await {
+                        self.tell(move |group| group.flushed(index, revision));
+                    }
                 }
                 Task::Sync => {
                     let (revision, index) = (state.sync().await?, state.index());

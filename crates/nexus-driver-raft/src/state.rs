@@ -4,6 +4,7 @@
 //! transaction that survived, and the later entries are replayed. Blob entries may already have
 //! been applied, but replaying them in order gives the same result.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -62,6 +63,8 @@ pub(crate) struct State {
     rows: Arc<dyn Metastore>,
     blobs: Arc<Blobs>,
     position: Position,
+    /// The index and the revision of each applied transaction that is not known to be durable.
+    unflushed: VecDeque<(u64, u64)>,
     /// Whether this member is a witness, whose stores stay empty.
     is_witness: bool,
     view: Weak<View>,
@@ -108,6 +111,7 @@ impl State {
             rows,
             blobs,
             position,
+            unflushed: VecDeque::new(),
             is_witness: head.is_witness,
             view: Weak::new(),
         })
@@ -183,6 +187,7 @@ impl State {
             }
             Ok(commit) => {
                 if let Commit::Applied(_) = commit {
+                    self.unflushed.push_back((next.index, next.revision));
                     self.position = next;
                 }
                 Ok(Outcome::Commit(commit))
@@ -190,6 +195,17 @@ impl State {
             Err(error) if is_of_the_transaction(&error) => Ok(Outcome::Refused(error)),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the index and the revision of the last transaction that the store has flushed by
+    /// itself since the previous call.
+    pub(crate) async fn newly_flushed(&mut self) -> Option<(u64, u64)> {
+        let Some(durable) = self.disk.durable_revision(self.generation).await else {
+            self.unflushed.clear();
+            return None;
+        };
+        let flushed = self.unflushed.partition_point(|(_, it)| *it <= durable.0);
+        self.unflushed.drain(..flushed).next_back()
     }
 
     /// Makes all applied entries durable, and returns the current revision.

@@ -23,7 +23,7 @@ pub struct RedbConfig {
     pub free_bytes_min: u64,
     /// The maximum bytes of commits that are buffered in memory before they are written to the
     /// file. The same amount may be buffered again while they are being written. It is also the size
-    /// of the write-ahead log, up to 8 MiB.
+    /// of the write-ahead log, up to 64 MiB.
     pub memtable_bytes_max: usize,
     /// The maximum time before a relaxed commit is flushed.
     pub relaxed_delay_max: Duration,

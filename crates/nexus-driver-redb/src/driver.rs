@@ -111,6 +111,12 @@ impl RedbMetastore {
         open::remove(&config.path)
     }
 
+    /// Returns the newest revision that has been flushed since the store was opened, or zero.
+    #[must_use]
+    pub fn last_flushed(&self) -> Revision {
+        self.counters.flushed()
+    }
+
     /// Returns the store's current statistics.
     #[must_use]
     pub fn stats(&self) -> RedbStats {

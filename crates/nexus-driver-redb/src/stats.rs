@@ -4,6 +4,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use nexus_kernel::Revision;
+
 /// Statistics of a store. The counters start when the store is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RedbStats {
@@ -36,6 +38,7 @@ pub(crate) struct Counters {
     syncs: AtomicU64,
     group_max: AtomicU64,
     last_sync_micros: AtomicU64,
+    flushed: AtomicU64,
 }
 
 impl Counters {
@@ -46,7 +49,12 @@ impl Counters {
         self.group_max.fetch_max(applied as u64, Relaxed);
     }
 
-    pub(crate) fn synced(&self, took: Duration) {
+    pub(crate) fn flushed(&self) -> Revision {
+        Revision(self.flushed.load(Relaxed))
+    }
+
+    pub(crate) fn synced(&self, revision: Revision, took: Duration) {
+        self.flushed.store(revision.0, Relaxed);
         self.syncs.fetch_add(1, Relaxed);
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.last_sync_micros.store(micros, Relaxed);

@@ -26,7 +26,7 @@ pub(crate) use self::replay::replay;
 use crate::checked_file::Checks;
 
 const CAPACITY_MIN: usize = 4 << 10;
-const CAPACITY_MAX: usize = 8 << 20;
+const CAPACITY_MAX: usize = 64 << 20;
 /// Larger changes go straight to the database, because writing them twice costs more than it saves.
 pub(crate) const CHANGES_BYTES_MAX: usize = 512 << 10;
 const GROWTH_MIN: u64 = 64 << 10;
@@ -164,5 +164,5 @@ impl Wal {
 }
 
 fn index(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("a log has a few MiB")
+    usize::try_from(bytes).expect("a log has at most 64 MiB")
 }

@@ -83,6 +83,7 @@ enum Step {
 pub(super) struct Rows {
     store: MemoryMetastore,
     history: History<Step>,
+    flushed: Mutex<Option<Revision>>,
     barrier: Mutex<Option<Arc<dyn FlushBarrier>>>,
     drive: Drive,
 }
@@ -92,6 +93,7 @@ impl Rows {
         Self {
             store: MemoryMetastore::new(),
             history: History::new(),
+            flushed: Mutex::default(),
             barrier: Mutex::default(),
             drive: drive.clone(),
         }
@@ -143,6 +145,9 @@ impl Metastore for Rows {
         self.history.note(Step::Commit(txn));
         if flushes {
             self.flush().await?;
+            if let Commit::Applied(revision) = commit {
+                *self.flushed.lock() = Some(revision);
+            }
         }
         Ok(commit)
     }
@@ -352,6 +357,10 @@ impl ZoneDisk for TestZone {
             .entry(generation)
             .or_insert_with(new)
             .clone())
+    }
+
+    async fn durable_revision(&self, generation: u64) -> Option<Revision> {
+        *self.states.lock().get(&generation)?.flushed.lock()
     }
 
     async fn discard_state(&self, generation: u64) -> Result<()> {

@@ -83,3 +83,33 @@ async fn a_snapshot_takes_no_blob_away_that_the_leader_has_lost() {
         "only copy"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_log_keeps_flushed_entries_only_while_a_member_lacks_them() {
+    let world = World::new(SharedRng::without_delays(), 256 << 10, false).await;
+    world.grow(3, 0).await;
+    let kept_after_300 = async || {
+        for _ in 0..3 {
+            fill_the_log(&world, ROOT).await;
+        }
+        let kept = async |id| {
+            Log::open(world.disk_of(id).log(), ROOT)
+                .await
+                .unwrap()
+                .2
+                .len()
+        };
+        [kept(1).await, kept(2).await]
+    };
+    assert!(kept_after_300().await.iter().all(|kept| *kept < 200));
+    world.crash(3).await;
+    let generation = world.stores(3, ROOT).state().unwrap().0;
+    assert!(kept_after_300().await.iter().all(|kept| *kept >= 300));
+    world.restart(3).await;
+    assert!(kept_after_300().await.iter().all(|kept| *kept < 200));
+    assert_eq!(
+        world.stores(3, ROOT).state().unwrap().0,
+        generation,
+        "no snapshot was needed"
+    );
+}

@@ -78,7 +78,7 @@ impl Committer {
         if revision > self.durable {
             self.durable = revision;
             self.last_flush = started.elapsed();
-            self.counters.synced(self.last_flush);
+            self.counters.synced(revision, self.last_flush);
         }
         if self.durable == self.visible {
             self.unlogged.restart(self.visible);

@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use nexus_driver_local::LocalObjectStore;
 use nexus_driver_raft::{Disk, ROOT, ZoneDisk};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
-use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result};
+use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result, Revision};
 use nexus_platform::data_folder::member::CLUSTER;
 use nexus_platform::folders::{make_folder, missing, remove_folder, zone_folder};
 use nexus_services::zones::{ListedZone, SERVICE};
@@ -66,12 +66,15 @@ impl MemberDisk {
         // has been committed.
         let mut config = config.clone();
         let reserve_bytes = std::mem::take(&mut config.disk_reserve_bytes);
-        // The Raft log is read only when a zone opens, so a small cache is enough.
         let log = RedbConfig {
             path: config.data.join(CLUSTER).join("log.redb"),
             // redb buffers writes in half of its cache. If a checkpoint does not fit there, it writes
             // each page twice.
-            cache_bytes: 24 << 20,
+            cache_bytes: 32 << 20,
+            // Checkpoints are rare, so that most entries are compacted before one writes them. The
+            // delay risks nothing, because every write of the Raft log ends with a durable commit.
+            memtable_bytes_max: 64 << 20,
+            relaxed_delay_max: Duration::from_secs(10),
             ..redb::config(&StoreOpener::root(&config))
         };
         Ok(Self {
@@ -253,6 +256,10 @@ impl ZoneDisk for ZoneFiles {
         let opened = blocking(move || open(&config)).await?;
         states.insert(generation, Arc::clone(&opened));
         Ok(opened)
+    }
+
+    async fn durable_revision(&self, generation: u64) -> Option<Revision> {
+        Some(self.states.lock().await.get(&generation)?.last_flushed())
     }
 
     async fn discard_state(&self, generation: u64) -> Result<()> {
