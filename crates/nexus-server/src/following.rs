@@ -26,6 +26,7 @@ use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::ERROR_HEADER;
 use crate::read_barrier::has_failed_as;
+use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
 use crate::router::routes;
 use crate::serve::builder;
@@ -108,7 +109,7 @@ pub(crate) async fn serve(
 ) -> Result<(), BoxError> {
     let leader = Arc::new(leader);
     let service = tower::service_fn(move |request: http::Request<_>| {
-        let (mut request, leader) = (request.map(Body::new), Arc::clone(&leader));
+        let (mut request, leader) = (complete_or_failing(request), Arc::clone(&leader));
         let class = RequestClass::of(&request);
         let reader = (class == RequestClass::Read).then(&reader).flatten();
         async move {

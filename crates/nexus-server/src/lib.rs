@@ -29,6 +29,7 @@ mod protocol;
 mod read_barrier;
 mod refusal;
 mod relay;
+mod request_body;
 mod request_class;
 mod request_headers;
 mod rest;

@@ -5,7 +5,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
 use axum::{BoxError, Router};
 use futures::StreamExt;
 use futures::future::{BoxFuture, Either, ok};
@@ -22,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::Protocol;
+use crate::request_body::complete_or_failing;
 use crate::router::routes;
 use crate::shared::Shared;
 use crate::tls;
@@ -169,7 +169,7 @@ impl Port {
             false => Either::Right(dispatch(
                 root.clone(),
                 router.clone(),
-                request.map(Body::new),
+                complete_or_failing(request),
                 None,
             )),
         });

@@ -27,6 +27,7 @@ mod parsing;
 mod parts;
 mod points;
 mod rates;
+mod resets;
 mod rest;
 mod rest_content;
 mod shared_encoding;
