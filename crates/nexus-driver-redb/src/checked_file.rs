@@ -36,7 +36,6 @@ pub(crate) struct CheckedFile(pub(crate) Arc<Checks>);
 #[derive(Debug)]
 pub(crate) struct Checks {
     file: Box<dyn StorageBackend>,
-    /// `None` if the backend is not a file.
     write_back: Option<WriteBack>,
     pages: KnownPages,
     /// The header as it was last written, or `None` in a new file.

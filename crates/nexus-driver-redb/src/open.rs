@@ -156,7 +156,7 @@ fn initialised(opened: Opened) -> Result<Opened> {
 fn open_real(builder: &Builder, file: File) -> Result<Opened> {
     let write_back = WriteBack::of(file.try_clone().map_err(|error| error::io(&error))?);
     let file = FileBackend::new(file).map_err(error::opening)?;
-    open(builder, file, Some(write_back))
+    open(builder, file, write_back)
 }
 
 fn open(

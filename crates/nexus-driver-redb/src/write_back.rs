@@ -20,9 +20,10 @@ pub(crate) struct WriteBack {
 }
 
 impl WriteBack {
-    pub(crate) fn of(file: File) -> Self {
+    /// Returns `None` in a sandbox that forbids the system call. The flush then does all the work.
+    pub(crate) fn of(file: File) -> Option<Self> {
         let written = Mutex::default();
-        Self { file, written }
+        Some(Self { file, written }).filter(|it| it.sync_range(0..0, 0).is_ok())
     }
 
     pub(crate) fn note(&self, offset: u64, bytes: usize) {
@@ -40,7 +41,8 @@ impl WriteBack {
         for (index, range) in written.iter().enumerate() {
             bytes += range.end - range.start;
             if bytes >= SLICE_BYTES {
-                self.write_and_wait(written[first].start..range.end)?;
+                let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+                self.sync_range(written[first].start..range.end, flags)?;
                 (first, bytes) = (index + 1, 0);
             }
         }
@@ -48,17 +50,12 @@ impl WriteBack {
     }
 
     #[expect(unsafe_code, reason = "rustix has no `sync_file_range`")]
-    fn write_and_wait(&self, range: Range<u64>) -> io::Result<()> {
+    fn sync_range(&self, range: Range<u64>, flags: libc::c_uint) -> io::Result<()> {
         let [start, end] = [range.start, range.end].map(u64::cast_signed);
-        let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
         // SAFETY: The call takes no pointers, and the descriptor is open.
-        if unsafe { libc::sync_file_range(self.file.as_raw_fd(), start, end - start, flags) } == 0 {
-            return Ok(());
-        }
-        match io::Error::last_os_error() {
-            // Some sandboxes lack this call. The flush then does all the work.
-            error if error.raw_os_error() == Some(libc::ENOSYS) => Ok(()),
-            error => Err(error),
+        match unsafe { libc::sync_file_range(self.file.as_raw_fd(), start, end - start, flags) } {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
         }
     }
 }

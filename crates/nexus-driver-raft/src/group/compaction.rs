@@ -41,9 +41,16 @@ impl Group {
     /// still has them in its memtable, and are never written a second time.
     pub(crate) fn flushed(&mut self, index: u64, revision: u64) {
         let matched = self.raw.raft.prs().iter().map(|(_, it)| it.matched).min();
+        // A follower is told only how far the voters that store files have come.
+        let knows_all = self
+            .members()
+            .members
+            .iter()
+            .all(|it| it.votes && !it.is_witness);
         let index = index.min(match self.serves() {
             true => matched.unwrap_or(0),
-            false => self.kept_by_all,
+            false if knows_all => self.kept_by_all,
+            false => 0,
         });
         let (short, log) = (self.tuning.kept_bytes / SHORT_SHARE, self.raw.mut_store());
         if log.bytes() > short && index > log.head.compacted_index {
