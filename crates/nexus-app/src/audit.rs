@@ -91,12 +91,13 @@ pub fn reason(error: &Error) -> Option<Reason> {
     let refusals = causes
         .filter(|error| matches!(error.kind(), Kind::PermissionDenied | Kind::Unauthenticated));
     let deepest = refusals.last()?;
+    // Beyond a zone mount, the cause has the path that the file has in its own zone.
+    let text = match (error.fact("path"), deepest.fact("path")) {
+        (Some(asked), Some(own)) if asked != own => format!("{deepest}, reached as {asked}"),
+        _ => deepest.to_string(),
+    };
     Some(Reason {
-        text: deepest
-            .to_string()
-            .chars()
-            .take(REASON_LETTERS_MAX)
-            .collect(),
+        text: text.chars().take(REASON_LETTERS_MAX).collect(),
         bearer: deepest.fact(BEARER).map(str::to_owned),
     })
 }

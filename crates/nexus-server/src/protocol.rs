@@ -59,6 +59,10 @@ impl Protocol {
 pub(crate) fn log(error: &Error) {
     crate::audit::note(error);
     match error.kind() {
+        // Every mount has such a request, which ends like this whenever the node stops.
+        Kind::Unavailable if crate::audit::waits_on_purpose() => {
+            tracing::warn!(?error, "a waiting request was ended")
+        }
         Kind::Corrupt | Kind::Unavailable => tracing::error!(?error, "request failed"),
         _ => tracing::debug!(?error, "request refused"),
     }

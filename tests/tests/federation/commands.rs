@@ -228,6 +228,10 @@ fn tags_are_found_in_the_mounted_directories_that_the_caller_may_enter() {
     assert!(!ok(&eve, "find --tag t").contains("/local"));
     ok(&cli, "zone mount local:/d /mine --for user:eve");
     assert_eq!(lines(&eve, "find --tag t"), ["/mine/b"]);
+    ok(&cli, "mkdir /local/d/private");
+    ok(&cli, "restrict /local/d/private");
+    eve.fails(["find", "/mine/private", "--tag", "t"]);
+    crate::automation::until(&cli, "refusals", |all| all.contains("/mine/private"));
 
     peer.kill();
     assert!(cli.fails(["find", "--tag", "t"]).contains("/remote"));

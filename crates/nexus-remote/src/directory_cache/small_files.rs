@@ -12,7 +12,6 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::{Cached, DirectoryCache};
-use crate::open_files::OpenFiles;
 use crate::read_ahead::HEAD_BYTES;
 
 /// Files are opened ahead from this many opens in a directory on, each soon after the last.
@@ -42,7 +41,7 @@ pub(crate) struct OpenedAhead {
     pub(crate) opened: Opened,
     /// The file's prefetch generation from before it was requested.
     pub(crate) generation: Option<u64>,
-    pub(crate) files: Arc<OpenFiles>,
+    pub(crate) close: Box<dyn Fn(u64) + Send + Sync>,
     /// The share of the volume's budget that the files of one call hold together.
     pub(crate) _room: Arc<OwnedSemaphorePermit>,
 }
@@ -50,7 +49,7 @@ pub(crate) struct OpenedAhead {
 impl Drop for OpenedAhead {
     fn drop(&mut self) {
         if let Some(handle) = self.opened.handle {
-            self.files.close_handle(handle);
+            (self.close)(handle);
         }
     }
 }

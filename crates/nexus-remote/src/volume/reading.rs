@@ -66,13 +66,14 @@ async fn open_ahead(inodes: Inodes, shared: Arc<Shared>, inos: Vec<u64>) {
         .map(|ino| (*ino, shared.prefetching.generation(*ino)))
         .collect();
     for opened in inodes.open_ahead(inos).await.unwrap_or_default() {
+        let files = Arc::clone(&shared.open);
         if let Some(handle) = opened.handle {
-            shared.open.add_handle(handle);
+            files.add_handle(handle);
         }
         shared.leases.cache.keep_opened(OpenedAhead {
             generation: generations.get(&opened.stat.ino).copied(),
             opened,
-            files: Arc::clone(&shared.open),
+            close: Box::new(move |handle| files.close_handle(handle)),
             _room: Arc::clone(&room),
         });
     }

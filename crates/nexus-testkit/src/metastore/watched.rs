@@ -38,6 +38,9 @@ pub trait Watcher: Send + Sync + 'static {
         true
     }
 
+    /// Runs when an observer of commits is registered.
+    fn observed_by(&self, _observer: &Arc<dyn CommitObserver>) {}
+
     /// Runs before a call reaches the inner store. If it returns an error, the caller gets that
     /// error and the store is not called.
     async fn before(&self, call: Call<'_>) -> Result<()> {
@@ -133,6 +136,7 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
     }
 
     async fn observe(&self, observer: Arc<dyn CommitObserver>) -> Result<()> {
+        self.watcher.observed_by(&observer);
         self.inner.observe(observer).await
     }
 

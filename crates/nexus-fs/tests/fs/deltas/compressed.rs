@@ -1,7 +1,11 @@
 //! Tests that compressed blobs, as whole contents, chunks and deltas, read like any others.
 
-use nexus_fs::{At, ZoneConfig, is_intact_blob};
-use nexus_kernel::{Durability, Kind, PutMode, PutOptions};
+use std::sync::{Arc, OnceLock};
+
+use nexus_fs::{At, Zone, ZoneConfig, is_intact_blob};
+use nexus_kernel::{CommitObserver, Durability, Kind, Op, PutMode, PutOptions};
+use nexus_testkit::authorizer::Open;
+use nexus_testkit::metastore::{WatchedMetastore, Watcher};
 use nexus_testkit::object_store::{body, read};
 
 use super::{Bench, noise};
@@ -76,4 +80,28 @@ async fn damage_is_reported_and_the_next_write_repairs_it() {
         bench.assert_has("/f", &content).await;
     }
     bench.assert_has("/raw", &stored).await;
+}
+
+#[tokio::test]
+async fn a_reader_follows_a_zone_only_into_a_format_that_it_knows() {
+    struct Observed(OnceLock<Arc<dyn CommitObserver>>);
+    impl Watcher for Observed {
+        fn observed_by(&self, observer: &Arc<dyn CommitObserver>) {
+            self.0.get_or_init(|| Arc::clone(observer));
+        }
+    }
+    let mut stores = compressing().await.stores.clone();
+    let watched = Arc::new(WatchedMetastore::new(
+        stores.metastore,
+        Observed(OnceLock::new()),
+    ));
+    stores.metastore = watched.clone();
+    let _reader = Zone::open_to_read(stores, Arc::new(Open), ZoneConfig::default())
+        .await
+        .unwrap();
+    let follows = |format| {
+        let raise = Op::Max("vformat".into(), vec![8, format, 16, 1].into());
+        watched.0.get().unwrap().before(&[raise]).is_some()
+    };
+    assert_eq!([9, 100].map(follows), [true, false]);
 }

@@ -11,6 +11,7 @@ use nexus_fs::{
 };
 use nexus_kernel::{Result, Revision};
 use nexus_service_api::{Context, Principal, PrincipalKind};
+use nexus_test_model::rows;
 
 use super::{Bench, contains, noise};
 use crate::forks::fork;
