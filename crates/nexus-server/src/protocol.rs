@@ -61,7 +61,7 @@ pub(crate) fn log(error: &Error) {
     match error.kind() {
         // Every mount has such a request, which ends like this whenever the node stops.
         Kind::Unavailable if crate::audit::waits_on_purpose() => {
-            tracing::warn!(?error, "a waiting request was ended")
+            tracing::warn!(?error, "a waiting request was ended");
         }
         Kind::Corrupt | Kind::Unavailable => tracing::error!(?error, "request failed"),
         _ => tracing::debug!(?error, "request refused"),

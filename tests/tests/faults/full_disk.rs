@@ -55,15 +55,18 @@ impl Ballast {
     pub(super) fn new(node: &Node<'_>, home: &Home, left: u64) -> Self {
         let root = as_seen_by(node, home.folder());
         let path = root.join("ballast");
-        let disk = rustix::fs::statvfs(&root).expect("the disk is there");
-        let mut size = disk.f_bavail * disk.f_frsize - left;
         let mut file = File::create(&path).expect("there is room");
-        while size > 0 {
-            let piece = size.min(1 << 20);
+        // Measure each time, because the node may free a spare log segment meanwhile.
+        let excess = || {
+            let disk = rustix::fs::statvfs(&root).expect("the disk is there");
+            (disk.f_bavail * disk.f_frsize).saturating_sub(left)
+        };
+        while let piece @ 1.. = excess().min(1 << 20) {
             let zeros = vec![0; usize::try_from(piece).expect("it is small")];
             file.write_all(&zeros).expect("there is room");
-            size -= piece;
         }
+        // The node reuses a reading of the free space for this long.
+        std::thread::sleep(std::time::Duration::from_millis(100));
         Self(path)
     }
 

@@ -233,9 +233,10 @@ fn tags_are_found_in_the_mounted_directories_that_the_caller_may_enter() {
     eve.fails(["find", "/mine/private", "--tag", "t"]);
     crate::automation::until(&cli, "refusals", |all| all.contains("/mine/private"));
 
+    ok(&cli, "zone mount local:/d /later");
     peer.kill();
     assert!(cli.fails(["find", "--tag", "t"]).contains("/remote"));
-    let partial = cli.command(["find", "--tag", "t"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&partial.stdout).contains("/mine/b"));
+    let partial = cli.run(["find", "--tag", "t"]);
+    assert!(String::from_utf8_lossy(&partial.stdout).contains("/later/b"));
     assert_eq!(lines(&cli, "find /local --tag t"), paths[1..3]);
 }

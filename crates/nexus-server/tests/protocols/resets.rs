@@ -52,7 +52,7 @@ async fn upload(server: &Server, method: &str, last: &[u8]) -> TcpStream {
 #[tokio::test]
 async fn a_body_counts_only_if_its_stream_ends_properly() {
     let server = Server::start().await;
-    server.put("/api/v2/files/a", "whole").await;
+    server.put("/a", "whole").await;
     let content = async || server.get("/api/v2/files/a").await.body;
     for method in ["PUT", "POST"] {
         // The codes are `NO_ERROR` and `CANCEL`.
