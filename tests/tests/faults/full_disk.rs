@@ -65,7 +65,10 @@ impl Ballast {
             let zeros = vec![0; usize::try_from(piece).expect("it is small")];
             file.write_all(&zeros).expect("there is room");
         }
-        // The node reuses a reading of the free space for this long.
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the node reuses a reading of the free space for this long"
+        )]
         std::thread::sleep(std::time::Duration::from_millis(100));
         Self(path)
     }
