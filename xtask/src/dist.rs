@@ -40,8 +40,10 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
             let features = DRIVERS
                 .map(|driver| format!("nexus-node/driver-{driver}"))
                 .join(",");
+            // Link-time optimisation takes too long for other release builds.
+            let lto = "--config profile.release.lto='thin'";
             cargo.run(&format!(
-                "build --release -p nexus-node -p nexus-cli --features {features}"
+                "build --release -p nexus-node -p nexus-cli --features {features} {lto}"
             ))?;
             root().join("target/release")
         }
