@@ -94,8 +94,8 @@ impl Feed {
         self.records = None;
         if !std::mem::replace(&mut self.is_lost, true) {
             tracing::warn!(
-                "lost the connection to the node; changes made elsewhere are not visible \
-                 until it is restored"
+                "lost the connection to the node, or to a zone that is mounted there; changes made \
+                 elsewhere in that zone are not visible until it is restored"
             );
         }
     }
