@@ -104,7 +104,9 @@ impl Group {
             return None;
         }
         let mut others = self.cluster().members;
-        others.retain(|member| (member.votes || member.is_leaving) && member.id != self.id());
+        // A new member votes here before it votes in the root zone, and may have the longest log.
+        let votes_here = |id: u64| self.members().voters().any(|voter| voter == id);
+        others.retain(|it| (it.votes || it.is_leaving || votes_here(it.id)) && it.id != self.id());
         let is_voter = self.raw.raft.promotable();
         let turn = if is_voter { round / 2 } else { round };
         match turn.checked_rem(others.len()).map(|at| &others[at]) {

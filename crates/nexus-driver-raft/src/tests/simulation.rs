@@ -462,3 +462,8 @@ fn a_seed_is_one_run() {
 fn disks_that_lie_are_found_out() {
     assert!((0..3).all(|seed| std::panic::catch_unwind(|| simulate(seed, true)).is_err()));
 }
+
+#[test]
+fn a_zone_gets_a_leader_if_a_joining_member_has_its_longest_log() {
+    simulate(363, false);
+}
