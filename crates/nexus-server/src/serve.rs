@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::{BoxError, Router};
 use futures::StreamExt;
-use futures::future::{BoxFuture, Either, ok};
+use futures::future::{Either, ok};
 use futures::stream::{self, BoxStream};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -114,7 +114,7 @@ async fn serve_all(
             () = &mut shutdown => break,
         };
         let Some(stream) = stream else { break };
-        let connection = Arc::clone(&port).serve_boxed(stream, connections.watcher());
+        let connection = Arc::clone(&port).serve(stream, connections.watcher());
         let cut_off = cut_off.clone();
         tokio::spawn(async move {
             if let Some(Err(error)) = cut_off.run_until_cancelled(connection).await {
@@ -137,16 +137,7 @@ struct Port {
 }
 
 impl Port {
-    /// Boxing the future here compiles the HTTP stack once, in this crate, and not in each caller.
-    #[inline(never)]
-    fn serve_boxed(
-        self: Arc<Self>,
-        stream: IncomingConnection,
-        watcher: Watcher,
-    ) -> BoxFuture<'static, Result<(), BoxError>> {
-        Box::pin(self.serve(stream, watcher))
-    }
-
+    #[nexus_macros::compile_once]
     async fn serve(
         self: Arc<Self>,
         stream: IncomingConnection,

@@ -23,7 +23,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::conditions::{http_date, is_as_expected, not_modified, precondition, range_applies};
 use super::description::REVISION;
-use super::extract::{FilePath, Json, Query, Zone, refuse_body, whole_body};
+use super::extract::{FilePath, Json, Query, Zone, declared_length, refuse_body, whole_body};
 use super::model::{Durability, Mode, Time};
 use super::problem::{Answer, Problem};
 use super::range::{Wanted, wanted};
@@ -33,7 +33,7 @@ const VERSION: HeaderName = HeaderName::from_static("x-nexus-version");
 /// The header that names the external source of the content being written.
 pub(super) const SOURCE: HeaderName = HeaderName::from_static("x-nexus-source");
 /// A body whose declared length is at most this size is buffered instead of streamed.
-const SMALL_BYTES_MAX: u64 = 64 << 10;
+const SMALL_BYTES_MAX: usize = 64 << 10;
 /// How many times a range read is attempted while the file keeps changing, before the whole file is
 /// returned instead.
 const PART_TRIES_MAX: usize = 8;
@@ -413,12 +413,9 @@ pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
 }
 
 async fn incoming(request: Request) -> Result<requests::Body> {
-    // hyper ends a body that exceeds this header. The body's own size hint does not pass the timeout.
-    let length = request
-        .headers()
-        .get(CONTENT_LENGTH)
-        .filter(|_| !request.headers().contains_key(TRANSFER_ENCODING));
-    let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    // hyper limits a body to its declared length, unless the body is chunked.
+    let headers = request.headers();
+    let length = declared_length(headers).filter(|_| !headers.contains_key(TRANSFER_ENCODING));
     let body = request.into_body();
     Ok(match length {
         Some(bytes) if bytes <= SMALL_BYTES_MAX => {

@@ -171,6 +171,16 @@ pub(crate) async fn whole_body(request: Request, shared: &Shared) -> Result<Byte
     whole(&parts.headers, &mut body.into_data_stream(), shared).await
 }
 
+/// Returns the value of `Content-Length`. The body has no size hint, because its timeout hides it.
+pub(super) fn declared_length(headers: &HeaderMap) -> Option<usize> {
+    headers
+        .get(header::CONTENT_LENGTH)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
+
 /// Like [`whole_body`], but borrows the stream, so that the caller can drain the rest of a rejected
 /// body.
 pub(crate) async fn whole(
@@ -184,9 +194,7 @@ pub(crate) async fn whole(
             .with("bytes", bytes)
             .with("bytes_max", limit)
     };
-    let declared = headers.get(header::CONTENT_LENGTH);
-    let declared = declared.and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
-    if let Some(bytes) = declared.filter(|bytes| *bytes > limit) {
+    if let Some(bytes) = declared_length(headers).filter(|bytes| *bytes > limit) {
         return Err(too_large(bytes));
     }
     let mut whole = Buffered::new(&shared.buffers);
