@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::Response;
 use http::HeaderMap;
 use http::request::Parts;
@@ -46,19 +45,19 @@ pub(crate) const ZONE_HEADERS: [&str; 2] = ["x-nexus-zone-id", "x-tenant-id"];
 
 /// Middleware that admits a request with a valid key, and adds its [`Context`] to the request's
 /// extensions. It then checks the request's other headers.
-pub(crate) async fn require_key(
-    State(shared): State<Shared>,
+pub(crate) async fn require_key<F: Future<Output = Response>>(
+    shared: &Shared,
     request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let (mut parts, mut body) = request.into_parts();
     let context = if needs_no_key(parts.uri.path()) {
         body = Body::new(Limited::new(body, ANONYMOUS_BYTES_MAX));
-        anonymous_context(&shared, &parts.headers)
+        anonymous_context(shared, &parts.headers)
     } else {
-        context(&shared, &parts).await
+        context(shared, &parts).await
     };
-    match context.and_then(|context| attach(&shared, &mut parts, context)) {
+    match context.and_then(|context| attach(shared, &mut parts, context)) {
         Ok(()) => crate::request_headers::check(Request::from_parts(parts, body), next).await,
         Err(error) => Protocol::of(parts.uri.path()).refuse(error),
     }

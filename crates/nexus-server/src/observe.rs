@@ -3,12 +3,12 @@
 
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::Next;
+use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
 use futures::FutureExt;
 use http::{HeaderValue, Method};
@@ -30,17 +30,17 @@ const TRACEPARENT: &str = "traceparent";
 #[derive(Clone, Debug)]
 pub(crate) struct RequestId(pub(crate) Arc<str>);
 
-pub(crate) async fn observe(
-    State(shared): State<Shared>,
+pub(crate) async fn observe<F: Future<Output = Response>>(
+    shared: &Shared,
     mut request: Request,
-    next: Next,
+    next: impl FnOnce(Request) -> F,
 ) -> Response {
     let started = Instant::now();
     let protocol = Protocol::of(request.uri().path());
     let operation = operation(protocol, &request);
-    let (id, refusal) = match request_id(&shared, &request) {
+    let (id, refusal) = match request_id(shared, &request) {
         Ok(id) => (id, None),
-        Err(error) => (fresh_id(&shared), Some(error)),
+        Err(error) => (fresh_id(shared), Some(error)),
     };
     let span = tracing::info_span!("request", id = %id, door = protocol.as_str(), %operation, otel.name = Empty, otel.kind = Empty);
     let watching = &shared.services.watching;
@@ -67,12 +67,13 @@ pub(crate) async fn observe(
         };
         let response = match refusal {
             Some(error) => protocol.refuse(error),
-            None => caught(protocol, next.run(request)).await,
+            None => caught(protocol, pin!(next(request))).await,
         };
         stopwatch.stop(outcome(&response));
         response
     };
-    let (mut response, noted) = audit::noting(answer.instrument(span.clone())).await;
+    // Pinned here, so that each wrapper holds a pointer and not another copy of the future.
+    let (mut response, noted) = audit::noting(pin!(answer).instrument(span.clone())).await;
     for reason in noted.reasons {
         shared.record_refusal(noted.who.as_deref(), Some(&id), &operation, reason);
     }
@@ -132,7 +133,7 @@ fn operation(protocol: Protocol, request: &Request) -> Cow<'static, str> {
         },
         Protocol::JsonRpc => rpc::operation(path).into(),
         Protocol::Rest | Protocol::Mcp | Protocol::Plain => match route {
-            Some(matched) => format!("{} {}", known(request.method()), matched.as_str()).into(),
+            Some(matched) => [known(request.method()), matched.as_str()].join(" ").into(),
             None => "unknown".into(),
         },
     }

@@ -2,7 +2,6 @@
 //! and `Content-Encoding`. Each is either honoured or rejected here.
 
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::Response;
 use http::header::{CONTENT_ENCODING, CONTENT_RANGE};
 use http::{HeaderMap, Method, StatusCode};
@@ -16,7 +15,10 @@ use crate::rest::{METHOD_OVERRIDE, Problem, TUS_RESUMABLE, TUS_SPOKEN, refuse_co
 /// The status that tus defines for a checksum that does not match.
 const CHECKSUM_MISMATCH: u16 = 460;
 
-pub(crate) async fn check(request: Request, next: Next) -> Response {
+pub(crate) async fn check<F: Future<Output = Response>>(
+    request: Request,
+    next: impl FnOnce(Request) -> F,
+) -> Response {
     let protocol = Protocol::of(request.uri().path());
     let checked = refuse_misspelt_zone(request.headers()).and_then(|()| match protocol {
         Protocol::Grpc => refuse_conditions(request.headers()).map(|()| Vec::new()),
@@ -28,8 +30,8 @@ pub(crate) async fn check(request: Request, next: Next) -> Response {
     });
     let is_tus = request.headers().contains_key(TUS_RESUMABLE);
     let mut response = match checked {
-        Ok(checksums) if checksums.is_empty() => return next.run(request).await,
-        Ok(checksums) => run_verified(request, next, checksums).await,
+        Ok(checksums) if checksums.is_empty() => return next(request).await,
+        Ok(checksums) => Box::pin(run_verified(request, next, checksums)).await,
         Err(error) => protocol.refuse(error),
     };
     if is_tus {
@@ -40,11 +42,15 @@ pub(crate) async fn check(request: Request, next: Next) -> Response {
 
 /// Runs a request while verifying its body. To the handler, a mismatch looks like a body that fails
 /// at its very end, so the handler changes nothing.
-async fn run_verified(mut request: Request, next: Next, checksums: Vec<Checksum>) -> Response {
+async fn run_verified<F: Future<Output = Response>>(
+    mut request: Request,
+    next: impl FnOnce(Request) -> F,
+    checksums: Vec<Checksum>,
+) -> Response {
     let verification = Verification::default();
     request.extensions_mut().insert(verification.clone());
     let request = request.map(|body| verification.clone().verify(body, checksums));
-    let response = next.run(request).await;
+    let response = next(request).await;
     let Some(header) = verification.mismatch() else {
         return response;
     };

@@ -2,11 +2,16 @@
 
 use std::sync::{Arc, LazyLock};
 
-use axum::response::Response;
-use axum::{Router, middleware};
-use http::header::{ACCEPT_RANGES, CONTENT_TYPE};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::handler::Handler;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use futures::{FutureExt, TryFutureExt};
+use http::header::{ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_TYPE};
 use http::{Extensions, HeaderMap, Method, StatusCode};
 use nexus_kernel::Error;
+use tower::{Layer, Service, ServiceExt};
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 
@@ -30,31 +35,58 @@ pub(crate) fn routes(shared: Shared) -> Router {
     // Built once, because a node may have a thousand zones.
     static REST: LazyLock<Router<Shared>> = LazyLock::new(rest::router);
     // `merge` inserts each route of its argument again, so the large router comes first.
-    let keyed = REST
+    let compressed = REST
         .clone()
         .merge(rpc::router())
-        .layer(json_compression())
-        .merge(mcp::router(&shared))
+        .layer(from_fn_with_state(shared.clone(), with_key::<true>));
+    let uncompressed = mcp::router(&shared)
         .merge(authzen::router())
         .merge(browsers::router())
         .merge(rest::links::router())
         .merge(rest::triggers::router())
         .merge(grpc::router(catalog()))
-        .layer(middleware::from_fn_with_state(shared.clone(), require_key));
-    // Each request clones every layer once for each layer outside it, so there are few of them.
-    let all = keyed
-        .merge(health::router())
+        .layer(from_fn_with_state(shared.clone(), with_key::<false>));
+    let observed = from_fn_with_state(shared.clone(), without_key);
+    let public = health::router()
         .merge(rest::described())
         .merge(rpc::described())
-        .fallback(unknown)
-        .method_not_allowed_fallback(wrong_method)
-        .layer(middleware::from_fn_with_state(shared.clone(), observe));
+        .layer(observed.clone());
+    let all = compressed
+        .merge(uncompressed)
+        .merge(public)
+        .fallback(unknown.layer(observed.clone()))
+        .method_not_allowed_fallback(wrong_method.layer(observed));
     let origins: Arc<[String]> = shared.services.origins.as_slice().into();
     match origins.is_empty() {
         true => all,
-        false => all.layer(middleware::from_fn_with_state(origins, cross_origin::allow)),
+        false => all.layer(from_fn_with_state(origins, cross_origin::allow)),
     }
     .with_state(shared)
+}
+
+/// The middleware of a route that needs a key. Its steps are plain calls within one axum layer,
+/// because each layer costs a request several allocations.
+async fn with_key<const COMPRESSES: bool>(
+    State(shared): State<Shared>,
+    request: Request,
+    mut next: Next,
+) -> Response {
+    let handle = move |request: Request| {
+        if !COMPRESSES || !request.headers().contains_key(ACCEPT_ENCODING) {
+            return Service::call(&mut next, request);
+        }
+        let response = json_compression().layer(next).oneshot(request);
+        response.map_ok(IntoResponse::into_response).boxed()
+    };
+    let handle = |request| handle(request).unwrap_or_else(|never| match never {});
+    observe(&shared, request, |request| {
+        require_key(&shared, request, handle)
+    })
+    .await
+}
+
+async fn without_key(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+    observe(&shared, request, |request| next.run(request)).await
 }
 
 async fn unknown(uri: http::Uri) -> Problem {

@@ -8,7 +8,7 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use http::request::Parts;
-use http::{HeaderMap, Uri, header};
+use http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use nexus_app::encoded::wrong;
 use nexus_dispatch::ZoneClient;
 use nexus_kernel::{Error, Result};
@@ -161,7 +161,17 @@ pub(crate) async fn json_object(request: Request, shared: &Shared) -> Result<Byt
 
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
-        axum::Json(self.0).into_response()
+        // `axum::Json` writes through a buffer that is slower, and that starts too small for a stat.
+        let mut text = Vec::with_capacity(1024);
+        match serde_json::to_writer(&mut text, &self.0) {
+            Ok(()) => {
+                let mut response = Response::new(text.into());
+                let json = const { HeaderValue::from_static("application/json") };
+                response.headers_mut().insert(header::CONTENT_TYPE, json);
+                response
+            }
+            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+        }
     }
 }
 
