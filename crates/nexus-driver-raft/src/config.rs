@@ -14,6 +14,10 @@ pub(crate) const LEASE: Duration = Duration::from_millis(300);
 /// How long a follower waits to confirm that its state is current. After that it is quicker to send
 /// the request to the leader.
 pub(crate) const CONFIRM_WITHIN: Duration = Duration::from_millis(500);
+/// While a batch of entries is uncommitted, the leader collects the next batch for at most this long,
+/// or until it has this size.
+pub(crate) const GATHER_FOR: Duration = Duration::from_millis(10);
+pub(crate) const GATHER_BYTES: usize = 128 << 10;
 /// How long a put that must reach all members waits for the slowest one.
 pub(crate) const ON_ALL_WITHIN: Duration = Duration::from_secs(10);
 /// A member whose in-memory log exceeds this size accepts no more entries until its state machine

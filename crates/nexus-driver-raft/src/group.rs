@@ -109,6 +109,8 @@ pub(crate) struct Group {
     /// made progress.
     moved: [u64; 2],
     leading: Option<Leading>,
+    /// The time at which the loop must run again, to propose the commands that are being batched.
+    pub(crate) gathers_until: Option<tokio::time::Instant>,
     reads: reads::Reads,
     catching_up: Option<CatchingUp>,
     /// How many snapshot fetches this member has started.
@@ -174,6 +176,7 @@ impl Group {
             is_syncing: false,
             moved: [0; 2],
             leading: None,
+            gathers_until: None,
             reads: reads::Reads::default(),
             catching_up: None,
             offers: 0,

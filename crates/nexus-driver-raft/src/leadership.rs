@@ -76,7 +76,10 @@ impl Leadership {
     ///
     /// `Unavailable` if the term has ended.
     pub async fn catch_up(&self) -> Result<()> {
-        self.prove(Proof::Later).await
+        match self.replica.confirmed.is_applied() {
+            true => self.lasting(Ok(())),
+            false => self.prove(Proof::Later).await,
+        }
     }
 
     async fn prove_since(&self, then: Instant, proof: Proof) -> Result<()> {

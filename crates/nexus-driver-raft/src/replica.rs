@@ -4,6 +4,7 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use futures::{FutureExt, StreamExt, stream};
 use nexus_kernel::{Blob, Error, ObjectKey, ObjectMeta, Result, Timestamp};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
@@ -247,6 +248,7 @@ async fn run_raft_loop(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call
                 group.stir();
                 batch.drain(..).for_each(|call| call(&mut group));
             }
+            Some(()) = OptionFuture::from(group.gathers_until.map(tokio::time::sleep_until)) => {}
         }
     }
 }

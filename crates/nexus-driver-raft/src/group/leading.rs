@@ -13,6 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::alignment::Alignment;
 use super::{Group, Role};
+use crate::config::{GATHER_BYTES, GATHER_FOR};
 use crate::error::not_leading;
 use crate::state::Outcome;
 use crate::wire::{Member, shown};
@@ -56,6 +57,8 @@ pub(super) struct Leading {
     /// `None` until `first` has been applied. Dropping the guard ends the term.
     served: Option<DropGuard>,
     gathered: Vec<(Bytes, Proposal)>,
+    /// When the latest batch was proposed.
+    proposed_at: Instant,
     proposed: BTreeMap<u64, Proposal>,
 }
 
@@ -87,6 +90,7 @@ impl Group {
                 first: raft.raft_log.last_index(),
                 served: None,
                 gathered: Vec::new(),
+                proposed_at: Instant::now(),
                 proposed: BTreeMap::new(),
             });
         }
@@ -157,8 +161,22 @@ impl Group {
         }
     }
 
+    /// Returns the time until which queued commands wait for the previous batch to be committed.
+    /// A busy leader thus sends fewer and larger batches, and an idle one never waits.
+    fn batch_deadline(&self) -> Option<Instant> {
+        let (leading, log) = (self.leading.as_ref()?, &self.raw.raft.raft_log);
+        let bytes: usize = leading.gathered.iter().map(|(data, _)| data.len()).sum();
+        let until = leading.proposed_at + GATHER_FOR;
+        let waits = log.committed < log.last_index() && (1..GATHER_BYTES).contains(&bytes);
+        (waits && Instant::now() < until).then_some(until)
+    }
+
     /// Proposes all queued commands together, with one message to each follower and one flush.
     pub(super) fn propose_gathered(&mut self) {
+        self.gathers_until = self.batch_deadline();
+        if self.gathers_until.is_some() {
+            return;
+        }
         let raft = &mut self.raw.raft;
         // During a leadership transfer, proposals wait until the term ends or the transfer is
         // abandoned.
@@ -183,6 +201,7 @@ impl Group {
         if raft.step(message).is_ok() {
             let proposals = leading.gathered.drain(..).map(|(_, proposal)| proposal);
             leading.proposed.extend((first..).zip(proposals));
+            leading.proposed_at = Instant::now();
         }
     }
 

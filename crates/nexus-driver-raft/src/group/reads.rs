@@ -29,18 +29,31 @@ const QUESTIONS_MAX: usize = 100_000;
 /// its own.
 static ROUNDS: AtomicU64 = AtomicU64::new(0);
 
-/// The latest instant for which this member is known to have applied everything committed by then.
+/// What is known about how current this member's state is. Requests read it without a call to the
+/// Raft loop.
 #[derive(Clone, Default)]
-pub(crate) struct Confirmed(Arc<Mutex<Option<Instant>>>);
+pub(crate) struct Confirmed(Arc<Mutex<Currency>>);
+
+#[derive(Default)]
+struct Currency {
+    /// The latest instant for which this member has applied everything committed by then.
+    at: Option<Instant>,
+    /// Whether this member has applied every entry that it knows to be committed.
+    is_applied: bool,
+}
 
 impl Confirmed {
     pub(crate) fn note(&self, moment: Instant) {
-        let mut latest = self.0.lock();
+        let latest = &mut self.0.lock().at;
         *latest = Some(moment).max(*latest);
     }
 
     pub(crate) fn is_after(&self, moment: Instant) -> bool {
-        *self.0.lock() > Some(moment)
+        self.0.lock().at > Some(moment)
+    }
+
+    pub(crate) fn is_applied(&self) -> bool {
+        self.0.lock().is_applied
     }
 }
 
@@ -245,7 +258,14 @@ impl Group {
         self.pass_reached();
     }
 
+    /// Publishes whether all committed entries are applied. It must be called before another member
+    /// can learn of a new commit.
+    pub(super) fn note_applied(&self) {
+        self.out.confirmed.0.lock().is_applied = self.applied >= self.committed();
+    }
+
     pub(super) fn pass_reached(&mut self) {
+        self.note_applied();
         let applied = self.applied;
         while let Some(reached) = self
             .reads

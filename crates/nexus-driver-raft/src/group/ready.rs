@@ -109,6 +109,7 @@ impl Group {
     }
 
     fn send(&mut self, messages: Vec<Message>) {
+        self.note_applied();
         for message in messages {
             let is_kept_back = match message.get_msg_type() {
                 MessageType::MsgRequestPreVote => !self.is_fit(),
