@@ -55,7 +55,8 @@ pub fn split(id: &str) -> Option<(&str, &str)> {
 pub fn mount_ended() -> Error {
     Error::denied(
         "this mount has ended, because it was unmounted or its share was revoked; remove the \
-         mount point with `nexus zones unmount`, and mount it again if you still need it",
+         mount point with `nexus zones unmount`, and mount it again if you still need it (after a \
+         revocation, its owner must share it again first)",
     )
     .with(MOUNT_ENDED, true)
 }

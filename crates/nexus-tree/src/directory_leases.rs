@@ -134,9 +134,9 @@ impl DirectoryLeases {
     pub async fn await_recall(&self, context: &Context, confirmed: u64) -> Result<Recall> {
         let (mut newest, confirmed) =
             self.with_holder(context, |holder| holder.confirm(confirmed))?;
-        let mut gone = EndOnDrop(self, Some(newest.clone()));
+        let gone = scopeguard::guard(newest.clone(), |newest| self.end(&newest));
         _ = timeout(TERM, newest.wait_for(|newest| *newest > confirmed)).await;
-        gone.1 = None;
+        scopeguard::ScopeGuard::into_inner(gone);
         self.with_holder(context, |holder| {
             if !holder.newest.subscribe().same_channel(&newest) {
                 holder.recall_earlier_leases();
@@ -212,17 +212,6 @@ impl DirectoryLeases {
         let mut holders = self.holders.lock();
         let position = holders.iter().position(is_it)?;
         Some(holders.swap_remove(position))
-    }
-}
-
-/// A guard that ends a holder's leases, unless its channel was taken out.
-struct EndOnDrop<'a>(&'a DirectoryLeases, Option<watch::Receiver<u64>>);
-
-impl Drop for EndOnDrop<'_> {
-    fn drop(&mut self) {
-        if let Some(newest) = &self.1 {
-            self.0.end(newest);
-        }
     }
 }
 

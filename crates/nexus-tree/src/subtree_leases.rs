@@ -133,11 +133,13 @@ impl SubtreeLeases {
         let Some(mut recalled) = renewed else {
             return true;
         };
-        let mut gone = EndOnDrop(self, Some(recalled.clone()));
+        let gone = scopeguard::guard(recalled.clone(), |channel| {
+            self.end(|holder| holder.recalled.subscribe().same_channel(&channel));
+        });
         let is_recalled = timeout(POLL, recalled.wait_for(Option::is_some))
             .await
             .is_ok();
-        gone.1 = None;
+        scopeguard::ScopeGuard::into_inner(gone);
         is_recalled
     }
 
@@ -168,18 +170,6 @@ impl SubtreeLeases {
         self.may_have_holders
             .store(!holders.is_empty(), Ordering::Release);
         result
-    }
-}
-
-/// A guard that ends a holder's leases, unless its channel was taken out.
-struct EndOnDrop<'a>(&'a SubtreeLeases, Option<watch::Receiver<Option<Instant>>>);
-
-impl Drop for EndOnDrop<'_> {
-    fn drop(&mut self) {
-        if let Some(channel) = &self.1 {
-            self.0
-                .end(|holder| holder.recalled.subscribe().same_channel(channel));
-        }
     }
 }
 
