@@ -18,12 +18,16 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::postgres::session::{self, Settings, parsed};
 use error::failed;
+use lookups::Lookups;
 use readers::Readers;
 use statement::query;
 use writer::Writer;
 
+mod batch;
 mod blobs;
 mod error;
+mod group;
+mod lookups;
 mod readers;
 mod reads;
 mod restoring;
@@ -52,6 +56,7 @@ const WRITER_SETTINGS: Settings = &[
 pub struct ZoneDatabase {
     writer: Writer,
     readers: Arc<Readers>,
+    lookups: Lookups,
     /// For each zone name, the guard that invalidates the stores most recently returned for it.
     open: Arc<Mutex<HashMap<String, DropGuard>>>,
 }
@@ -80,9 +85,11 @@ impl ZoneDatabase {
             return Ok(None);
         }
         create_tables(&mut session).await?;
+        let readers = Arc::new(Readers::new(address));
         Ok(Some(Self {
             writer: Writer::start(session),
-            readers: Arc::new(Readers::new(address)),
+            lookups: Lookups::start(Arc::clone(&readers)),
+            readers,
             open: Arc::default(),
         }))
     }

@@ -65,6 +65,7 @@ impl ObjectStore for Blobs {
         })?;
         let size = content.len() as u64;
         let put = query(PUT)
+            .independent()
             .bind(self.zone)
             .bind(key.as_str())
             .bind_bytes(&content)
@@ -121,7 +122,7 @@ impl ObjectStore for Blobs {
         Ok(self
             .database
             .writer
-            .run(delete.bind(self.zone).bind(key.as_str()))
+            .run(delete.independent().bind(self.zone).bind(key.as_str()))
             .await?
             .is_some())
     }

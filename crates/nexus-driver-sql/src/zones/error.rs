@@ -26,6 +26,12 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
     .with("cause", said.message())
 }
 
+/// Copies an error for one of several callers that shared a statement.
+pub(super) fn copy_of(error: &Error) -> Error {
+    let copy = Error::new(error.kind(), error.message().to_owned());
+    (error.context().iter()).fold(copy, |copy, (name, value)| copy.with(name, value))
+}
+
 pub(super) fn not_responding() -> Error {
     Error::unavailable(
         "the database that stores the zones is not responding; check that it is running \

@@ -1,7 +1,6 @@
 //! The metastore of one zone in PostgreSQL. Every commit is durable when it is acknowledged, even
 //! if relaxed durability was requested.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -12,14 +11,14 @@ use nexus_kernel::{
 };
 use nexus_service_api::helpers::BarrierSlot;
 use parking_lot::RwLock;
+use sqlx::Row;
 use sqlx::postgres::PgRow;
-use sqlx::{Row, query_as};
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use super::error::lost;
 use super::reads::{self, Snapshot, revision};
 use super::statement::query;
-use super::{ZoneDatabase, restoring, transaction};
+use super::{ZoneDatabase, restoring};
 
 pub(super) struct Rows {
     database: ZoneDatabase,
@@ -108,28 +107,13 @@ impl Metastore for Rows {
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
-        // With `= ANY`, a plan prepared for an empty table would read every row of the zone.
-        const ROWS: &str = "SELECT r.* FROM unnest($2::bytea[]) AS asked (key), \
-            LATERAL (SELECT key, value, revision FROM nexus_store_rows WHERE zone = $1 AND key = asked.key LIMIT 1) r";
         self.limits().check_keys(keys)?;
         self.reach(freshness).await?;
-        let asked = query_as::<_, (Vec<u8>, Vec<u8>, i64)>(ROWS)
-            .bind(self.zone)
-            .bind(keys.iter().map(|key| &**key).collect::<Vec<_>>());
-        let found = self.database.readers.fetch(asked).await?;
-        self.known
-            .saw(revision(found.iter().map(|row| row.2).max().unwrap_or(0)));
-        let value = |(key, value, written): (_, Vec<u8>, _)| {
-            (
-                key,
-                Value {
-                    bytes: value.into(),
-                    revision: revision(written),
-                },
-            )
-        };
-        let found: HashMap<Vec<u8>, _> = found.into_iter().map(value).collect();
-        Ok(keys.iter().map(|key| found.get(&**key).cloned()).collect())
+        let values = self.database.lookups.get(self.zone, keys).await?;
+        if let Some(newest) = values.iter().flatten().map(|value| value.revision).max() {
+            self.known.saw(newest);
+        }
+        Ok(values)
     }
 
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
@@ -143,15 +127,14 @@ impl Metastore for Rows {
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         self.limits().check_txn(&txn)?;
         self.barrier.pass().await?;
-        let (call, known) = (transaction::call(self.zone, &txn), Arc::clone(&self.known));
-        let note = move |answer| {
-            let commit = transaction::outcome(answer, &txn)?;
+        let known = Arc::clone(&self.known);
+        let note = move |commit| {
             if let Commit::Applied(revision) = commit {
                 known.saw(revision);
             }
             Ok(commit)
         };
-        self.database.writer.run_then(call, note).await
+        self.database.writer.commit_then(self.zone, txn, note).await
     }
 
     async fn changed(&self, after: Revision) -> Result<Revision> {

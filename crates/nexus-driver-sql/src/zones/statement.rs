@@ -25,18 +25,27 @@ pub(super) struct Statement {
     sql: Cow<'static, str>,
     arguments: Result<PgArguments, BoxDynError>,
     pieces: Vec<Query>,
+    pub(super) is_independent: bool,
 }
 
-/// Starts a statement. `sql` may have up to nine parameters.
+/// Starts a statement. If any value is sent in pieces, `sql` may have up to nine parameters.
 pub(super) fn query(sql: &'static str) -> Statement {
     Statement {
         sql: sql.into(),
         arguments: Ok(PgArguments::default()),
         pieces: Vec::new(),
+        is_independent: false,
     }
 }
 
 impl Statement {
+    /// Declares that the statement uses no table that commits use, so that the commits before and
+    /// after it can form one group.
+    pub(super) fn independent(mut self) -> Self {
+        self.is_independent = true;
+        self
+    }
+
     /// Binds a small value.
     pub(super) fn bind<'t>(mut self, value: impl Encode<'t, Postgres> + Type<Postgres>) -> Self {
         self.arguments = self

@@ -58,13 +58,18 @@ pub(super) fn outcome(answer: Option<PgRow>, txn: &Txn) -> Result<Commit> {
             guard: result as usize,
         }),
         "restoring" => Err(Restoring::refusal()),
-        "no counter" => Err(about_it(Error::invalid(
-            "cannot add to a value that is not an 8-byte counter; store a counter at this \
-             key first",
-        ))),
-        "overflow" => Err(about_it(Error::limit(
-            "the counter would overflow; nothing was added",
-        ))),
+        "no counter" => Err(about_it(no_counter())),
+        "overflow" => Err(about_it(overflow())),
         _ => Err(other_tables()),
     }
+}
+
+pub(super) fn no_counter() -> Error {
+    Error::invalid(
+        "cannot add to a value that is not an 8-byte counter; store a counter at this key first",
+    )
+}
+
+pub(super) fn overflow() -> Error {
+    Error::limit("the counter would overflow; nothing was added")
 }

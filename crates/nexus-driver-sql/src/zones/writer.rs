@@ -4,34 +4,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Commit, Error, Result, Txn};
 use sqlx::postgres::PgRow;
 use sqlx::{Executor, PgConnection};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::error::{failed, lost};
+use super::batch::{Batch, Callback, Failure, Work, in_time};
+use super::error::lost;
 use super::statement::{Statement, query};
+use super::{group, transaction};
 
-/// The maximum number of statements in one transaction. Each commit is a subtransaction, and
-/// PostgreSQL slows down beyond 64 of them.
-const AT_ONCE: usize = 64;
+/// The number of jobs that may wait.
+const QUEUE_MAX: usize = 256;
 /// The keep-alive interval, a tenth of the server's idle timeout.
 const PING_EVERY: Duration = Duration::from_secs(1);
-/// The timeout for each round trip, not for a whole transaction.
-const ANSWER_WITHIN: Duration = Duration::from_secs(120);
 
 /// The first row that a statement returned, once the statement is durable.
 type Answer = Result<Option<PgRow>>;
-type Callback = Box<dyn FnOnce(Answer) + Send>;
 
 /// The start time of the last successful round trip. The connection held the lock at that time.
-type Confirmed = watch::Sender<Option<Instant>>;
+pub(super) type Confirmed = watch::Sender<Option<Instant>>;
 
 struct Job {
-    statement: Statement,
-    callback: Callback,
+    work: Work,
     superseded: CancellationToken,
 }
 
@@ -49,7 +46,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn start(session: PgConnection) -> Self {
-        let (jobs, waiting) = mpsc::channel(4 * AT_ONCE);
+        let (jobs, waiting) = mpsc::channel(QUEUE_MAX);
         let writer = Self {
             jobs,
             confirmed: Arc::default(),
@@ -84,12 +81,37 @@ impl Writer {
         statement: Statement,
         then: impl FnOnce(Option<PgRow>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
+        self.submit(|callback| Work::Statement(statement, callback), then)
+            .await
+    }
+
+    /// Like [`run_then`](Self::run_then), for a transaction of a zone.
+    pub(super) async fn commit_then(
+        &self,
+        zone: i32,
+        txn: Txn,
+        then: impl FnOnce(Commit) -> Result<Commit> + Send + 'static,
+    ) -> Result<Commit> {
+        if group::accepts(&txn) {
+            return self
+                .submit(|callback| Work::Commit(zone, txn, callback), then)
+                .await;
+        }
+        let call = transaction::call(zone, &txn);
+        self.run_then(call, move |row| then(transaction::outcome(row, &txn)?))
+            .await
+    }
+
+    async fn submit<A: 'static, T: Send + 'static>(
+        &self,
+        work: impl FnOnce(Callback<A>) -> Work,
+        then: impl FnOnce(A) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
         let (reply, answer) = oneshot::channel();
-        let callback = Box::new(move |row: Answer| drop(reply.send(row.and_then(then))));
+        let callback = Box::new(move |done: Result<A>| drop(reply.send(done.and_then(then))));
         self.jobs
             .send(Job {
-                statement,
-                callback,
+                work: work(callback),
                 superseded: self.superseded.clone(),
             })
             .await
@@ -116,7 +138,7 @@ impl Writer {
         // Retry, because another statement in the same transaction may fail while the connection
         // survives.
         while !is_confirmed() {
-            if self.run(query("SELECT")).await.is_err() && self.jobs.is_closed() {
+            if self.run(query("SELECT").independent()).await.is_err() && self.jobs.is_closed() {
                 return Err(lost());
             }
         }
@@ -130,94 +152,48 @@ async fn write(
     mut waiting: mpsc::Receiver<Job>,
     confirmed: &Confirmed,
 ) -> Result<()> {
-    loop {
-        let (mut jobs, mut statements, mut callbacks) =
-            (Vec::new(), Vec::new(), Vec::<Callback>::new());
-        match timeout(PING_EVERY, waiting.recv_many(&mut jobs, AT_ONCE)).await {
-            Ok(0) => return Ok(()),
-            Ok(_) => {}
-            Err(_) => statements.push(query("SELECT")),
-        }
-        for job in jobs {
-            if job.superseded.is_cancelled() {
-                (job.callback)(Err(Error::unavailable(
-                    "the zone was closed or reopened during the request; retry the request",
-                )));
-            } else {
-                statements.push(job.statement);
-                callbacks.push(job.callback);
-            }
-        }
+    while let Some(mut batch) = next_batch(&mut waiting).await {
         // With nothing to send, there is no round trip that could confirm the lock.
-        if statements.is_empty() {
+        if batch.is_empty() {
             continue;
         }
         let began = Instant::now();
-        match run_batch(&mut session, statements, confirmed).await {
-            Ok(rows) => {
-                confirmed.send_replace(Some(began));
-                callbacks
-                    .into_iter()
-                    .zip(rows)
-                    .for_each(|(callback, row)| callback(Ok(row)));
-            }
+        match batch.run(&mut session, confirmed).await {
+            Ok(results) => batch.reply(results),
             Err(Failure::Refused(error)) => {
                 // If the connection still responds, the whole transaction has been rolled back.
                 in_time(session.execute("ROLLBACK"))
                     .await
                     .map_err(|_| lost().with("cause", &error))?;
-                confirmed.send_replace(Some(began));
-                let same = || {
-                    Error::new(error.kind(), error.message().to_owned())
-                        .with("cause", error.fact("cause").unwrap_or_default())
-                };
-                callbacks
-                    .into_iter()
-                    .for_each(|callback| callback(Err(same())));
+                confirmed.send_modify(|last| *last = Some(began).max(*last));
+                batch.fail(&error);
             }
             Err(Failure::Broken(error)) => return Err(error),
         }
     }
+    Ok(())
 }
 
-enum Failure {
-    Refused(Error),
-    Broken(Error),
-}
-
-async fn in_time<T>(call: impl Future<Output = sqlx::Result<T>>) -> Result<T, Failure> {
-    match timeout(ANSWER_WITHIN, call).await {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(said @ sqlx::Error::Database(_))) => Err(Failure::Refused(failed(said))),
-        Ok(Err(other)) => Err(Failure::Broken(failed(other))),
-        Err(_) => Err(Failure::Broken(lost())),
-    }
-}
-
-async fn run_batch(
-    session: &mut PgConnection,
-    statements: Vec<Statement>,
-    confirmed: &Confirmed,
-) -> Result<Vec<Option<PgRow>>, Failure> {
-    let are_several = statements.len() > 1 || statements.iter().any(Statement::has_pieces);
-    let mut rows = Vec::with_capacity(statements.len());
-    if are_several {
-        in_time(session.execute("BEGIN")).await?;
-    }
-    for statement in statements {
-        let queries = statement.into_queries();
-        let (pieces, last) = queries.map_err(|error| Failure::Refused(failed(error)))?;
-        for piece in pieces {
-            let began = Instant::now();
-            in_time(piece.execute(&mut *session)).await?;
-            confirmed.send_replace(Some(began));
+/// Returns the waiting jobs, or a keep-alive if none arrives. Returns `None` once every sender is
+/// dropped.
+async fn next_batch(waiting: &mut mpsc::Receiver<Job>) -> Option<Batch> {
+    let mut batch = Batch::default();
+    let Ok(first) = timeout(PING_EVERY, waiting.recv()).await else {
+        batch.push(Work::Statement(query("SELECT"), Box::new(drop)));
+        return Some(batch);
+    };
+    let others = std::iter::from_fn(|| waiting.try_recv().ok());
+    for job in std::iter::once(first?).chain(others) {
+        if job.superseded.is_cancelled() {
+            job.work.fail(Error::unavailable(
+                "the zone was closed or reopened during the request; retry the request",
+            ));
+        } else {
+            batch.push(job.work);
         }
-        // `fetch_optional` is not used, because it may return the first row before the commit.
-        let found = in_time(last.fetch_all(&mut *session)).await?;
-        rows.push(found.into_iter().next());
+        if batch.is_full() {
+            break;
+        }
     }
-    if are_several {
-        in_time(session.execute("COMMIT")).await?;
-    }
-    Ok(rows)
+    Some(batch)
 }
