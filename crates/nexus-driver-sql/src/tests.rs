@@ -8,6 +8,8 @@ use nexus_store_api::tables::{self, ColumnKind, TAGS};
 use nexus_store_api::{Cell, Edit, Mark, QueryLimits, RecordStore, Update};
 
 #[cfg(feature = "postgres")]
+mod failover;
+#[cfg(feature = "postgres")]
 mod groups;
 #[cfg(feature = "postgres")]
 mod network;

@@ -5,6 +5,7 @@
 //! everything that it committed. Reads use a connection pool.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::postgres::session::{self, Settings, parsed};
 use error::failed;
 use lookups::Lookups;
+use position::PositionFile;
 use readers::Readers;
 use statement::query;
 use writer::Writer;
@@ -28,6 +30,7 @@ mod blobs;
 mod error;
 mod group;
 mod lookups;
+mod position;
 mod readers;
 mod reads;
 mod restoring;
@@ -72,22 +75,51 @@ impl ZoneDatabase {
     /// tables or the URL leads to a pooler in transaction mode. Other errors describe a problem
     /// with the URL or the role.
     pub async fn take(address: &str) -> Result<Option<Self>> {
+        Self::acquire(address, None).await
+    }
+
+    /// Like [`take`](Self::take), but refuses a database that has lost commits, as after a failover
+    /// to a replica that was behind. The file `position` records how far the database had come at
+    /// this node's last commit or last call. Deleting the file accepts the loss.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if commits are missing, even while another node holds the lock. `Corrupt` or
+    /// `PermissionDenied` if the file cannot be used. Also the errors of [`take`](Self::take).
+    pub async fn take_checked(address: &str, position: &Path) -> Result<Option<Self>> {
+        Self::acquire(address, Some(position)).await
+    }
+
+    async fn acquire(address: &str, position: Option<&Path>) -> Result<Option<Self>> {
         const LOCK: &str = "SELECT pg_try_advisory_lock(hashtext('nexus_store'), hashtext(coalesce(current_schema(), '')))";
         let address = parsed(address)?;
         let mut session = connect(&address).await?;
-        if !query_scalar::<_, bool>(LOCK)
+        let server = readers::identify_primary(&mut session).await?;
+        let is_ours: bool = query_scalar(LOCK)
             .fetch_one(&mut session)
             .await
-            .map_err(failed)?
-        {
+            .map_err(failed)?;
+        let mut file = None;
+        if let Some(path) = position {
+            file = PositionFile::open(path).await?;
+            match &mut file {
+                Some(file) => file.compare(&mut session).await?,
+                None if is_ours => {
+                    return Err(error::position_in_use().with("file", path.display()));
+                }
+                None => {}
+            }
+        }
+        if !is_ours {
             // Close cleanly, or the server logs a lost connection at each attempt.
             drop(session.close().await);
             return Ok(None);
         }
         create_tables(&mut session).await?;
-        let readers = Arc::new(Readers::new(address));
+        let term = position::begin_term(&mut session).await.map_err(failed)?;
+        let readers = Arc::new(Readers::new(address, server));
         Ok(Some(Self {
-            writer: Writer::start(session),
+            writer: Writer::start(session, term, file),
             lookups: Lookups::start(Arc::clone(&readers)),
             readers,
             open: Arc::default(),

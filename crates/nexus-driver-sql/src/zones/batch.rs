@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nexus_kernel::{Commit, Error, Result, Txn};
 use sqlx::postgres::PgRow;
-use sqlx::{Executor, PgConnection};
+use sqlx::{Executor, PgConnection, Row};
 use tokio::time::{Instant, timeout};
 
 use super::error::{copy_of, failed, lost};
@@ -57,6 +57,8 @@ pub(super) struct Batch {
 pub(super) struct Results {
     rows: Vec<Option<PgRow>>,
     commits: Vec<Result<Commit>>,
+    /// The term's count of writes, if a statement incremented it and returned it as `writes`.
+    pub(super) writes: Option<i64>,
 }
 
 impl Batch {
@@ -168,6 +170,8 @@ impl Run<'_> {
         // `fetch_optional` is not used, because it may return the first row before the commit.
         let found = in_time(last.fetch_all(&mut *self.session)).await?;
         self.confirmed.send_replace(Some(began));
+        let writes = found.first().and_then(|row| row.try_get("writes").ok());
+        self.results.writes = writes.or(self.results.writes);
         Ok(found)
     }
 

@@ -12,9 +12,7 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
     };
     match &*said.code().unwrap_or_default() {
         "53100" => Error::limit("the database's disk is full; free some space on its server"),
-        "25006" => Error::unavailable(
-            "the database is read-only and may be a standby; connect to the primary",
-        ),
+        "25006" => read_only(),
         "42704" => {
             Error::unsupported("storing zones requires PostgreSQL 14 or later; upgrade the server")
         }
@@ -30,6 +28,16 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
 pub(super) fn copy_of(error: &Error) -> Error {
     let copy = Error::new(error.kind(), error.message().to_owned());
     (error.context().iter()).fold(copy, |copy, (name, value)| copy.with(name, value))
+}
+
+pub(super) fn read_only() -> Error {
+    Error::unavailable("the database is read-only and may be a standby; connect to the primary")
+}
+
+pub(super) fn position_in_use() -> Error {
+    Error::unavailable(
+        "another node is using the file that records the database's position; give each node its own data folder",
+    )
 }
 
 pub(super) fn not_responding() -> Error {

@@ -12,6 +12,7 @@ use nexus_kernel::{Commit, Guard, Op, Restoring, Result, Revision, Txn, Value};
 use sqlx::postgres::PgRow;
 use sqlx::{FromRow, Row};
 
+use super::position::count_write;
 use super::reads::revision;
 use super::statement::{PIECE_BYTES, Statement, query};
 use super::transaction::{no_counter, overflow};
@@ -30,16 +31,20 @@ const READ: &str = "\
     UNION ALL SELECT 'id', i.*, 0 FROM unnest($5::integer[], $6::bytea[]) a (zone, id), LATERAL \
         (SELECT zone, id, ''::bytea, revision FROM nexus_store_ids WHERE zone = a.zone AND id = a.id LIMIT 1) i";
 
-const WRITE: &str = "\
+const WRITE: &str = concat!(
+    "\
     WITH put AS (INSERT INTO nexus_store_rows SELECT * FROM unnest($1::integer[], $2::bytea[], $3::bytea[], $4::bigint[]) \
         ON CONFLICT (zone, key) DO UPDATE SET value = excluded.value, revision = excluded.revision), \
     deleted AS (DELETE FROM nexus_store_rows WHERE ctid = ANY (ARRAY \
         (SELECT r.ctid FROM unnest($5::integer[], $6::bytea[]) a (zone, key), LATERAL \
         (SELECT ctid FROM nexus_store_rows WHERE zone = a.zone AND key = a.key LIMIT 1) r))), \
     named AS (INSERT INTO nexus_store_ids SELECT * FROM unnest($7::integer[], $8::bigint[], $9::bytea[], $10::bigint[]) \
-        ON CONFLICT (zone, slot) DO UPDATE SET id = excluded.id, revision = excluded.revision) \
-    UPDATE nexus_store_zones SET revision = ($12::bigint[])[array_position($11::integer[], zone)], \
-        ids = ($13::bigint[])[array_position($11, zone)] WHERE zone = ANY ($11)";
+        ON CONFLICT (zone, slot) DO UPDATE SET id = excluded.id, revision = excluded.revision), \
+    advanced AS (UPDATE nexus_store_zones SET revision = ($12::bigint[])[array_position($11::integer[], zone)], \
+        ids = ($13::bigint[])[array_position($11, zone)] WHERE zone = ANY ($11)) ",
+    count_write!(),
+    " RETURNING writes"
+);
 
 /// Returns whether `txn` can be part of a group: it fits in one message, and has no range.
 pub(super) fn accepts(txn: &Txn) -> bool {

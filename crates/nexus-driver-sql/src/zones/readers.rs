@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
 use sqlx::postgres::{PgArguments, PgConnectOptions, PgRow};
 use sqlx::query::QueryAs;
@@ -16,7 +16,7 @@ use sqlx::{FromRow, PgConnection, Postgres};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-use super::error::failed;
+use super::error::{failed, read_only};
 use crate::postgres::session::{self, Settings};
 
 const CONNECTIONS_MAX: usize = 8;
@@ -36,15 +36,18 @@ pub(super) type Read<'q, T> = QueryAs<'q, Postgres, T, PgArguments>;
 
 pub(super) struct Readers {
     address: PgConnectOptions,
+    /// The identity of the server on which this node holds the lock.
+    server: String,
     places: Semaphore,
     /// The idle connections with the time of their last use, most recent last.
     idle: Mutex<Vec<(PgConnection, Instant)>>,
 }
 
 impl Readers {
-    pub(super) fn new(address: PgConnectOptions) -> Self {
+    pub(super) fn new(address: PgConnectOptions, server: String) -> Self {
         Self {
             address,
+            server,
             places: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
         }
@@ -71,6 +74,12 @@ impl Readers {
         session::configure(&mut session, SETTINGS)
             .await
             .map_err(failed)?;
+        if identify_primary(&mut session).await? != self.server {
+            return Err(Error::unavailable(
+                "the database has restarted or failed over since this node acquired it, and may lack \
+                 recent commits; retry the request, and restart the node if this continues",
+            ));
+        }
         Ok(session)
     }
 
@@ -83,6 +92,18 @@ impl Readers {
         self.idle.lock().retain(|(_, other)| *other > used);
         None
     }
+}
+
+/// Returns the server's start time, which distinguishes it from other servers. Fails on a replica,
+/// which may still be catching up.
+pub(super) async fn identify_primary(session: &mut PgConnection) -> Result<String> {
+    const STARTED: &str =
+        "SELECT extract(epoch FROM pg_postmaster_start_time())::text WHERE NOT pg_is_in_recovery()";
+    let (started,) = fetch(session, sqlx::query_as(STARTED))
+        .await?
+        .pop()
+        .ok_or_else(read_only)?;
+    Ok(started)
 }
 
 /// Returns all rows of `read`, and fails if they stop arriving.

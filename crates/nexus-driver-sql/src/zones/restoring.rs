@@ -3,6 +3,7 @@
 
 use nexus_kernel::{RestoreStep, Restoring};
 
+use super::position::count_write;
 use super::statement::{Statement, query};
 
 /// Returns the statement for `step`. Before `Abandon`, the caller must delete the restored rows.
@@ -10,7 +11,11 @@ pub(super) fn statement(zone: i32, step: &RestoreStep) -> Statement {
     const BEGIN: &str = "UPDATE nexus_store_zones SET restoring = $2, note = $3 WHERE zone = $1 AND revision = 0 RETURNING 1";
     const ROWS: &str = "WITH new AS (INSERT INTO nexus_store_rows SELECT $1, * FROM unnest($3::bytea[], $4::bytea[], $5::bigint[])) \
         UPDATE nexus_store_zones SET note = $2 WHERE zone = $1 RETURNING 1";
-    const FINISH: &str = "UPDATE nexus_store_zones SET revision = restoring, restoring = NULL, note = NULL WHERE zone = $1 RETURNING 1";
+    const FINISH: &str = concat!(
+        "WITH done AS (UPDATE nexus_store_zones SET revision = restoring, restoring = NULL, note = NULL WHERE zone = $1 RETURNING 1) ",
+        count_write!(),
+        " AND EXISTS (TABLE done) RETURNING writes"
+    );
     const ABANDON: &str =
         "UPDATE nexus_store_zones SET restoring = NULL, note = NULL WHERE zone = $1 RETURNING 1";
     match step {

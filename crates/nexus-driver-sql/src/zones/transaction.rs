@@ -6,6 +6,7 @@ use sqlx::Row;
 use sqlx::postgres::PgRow;
 
 use super::error::{failed, other_tables};
+use super::position::count_write;
 use super::statement::{Statement, query};
 
 /// One guard or operation: its kind, its key, its value or range end, and its numeric argument.
@@ -33,9 +34,14 @@ fn items(txn: &Txn) -> impl Iterator<Item = Item<'_>> {
 }
 
 pub(super) fn call(zone: i32, txn: &Txn) -> Statement {
+    const CALL: &str = concat!(
+        "WITH done AS (SELECT * FROM nexus_store_commit($1, $2, $3, $4, $5, $6)), counted AS (",
+        count_write!(),
+        " AND (SELECT outcome FROM done) = 'applied' RETURNING writes) SELECT *, (TABLE counted) AS writes FROM done"
+    );
     let (kinds, keys, others, numbers): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = items(txn).collect();
     let id = txn.id.map(|id| id.0.to_be_bytes());
-    query("SELECT * FROM nexus_store_commit($1, $2, $3, $4, $5, $6)")
+    query(CALL)
         .bind(zone)
         .bind(id)
         .bind_array(&kinds, |kind| kind.len())

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::batch::{Batch, Callback, Failure, Work, in_time};
 use super::error::lost;
+use super::position::PositionFile;
 use super::statement::{Statement, query};
 use super::{group, transaction};
 
@@ -45,7 +46,11 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn start(session: PgConnection) -> Self {
+    pub(super) fn start(
+        session: PgConnection,
+        term: String,
+        position: Option<PositionFile>,
+    ) -> Self {
         let (jobs, waiting) = mpsc::channel(QUEUE_MAX);
         let writer = Self {
             jobs,
@@ -59,7 +64,7 @@ impl Writer {
             writer.lost.clone().drop_guard(),
         );
         tokio::spawn(async move {
-            if let Err(error) = write(session, waiting, &confirmed).await {
+            if let Err(error) = write(session, waiting, &confirmed, &term, position).await {
                 tracing::error!(
                     ?error,
                     "the database connection that holds the lock has ended"
@@ -151,6 +156,8 @@ async fn write(
     mut session: PgConnection,
     mut waiting: mpsc::Receiver<Job>,
     confirmed: &Confirmed,
+    term: &str,
+    mut position: Option<PositionFile>,
 ) -> Result<()> {
     while let Some(mut batch) = next_batch(&mut waiting).await {
         // With nothing to send, there is no round trip that could confirm the lock.
@@ -159,7 +166,15 @@ async fn write(
         }
         let began = Instant::now();
         match batch.run(&mut session, confirmed).await {
-            Ok(results) => batch.reply(results),
+            Ok(results) => {
+                if let Some(position) = &mut position {
+                    if let Some(writes) = results.writes {
+                        position.store(term, writes);
+                    }
+                    position.flush_if_due();
+                }
+                batch.reply(results);
+            }
             Err(Failure::Refused(error)) => {
                 // If the connection still responds, the whole transaction has been rolled back.
                 in_time(session.execute("ROLLBACK"))

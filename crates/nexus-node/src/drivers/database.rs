@@ -1,5 +1,5 @@
 //! Stores all zones in one PostgreSQL database. The data folder then contains only data that can be
-//! rebuilt, and the audit log of denied requests.
+//! rebuilt, the audit log of denied requests, and the database's last known position.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,12 +9,16 @@ use async_trait::async_trait;
 use nexus_driver_sql::ZoneDatabase;
 use nexus_fs::Stores;
 use nexus_host::{ReadBarrier, SharedZone, SharedZones};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_platform::data_folder::DataFolder;
 use nexus_platform::folders::{make_folder, remove_folder, zone_folder};
 use tokio::time::Instant;
 
 use super::Database;
 use crate::config::Config;
+
+/// The file in the data folder with which the node detects a database that has lost commits.
+const POSITION_FILE: &str = "database-position";
 
 #[derive(Clone)]
 struct AcquiredDatabase {
@@ -25,7 +29,15 @@ struct AcquiredDatabase {
 /// Acquires exclusive use of the database. Returns `None` if another node has it.
 pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     let uri = &config.stores.metastore;
-    let taken = ZoneDatabase::take(&uri.unmasked()).await;
+    let position = config.data.join(POSITION_FILE);
+    // A folder can become a data folder only while it is empty. One that is locked already is one.
+    if !position.exists()
+        && let Err(error) = DataFolder::open(&config.data)
+        && error.kind() != Kind::Unavailable
+    {
+        return Err(error);
+    }
+    let taken = ZoneDatabase::take_checked(&uri.unmasked(), &position).await;
     let (taken, data) = (
         taken.map_err(|why| why.with("store", uri))?,
         config.data.clone(),
