@@ -55,6 +55,13 @@ pub(crate) fn owned_by_another_node() -> Error {
     )
 }
 
+pub(crate) fn owned_by_a_cluster() -> Error {
+    Error::conflict(
+        "this bucket prefix holds the contents of a cluster or a database, which a single \
+         node cannot use; choose another prefix, or join this node to that cluster",
+    )
+}
+
 pub(crate) fn stale() -> Error {
     Error::conflict(format!(
         "this data folder is a stale copy: another node has used its bucket prefix since; {RECOVERY_ADVICE}"

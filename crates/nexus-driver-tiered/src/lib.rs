@@ -23,7 +23,8 @@
 //! | `sweeper.rs` | deletion of unused packs, and repacking of mostly unused ones |
 //!
 //! [`MovingStore`] (`moving.rs`) is independent of the rest. It presents two stores as one while
-//! the blobs of the old store are moved to the new store.
+//! the blobs of the old store are moved to the new store. `shared.rs`, which is internal to Nexus,
+//! is independent too. It keeps the blobs of a cluster or a database in a bucket.
 //!
 //! **Crash recovery.** No put is acknowledged on the basis of a pack until the pack is durably in
 //! the index. A pack that is missing from the index therefore holds no data that is needed, even if
@@ -47,6 +48,7 @@ mod owner;
 mod pack;
 mod reading;
 mod scrubbing;
+mod shared;
 mod sweeper;
 mod uploads;
 mod writing;
@@ -54,6 +56,8 @@ mod writing;
 pub use config::{Acknowledge, TieredConfig};
 pub use driver::{TieredStats, TieredStore};
 pub use moving::{Moved, MovingStore};
+#[doc(hidden)]
+pub use shared::{SharedBucket, SharedConfig};
 
 #[cfg(test)]
 mod tests;

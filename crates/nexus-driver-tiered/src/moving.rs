@@ -162,6 +162,28 @@ impl Stores {
     }
 }
 
+/// Merges the same page of two stores. A key that both have is reported as in `new`.
+pub(crate) fn merge_pages(old: ObjectPage, new: ObjectPage, limit: usize) -> ObjectPage {
+    // Stop at the end of any truncated page, because that store may have further keys that sort
+    // earlier.
+    let ends = [&old, &new].into_iter().filter(|page| page.more);
+    let end = ends
+        .filter_map(|page| page.objects.last())
+        .map(|last| last.key.clone())
+        .min();
+    let mut objects = BTreeMap::new();
+    for object in old.objects.into_iter().chain(new.objects) {
+        objects.insert(object.key.clone(), object);
+    }
+    let known = |object: &ObjectMeta| end.as_ref().is_none_or(|end| object.key <= *end);
+    let all = objects.len();
+    let objects: Vec<_> = objects.into_values().filter(known).take(limit).collect();
+    ObjectPage {
+        more: end.is_some() || objects.len() < all,
+        objects,
+    }
+}
+
 async fn checksum(mut body: ByteStream) -> Result<(u64, u32)> {
     let (mut length, mut checksum) = (0, crc32fast::Hasher::new());
     while let Some(piece) = body.try_next().await? {
@@ -245,24 +267,7 @@ impl ObjectStore for MovingStore {
         // listing.
         let old = self.stores.from.list(prefix, after, limit).await?;
         let new = self.stores.to.list(prefix, after, limit).await?;
-        // Stop at the end of any truncated page, because that store may have further keys that sort
-        // earlier.
-        let ends = [&old, &new].into_iter().filter(|page| page.more);
-        let end = ends
-            .filter_map(|page| page.objects.last())
-            .map(|last| last.key.clone())
-            .min();
-        let mut objects = BTreeMap::new();
-        for object in old.objects.into_iter().chain(new.objects) {
-            objects.insert(object.key.clone(), object);
-        }
-        let known = |object: &ObjectMeta| end.as_ref().is_none_or(|end| object.key <= *end);
-        let all = objects.len();
-        let objects: Vec<_> = objects.into_values().filter(known).take(limit).collect();
-        Ok(ObjectPage {
-            more: end.is_some() || objects.len() < all,
-            objects,
-        })
+        Ok(merge_pages(old, new, limit))
     }
 
     async fn copy(

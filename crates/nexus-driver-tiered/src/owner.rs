@@ -20,14 +20,17 @@ use nexus_kernel::{
 use serde::{Deserialize, Serialize};
 
 use crate::config::TieredConfig;
-use crate::error::{copied_while_running, emptied, owned_by_another_node, stale, superseded};
+use crate::error::{
+    copied_while_running, emptied, owned_by_a_cluster, owned_by_another_node, stale, superseded,
+};
 use crate::index::Index;
 use crate::pack::{self, PackId};
+use crate::shared::MARK_PREFIX;
 
-const RECORDS: &str = "owners/";
+pub(crate) const RECORDS: &str = "owners/";
 /// Nexus versions without owner records store the id of their index in this object, and refuse to
 /// start if it holds anything else.
-const MARK: &str = "nexus-store";
+pub(crate) const MARK: &str = "nexus-store";
 const MARK_TEXT: &[u8] = b"Nexus: see owners/ for the owner";
 /// The maximum number of records that an index remembers while its claims keep failing.
 const REMEMBERED_MAX: usize = 32;
@@ -268,9 +271,10 @@ async fn list<T>(
 
 async fn read_mark(far: &dyn ObjectStore) -> Result<Option<Bytes>> {
     match far.get(&ObjectKey::new(MARK)?, None).await {
-        Ok(blob) => Ok(Some(
-            blob.body.try_collect::<Vec<_>>().await?.concat().into(),
-        )),
+        Ok(blob) => match blob.body.try_collect::<Vec<_>>().await?.concat() {
+            mark if mark.starts_with(MARK_PREFIX.as_bytes()) => Err(owned_by_a_cluster()),
+            mark => Ok(Some(mark.into())),
+        },
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         Err(error) => Err(error),
     }

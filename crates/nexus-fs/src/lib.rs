@@ -187,6 +187,8 @@ pub use snapshots::{
 pub use split::{PausedSplit, Split};
 pub use steps::{BATCH_STEPS_MAX, FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 pub use tree::Stores;
+#[doc(hidden)]
+pub use tree::format_with_shared_bucket;
 pub use types::{
     At, Changed, Content, DeferredAction, DeferredChange, DirEntry, FileBytes, FileKind,
     ForkOptions, Ino, KeyPresence, ListOptions, ListPage, MkdirOptions, MoveOptions, NewInode,

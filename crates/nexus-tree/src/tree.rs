@@ -70,6 +70,7 @@ pub struct Tree {
     pub mounts: MountPoints,
     pub directory_leases: DirectoryLeases,
     pub subtree_leases: SubtreeLeases,
+    pub(crate) row_followers: crate::observer::RowFollowers,
     /// The oldest readable revision.
     pub floor: Floor,
     /// Signals that a tree was detached and needs to be purged.
@@ -105,7 +106,10 @@ const FORMAT_VERSION_MOUNTS: u32 = 7;
 const FORMAT_VERSION_DELTAS: u32 = 8;
 /// The storage format of a zone that has had a compressed blob, which older versions would take for
 /// a damaged one.
-const FORMAT_VERSION_NEWEST: u32 = 9;
+const FORMAT_VERSION_COMPRESSION: u32 = 9;
+/// The storage format of a shared zone that has had its blobs in a bucket, where older versions
+/// would not find them.
+const FORMAT_VERSION_NEWEST: u32 = 10;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -158,6 +162,7 @@ impl Tree {
             mounts: MountPoints::default(),
             directory_leases: DirectoryLeases::default(),
             subtree_leases: SubtreeLeases::default(),
+            row_followers: Default::default(),
             floor,
             detached: Notify::new(),
             counters: Counters::default(),
@@ -291,7 +296,17 @@ pub fn format_with_deltas(hash: HashAlgorithm) -> Op {
 
 /// Returns the operation that upgrades a zone to the format that compressed blobs require.
 pub(crate) fn format_with_compression(hash: HashAlgorithm) -> Op {
-    at_least_format(FORMAT_VERSION_NEWEST, hash)
+    at_least_format(FORMAT_VERSION_COMPRESSION, hash)
+}
+
+/// Returns the operation that upgrades the zone in `metastore` to the format that a shared bucket
+/// requires, or `None` if the metastore holds no zone yet.
+pub async fn format_with_shared_bucket(metastore: &dyn Metastore) -> Result<Option<Op>> {
+    let Some(value) = metastore.get(keys::FORMAT, Freshness::Linearizable).await? else {
+        return Ok(None);
+    };
+    let hash = records::decode::<FormatRecord>(value.bytes)?.check()?;
+    Ok(Some(at_least_format(FORMAT_VERSION_NEWEST, hash)))
 }
 
 /// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.
