@@ -73,14 +73,15 @@ async fn carry(
 async fn slow_writes_keep_the_session_while_bytes_move() {
     const BYTES: usize = 3_000_000;
     let content: Bytes = (0..BYTES).map(|at| (at % 251) as u8).collect();
-    let slow_zone = async || {
-        let server = PostgresServer::start();
+    // Starting a server blocks, which would use up the timeout of a connection to the other one.
+    let [for_blob, for_commit] = [0; 2].map(|_| PostgresServer::start());
+    let slow_zone = async |server: PostgresServer| {
         let relay = Relay::start(&server, Duration::from_micros(4)).await;
         let database = ZoneDatabase::take(&relay.uri).await.unwrap().unwrap();
         (database.zone("z").await.unwrap(), (database, server))
     };
     let blob = async {
-        let ((_, blobs), (database, _server)) = slow_zone().await;
+        let ((_, blobs), (database, _server)) = slow_zone(for_blob).await;
         let (name, sent) = (key("b"), body(content.clone()));
         let mut put = blobs.put(&name, sent, IF_ABSENT);
         tokio::select! {
@@ -94,7 +95,7 @@ async fn slow_writes_keep_the_session_while_bytes_move() {
         assert!(pieces.concat() == content[100..2_999_000]);
     };
     let commit = async {
-        let ((rows, _), _server) = slow_zone().await;
+        let ((rows, _), _server) = slow_zone(for_commit).await;
         let value = |row: usize| content.slice(row * 1_000..(row + 1) * 1_000);
         let puts = (0..3_000).map(|row| Op::Put(row.to_string().into(), value(row)));
         write(&rows, puts.collect::<Vec<_>>()).await;
