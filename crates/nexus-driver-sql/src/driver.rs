@@ -8,7 +8,8 @@ use futures::TryStreamExt;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_store_api::{Claim, Mark, QueryLimits, RecordStore, Rows, Update};
 use sea_orm::{
-    ConnectionTrait, DatabaseConnection, DbErr, QueryResult, Statement, TransactionTrait,
+    ConnectionTrait, DatabaseConnection, DatabaseTransaction, DbErr, QueryResult, Statement,
+    TransactionTrait,
 };
 use tokio::time::timeout;
 
@@ -21,7 +22,7 @@ const LEASE_MS: i64 = 6_000;
 /// The timeout for one database call. Deleting millions of rows takes less time than this.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 /// How long a stopping node waits for the database.
-const CLOSE_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(1);
 /// A fencing token that no lease has.
 const NO_FENCE: i64 = -1;
 
@@ -36,11 +37,11 @@ pub struct SqlRecordStore {
 }
 
 /// The row of `nexus_progress`.
-struct Progress {
+pub(crate) struct Progress {
     version: usize,
     fence: i64,
     lease_left_ms: i64,
-    mark: Option<Mark>,
+    pub(crate) mark: Option<Mark>,
 }
 
 impl SqlRecordStore {
@@ -74,11 +75,19 @@ impl SqlRecordStore {
         }
     }
 
+    /// Reads the progress row. Returns `None` if the tables must be created or migrated.
+    pub(crate) async fn current(&self, db: &impl ConnectionTrait) -> Result<Option<Progress>> {
+        let newest = self.engine.dialect().migrations.len();
+        Ok(self
+            .progress(db)
+            .await?
+            .filter(|found| found.version == newest))
+    }
+
     async fn migrated(&self) -> Result<Progress> {
         let dialect = self.engine.dialect();
         loop {
-            let found = self.progress(&self.writer).await?;
-            if let Some(found) = found.filter(|found| found.version == dialect.migrations.len()) {
+            if let Some(found) = self.current(&self.writer).await? {
                 return Ok(found);
             }
             self.engine.check(&self.writer).await?;
@@ -86,20 +95,36 @@ impl SqlRecordStore {
             if let Some(lock) = dialect.lock {
                 answered(tx.execute_unprepared(lock)).await?;
             }
-            let version = self.progress(&tx).await?.map_or(0, |found| found.version);
-            for migration in &dialect.migrations[version..] {
-                answered(tx.execute_unprepared(migration)).await?;
-            }
-            set(
-                &tx,
-                &format!("schema_version = {}", dialect.migrations.len()),
-            )
-            .await?;
+            self.migrate(&tx).await?;
             answered(tx.commit()).await?;
         }
     }
 
-    fn renewed(&self) -> String {
+    /// Runs the missing migrations. `tx` must hold a lock that stops others from doing the same.
+    pub(crate) async fn migrate(&self, tx: &DatabaseTransaction) -> Result<()> {
+        let dialect = self.engine.dialect();
+        let version = self.progress(tx).await?.map_or(0, |found| found.version);
+        for migration in &dialect.migrations[version..] {
+            answered(tx.execute_unprepared(migration)).await?;
+        }
+        set(
+            tx,
+            &format!("schema_version = {}", dialect.migrations.len()),
+        )
+        .await?;
+        Ok(())
+    }
+
+    pub(crate) fn fence(&self) -> i64 {
+        self.fence.load(Ordering::Relaxed)
+    }
+
+    /// Gives up the fencing token, and returns it if there was one.
+    pub(crate) fn forget_fence(&self) -> Option<i64> {
+        Some(self.fence.swap(NO_FENCE, Ordering::Relaxed)).filter(|fence| *fence != NO_FENCE)
+    }
+
+    pub(crate) fn renewed(&self) -> String {
         format!(
             "leased_until_ms = {} + {LEASE_MS}",
             self.engine.dialect().now_ms.unwrap_or("0")
@@ -107,7 +132,7 @@ impl SqlRecordStore {
     }
 
     /// Acquires an expired lease, unless its holder is in the middle of an update.
-    async fn take(&self, found: &Progress) -> Result<bool> {
+    async fn take(&self, db: &impl ConnectionTrait, found: &Progress) -> Result<bool> {
         let free = match self.engine.dialect().now_ms {
             Some(now) => format!(
                 "AND EXISTS (SELECT FROM nexus_progress WHERE leased_until_ms <= {now} FOR UPDATE SKIP LOCKED)"
@@ -119,28 +144,25 @@ impl SqlRecordStore {
             self.renewed(),
             found.fence
         );
-        let taken = set(&self.writer, &take).await?;
+        let taken = set(db, &take).await?;
         if taken {
             self.engine.admit_readers(&self.writer).await?;
             self.fence.store(found.fence + 1, Ordering::Relaxed);
         }
         Ok(taken)
     }
-}
 
-#[async_trait]
-impl RecordStore for SqlRecordStore {
-    fn dialect(&self) -> &'static str {
-        self.engine.dialect().name
-    }
-
-    async fn claim(&self) -> Result<Claim> {
-        let found = self.migrated().await?;
-        let is_ours = if found.fence != self.fence.load(Ordering::Relaxed) {
-            found.lease_left_ms <= 0 && self.take(&found).await?
+    /// Acquires or renews the lease of the tables whose progress row is `found`.
+    pub(crate) async fn claim_in(
+        &self,
+        db: &impl ConnectionTrait,
+        found: &Progress,
+    ) -> Result<Claim> {
+        let is_ours = if found.fence != self.fence() {
+            found.lease_left_ms <= 0 && self.take(db, found).await?
         } else if self.engine.dialect().now_ms.is_some() && found.lease_left_ms < LEASE_MS * 5 / 6 {
             set(
-                &self.writer,
+                db,
                 &format!("{} WHERE fence = {}", self.renewed(), found.fence),
             )
             .await?
@@ -153,10 +175,14 @@ impl RecordStore for SqlRecordStore {
         })
     }
 
-    async fn apply(&self, from: Option<Mark>, update: Update) -> Result<()> {
+    /// Applies an update, and commits `tx`.
+    pub(crate) async fn apply_in(
+        &self,
+        tx: DatabaseTransaction,
+        from: Option<Mark>,
+        update: Update,
+    ) -> Result<()> {
         let Update { mut edits, mark } = update;
-        self.engine.check_room()?;
-        let tx = answered(self.writer.begin()).await?;
         // Update the progress row first, so that it is locked for the rest of the transaction.
         let moved = format!(
             "zone = {}, revision = {}, witness = {}, witness_time = {} WHERE fence = {} AND revision {}",
@@ -164,7 +190,7 @@ impl RecordStore for SqlRecordStore {
             mark.revision.0,
             mark.witness.0.0,
             mark.witness.1.0,
-            self.fence.load(Ordering::Relaxed),
+            self.fence(),
             from.map_or_else(|| "IS NULL".into(), |from| format!("= {}", from.revision.0)),
         );
         if !set(&tx, &moved).await? {
@@ -188,6 +214,24 @@ impl RecordStore for SqlRecordStore {
         set(&tx, &self.renewed()).await?;
         answered(tx.commit()).await
     }
+}
+
+#[async_trait]
+impl RecordStore for SqlRecordStore {
+    fn dialect(&self) -> &'static str {
+        self.engine.dialect().name
+    }
+
+    async fn claim(&self) -> Result<Claim> {
+        let found = self.migrated().await?;
+        self.claim_in(&self.writer, &found).await
+    }
+
+    async fn apply(&self, from: Option<Mark>, update: Update) -> Result<()> {
+        self.engine.check_room()?;
+        let tx = answered(self.writer.begin()).await?;
+        self.apply_in(tx, from, update).await
+    }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         self.engine.query(sql, limits).await
@@ -205,8 +249,9 @@ impl RecordStore for SqlRecordStore {
     }
 
     async fn release(&self) {
-        let fence = self.fence.swap(NO_FENCE, Ordering::Relaxed);
-        if fence != NO_FENCE && self.engine.dialect().now_ms.is_some() {
+        if let Some(fence) = self.forget_fence()
+            && self.engine.dialect().now_ms.is_some()
+        {
             let ended = format!("leased_until_ms = 0 WHERE fence = {fence}");
             _ = timeout(CLOSE_WITHIN, set(&self.writer, &ended)).await;
         }
@@ -219,7 +264,7 @@ impl RecordStore for SqlRecordStore {
 }
 
 impl Progress {
-    fn read(row: &QueryResult) -> Result<Self, DbErr> {
+    pub(crate) fn read(row: &QueryResult) -> Result<Self, DbErr> {
         let number = |column| row.try_get_by_index::<i64>(column);
         let revision = |column| number(column).map(|number| Revision(number.cast_unsigned()));
         let mark = match row.try_get_by_index::<Option<i64>>(3)? {

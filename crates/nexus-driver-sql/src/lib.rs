@@ -4,7 +4,8 @@
 //! The `driver` module maintains the tables through sea-orm, in the same way on both databases, and
 //! `edits` builds its statements. The `sqlite` and `postgres` modules contain the differences,
 //! chiefly how each database restricts a user's query to reading. Table names start with `nexus_`,
-//! and queries use views without that prefix.
+//! and queries use views without that prefix. `postgres::shared` keeps the tables of many zones in
+//! one database.
 //!
 //! The `derived` module caches the data that search derives from file contents, in a separate
 //! SQLite file.
@@ -32,5 +33,7 @@ mod tests;
 pub use config::{PostgresConfig, SqliteConfig};
 pub use derived::SqliteDerivedStore;
 pub use driver::SqlRecordStore;
+#[cfg(feature = "postgres")]
+pub use postgres::shared::RecordDatabase;
 #[cfg(feature = "postgres")]
 pub use zones::ZoneDatabase;

@@ -14,6 +14,7 @@ use session::{Settings, parsed};
 use user_query::Reader;
 
 pub(crate) mod session;
+pub(crate) mod shared;
 mod user_query;
 
 const DIALECT: Dialect = Dialect {

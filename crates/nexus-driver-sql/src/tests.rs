@@ -15,6 +15,8 @@ mod groups;
 mod network;
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(feature = "postgres")]
+mod shared;
 mod sqlite;
 #[cfg(feature = "postgres")]
 mod zones;

@@ -57,6 +57,10 @@ impl Reader {
         Self(pool.connect_lazy_with(options.statement_cache_capacity(0)))
     }
 
+    pub(super) async fn close(self) {
+        self.0.close().await;
+    }
+
     pub(super) fn role(&self) -> String {
         self.0.connect_options().get_username().to_owned()
     }
