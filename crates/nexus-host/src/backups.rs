@@ -121,6 +121,10 @@ impl NodeBackups {
         match (self.own_if_named(named), named) {
             (Some(own), _) => own.destination().await.cloned(),
             (None, Some(url)) => Destination::requested(url, &self.host.environment).await,
+            (None, None) if self.host.environment.storage.shared.is_some() => Err(Error::invalid(
+                "the backups of a cluster or a database have no default destination; specify \
+                 a folder or a bucket",
+            )),
             (None, None) => Err(Error::invalid(
                 "this node does not store file contents in a bucket, so backups have no \
                  default destination; specify a folder or a bucket",

@@ -17,7 +17,8 @@ use nexus_services::identity::KeyParts;
 use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
 
-use crate::shared_zones::{BarrierGate, SharedZones};
+use crate::shared_records::SharedRecords;
+use crate::shared_zones::{BarrierGate, SharedZone, SharedZones};
 
 /// Opens the drivers that a node is configured with. In each method, `zone` is `None` for the root
 /// zone, and `folder` is the zone's folder.
@@ -48,6 +49,21 @@ pub trait Drivers: Send + Sync + 'static {
     /// Empties the bucket prefix of a closed zone, if it has one. Fails unless its folder owns the prefix.
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
 
+    /// Opens the object store of a shared zone: the configured bucket, or else the zone's own store.
+    /// Fails if the zone's contents are in a bucket that is not configured.
+    async fn open_shared_objects(
+        &self,
+        _id: &str,
+        zone: &SharedZone,
+    ) -> Result<Opened<dyn ObjectStore>> {
+        Ok((Arc::clone(&zone.stores.objects), None))
+    }
+
+    /// Deletes the contents that a destroyed shared zone has in the configured bucket.
+    async fn erase_shared_objects(&self, _id: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns the record store that holds the zone's SQL tables, if it has one.
     fn record_store(
         &self,
@@ -68,10 +84,12 @@ pub struct Storage {
     pub data: Option<PathBuf>,
     /// Whether both metadata and file contents survive a restart.
     pub is_durable: bool,
-    /// The bucket that holds file contents, if there is one.
+    /// The bucket that holds a single node's file contents. `None` if the zones are shared.
     pub bucket: Option<StoreUri>,
     /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
+    /// The database that replaces the zones' own record stores, if they share one.
+    pub records: Option<Arc<dyn SharedRecords>>,
 }
 
 impl Storage {
@@ -92,15 +110,20 @@ impl Storage {
         };
         let (id, name) = zone.map_or(("", ROOT_ZONE), |zone| (&zone.id, &zone.name));
         let shared = shared.open(id, name).await?;
+        let opened = self.drivers.open_shared_objects(id, &shared).await;
+        let (objects, driver) = opened.map_err(|error| error.with("zone", name))?;
         Ok(OpenStores {
-            stores: shared.stores,
+            stores: Stores {
+                objects,
+                ..shared.stores
+            },
             records: match shared.is_read_only {
                 true => None,
                 false => self.drivers.record_store(zone, &folder)?,
             },
             is_read_only: shared.is_read_only,
             gate: Some(Arc::new(BarrierGate(shared.barrier))),
-            managed: Vec::new(),
+            managed: Vec::from_iter(driver),
         })
     }
 

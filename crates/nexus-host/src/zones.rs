@@ -109,7 +109,10 @@ impl ZoneHost for ZoneStores {
             Some(folder) if !folder.is_dir() => return Err(missing(&zone.id)),
             _ => {}
         }
-        let (stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
+        let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
+        if let (Some(records), false) = (&storage.records, stores.is_read_only) {
+            stores.records = Some(records.zone(&zone.id));
+        }
         let mut open = OpenZone::open(stores, Some(zone), rates, environment).await?;
         let served = open.start_services(environment).await?;
         self.open.lock().await.insert(zone.id.clone(), open);
@@ -159,8 +162,14 @@ impl ZoneHost for ZoneStores {
     async fn erase(&self, zone: &ListedZone) -> Result<()> {
         self.close_one(zone).await;
         let storage = &self.environment.storage;
+        if let Some(records) = &storage.records {
+            records.erase(&zone.id).await?;
+        }
         let data = match (&storage.shared, &storage.data) {
-            (Some(shared), _) => return shared.erase(&zone.id).await,
+            (Some(shared), _) => {
+                shared.erase(&zone.id).await?;
+                return storage.drivers.erase_shared_objects(&zone.id).await;
+            }
             (None, Some(data)) => data,
             (None, None) => return Ok(()),
         };

@@ -10,7 +10,7 @@ use nexus_driver_memory::{
     MemoryCacheStore, MemoryMetastore, MemoryObjectStore, MemoryRouter, NoCacheStore,
 };
 use nexus_fs::Stores;
-use nexus_host::{OpenStores, Opener, SharedZones};
+use nexus_host::{OpenStores, Opener, SharedRecords, SharedZones};
 use nexus_kernel::{Error, Metastore, ObjectStore, Result, VfsRouter};
 use nexus_platform::catalog::{Catalog, StoreRole, Support};
 use nexus_platform::data_folder::DataFolder;
@@ -233,25 +233,95 @@ pub(crate) fn bucket_of(config: &Config) -> Option<&StoreUri> {
     (!["local", "memory"].contains(&store.scheme()) && !is_database(store)).then_some(store)
 }
 
+/// Returns the database that holds the SQL tables of all zones, if `record_zones` asks for one.
+pub(crate) fn shared_records(config: &Config) -> Result<Option<Arc<dyn SharedRecords>>> {
+    match record_store(config) {
+        _ if !config.shares_records => Ok(None),
+        #[cfg(feature = "driver-postgres")]
+        uri if is_database(&uri) => database::records(&uri).map(Some),
+        uri => Err(Error::invalid(
+            "only PostgreSQL can hold the SQL tables of all zones; set `record_store` to a \
+             PostgreSQL URL, or set `record_zones` to root",
+        )
+        .with("store", uri)),
+    }
+}
+
 /// Returns whether `uri` names a PostgreSQL database.
 pub(crate) fn is_database(uri: &StoreUri) -> bool {
     POSTGRES.contains(&uri.scheme())
 }
 
-/// Requires metadata and contents to be in PostgreSQL together. Contents stored elsewhere would be
-/// unreachable for a standby node, and still writable by a node that has lost the database.
+/// Requires the contents of zones in PostgreSQL to be there too, or in a bucket. A standby node
+/// could not reach them anywhere else.
 fn check_database(config: &Config) -> Result<()> {
     let (rows, objects) = (&config.stores.metastore, &config.stores.objects);
-    let are_together = is_database(rows) && is_database(objects) && objects.rest().is_empty();
+    let are_shared =
+        is_database(objects) && objects.rest().is_empty() || bucket_of(config).is_some();
+    if is_database(rows) && are_shared && config.objects_from.is_none() {
+        return check_shared_bucket(config);
+    }
     let mut all = [rows, objects].into_iter().chain(&config.objects_from);
-    if are_together && config.objects_from.is_none() || !all.any(is_database) {
+    if !all.any(is_database) {
         return Ok(());
     }
     Err(Error::invalid(
-        "a zone in PostgreSQL must store both metadata and contents there; set \
-         `metastore` to the database URL, set `object_store` to \"postgresql:\", and do \
+        "a zone in PostgreSQL must store its contents there or in a bucket; set `metastore` \
+         to the database URL, set `object_store` to \"postgresql:\" or a bucket URL, and do \
          not set `object_store_from`",
     ))
+}
+
+fn check_shared_bucket(config: &Config) -> Result<()> {
+    if bucket_of(config).is_none() || !config.object_cache.acknowledges {
+        return Ok(());
+    }
+    Err(Error::unsupported(
+        "a cluster or a database acknowledges a write only when the bucket has it, because \
+         other nodes cannot read this node's journal; remove `object_durability`",
+    ))
+}
+
+/// Returns the settings of the stores on a cluster member's own disk. With a bucket, they hold the
+/// contents that have not been moved yet.
+#[cfg(feature = "driver-raft")]
+pub(crate) fn on_member_disk(config: &Config) -> Result<Config> {
+    let mut local = config.clone();
+    if bucket_of(config).is_none() {
+        return Ok(local);
+    }
+    check_shared_bucket(config)?;
+    if !DataFolder::is_of_member(&config.data) && bucket::has_index(&StoreOpener::root(config)) {
+        return Err(Error::unsupported(
+            "a cluster cannot read a single node's bucket; back this node up, restore it into \
+             a new data folder without `object_store`, and run `cluster init` there",
+        )
+        .with("folder", config.data.display()));
+    }
+    local.stores.objects = match local.objects_from.take() {
+        Some(old) => old,
+        None if has_objects_elsewhere(config) => {
+            return Err(Error::invalid(
+                "this node kept its contents outside the data folder; set `object_store_from` to \
+                 its previous `object_store`. If all contents have moved, create this folder instead",
+            )
+            .with("folder", config.data.join("objects").display()));
+        }
+        None => "local:".parse().map_err(Error::invalid)?,
+    };
+    Ok(local)
+}
+
+/// Returns whether the root zone has a metastore on this node, but no `objects` folder.
+#[cfg(feature = "driver-raft")]
+fn has_objects_elsewhere(config: &Config) -> bool {
+    let cluster = config
+        .data
+        .join(nexus_platform::data_folder::member::CLUSTER);
+    let mut files = std::fs::read_dir(cluster).into_iter().flatten().flatten();
+    let has_rows = member_disk::MemberDisk::is_used(config)
+        || files.any(|file| file.file_name().to_string_lossy().starts_with("state-"));
+    has_rows && !config.data.join("objects").exists()
 }
 
 /// A database that holds all zones, and of which this node has acquired exclusive use.

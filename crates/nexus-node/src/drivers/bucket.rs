@@ -17,6 +17,9 @@ use super::{Contents, StoreOpener, bare_bucket, clock};
 use crate::config::StoreUri;
 
 mod index;
+mod shared;
+
+pub(super) use shared::{SharedContents, shared_contents};
 
 /// The name of the cache folder for a bucket.
 const CACHE: &str = "bucket-cache";
@@ -56,6 +59,12 @@ async fn caches(from: &StoreOpener<'_>) -> Result<[&'static str; 2]> {
         }
     }
     Ok([CACHE, OTHER_CACHE])
+}
+
+/// Returns whether the folder has the index of a single node's bucket.
+#[allow(dead_code, reason = "only builds with cluster support call this")]
+pub(super) fn has_index(from: &StoreOpener<'_>) -> bool {
+    index::exists(from, CACHE) || index::exists(from, OTHER_CACHE)
 }
 
 async fn owns(from: &StoreOpener<'_>, uri: &StoreUri, cache: &str) -> Result<bool> {

@@ -1,8 +1,32 @@
 //! Replaces the `bucket` module in a build without bucket support.
 
-use nexus_kernel::{Metastore, Result};
+use nexus_host::SharedZone;
+use nexus_kernel::{Metastore, ObjectStore, Result};
+use nexus_platform::managed::Opened;
 
 use super::{Contents, StoreOpener};
+use crate::config::Config;
+
+pub(super) enum SharedContents {}
+
+impl SharedContents {
+    pub(super) async fn open(&self, _: &str, _: &SharedZone) -> Result<Opened<dyn ObjectStore>> {
+        match *self {}
+    }
+
+    pub(super) async fn erase(&self, _: &str) -> Result<()> {
+        match *self {}
+    }
+}
+
+pub(super) fn shared_contents(_: &Config) -> Option<SharedContents> {
+    None
+}
+
+#[allow(dead_code, reason = "only builds with cluster support call this")]
+pub(super) fn has_index(_: &StoreOpener<'_>) -> bool {
+    false
+}
 
 pub(super) async fn contents(from: &StoreOpener<'_>, _: &dyn Metastore) -> Result<Contents> {
     let (objects, driver) = from.objects(&from.config.stores.objects, "").await?;

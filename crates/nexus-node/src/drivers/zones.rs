@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_host::{CACHE_SHARE, Drivers, OpenStores, Storage};
-use nexus_kernel::{Error, Metastore, ObjectStore, Result};
+use nexus_host::{CACHE_SHARE, Drivers, OpenStores, SharedZone, Storage};
+use nexus_kernel::{Error, Freshness, Metastore, ObjectStore, Result};
+use nexus_platform::data_folder::DataFolder;
 use nexus_platform::managed::Opened;
 use nexus_platform::store_uri::{StoreUri, prefix_of};
 use nexus_services::zones::ListedZone;
@@ -18,15 +19,22 @@ use crate::config::Config;
 /// larger cache.
 const SCRATCH_CACHE_BYTES_MAX: u64 = 64 << 20;
 
-/// Returns the storage that `config` describes, for a standalone node.
+/// The row in which `nexus-driver-tiered` records the bucket of a shared zone. A build without that
+/// driver must read it too.
+const BUCKET_ROW: &[u8] = b"\xffbucket/location";
+
+/// Returns the storage that `config` describes. The caller adds the shared zones, if there are any.
 pub(crate) fn storage(config: &Config) -> Storage {
     let stores = [&config.stores.metastore, &config.stores.objects];
+    let is_shared =
+        super::is_database(&config.stores.metastore) || DataFolder::is_of_member(&config.data);
     Storage {
-        drivers: Arc::new(Configured(config.clone())),
+        drivers: Arc::new(Configured(config.clone(), bucket::shared_contents(config))),
         data: super::needs_data_folder(config).then(|| config.data.clone()),
         is_durable: stores.iter().all(|store| store.scheme() != "memory"),
-        bucket: super::bucket_of(config).cloned(),
+        bucket: super::bucket_of(config).filter(|_| !is_shared).cloned(),
         shared: None,
+        records: None,
     }
 }
 
@@ -41,7 +49,7 @@ pub(super) fn config_of(root: &Config, id: &str, bucket: Option<&str>) -> Result
         None if stores.objects.scheme() == "memory" => uri("memory:")?,
         None => uri("local:")?,
     };
-    // A configured record store holds the tables of only one zone, the root zone.
+    // Other zones use the configured record store only through `Storage::records`.
     config
         .record_store
         .take_if(|store| store.scheme() != "none");
@@ -57,7 +65,7 @@ fn uri(text: &str) -> Result<StoreUri> {
     text.parse().map_err(Error::corrupt)
 }
 
-struct Configured(Config);
+struct Configured(Config, Option<bucket::SharedContents>);
 
 impl Configured {
     fn config_of(&self, zone: Option<&ListedZone>) -> Result<Config> {
@@ -105,6 +113,34 @@ impl Drivers for Configured {
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()> {
         let config = &self.config_of(Some(zone))?;
         bucket::erase(&StoreOpener { config, folder }).await
+    }
+
+    async fn open_shared_objects(
+        &self,
+        id: &str,
+        zone: &SharedZone,
+    ) -> Result<Opened<dyn ObjectStore>> {
+        if let Some(bucket) = &self.1 {
+            return bucket.open(id, zone).await;
+        }
+        let rows = &zone.stores.metastore;
+        if rows.restoring().await?.is_none()
+            && let Some(row) = rows.get(BUCKET_ROW, Freshness::Linearizable).await?
+        {
+            let message = "the zone's contents are in a bucket, but this node has none; give all \
+                 nodes the same `object_store`";
+            return Err(
+                Error::conflict(message).with("expected", String::from_utf8_lossy(&row.bytes))
+            );
+        }
+        Ok((Arc::clone(&zone.stores.objects), None))
+    }
+
+    async fn erase_shared_objects(&self, id: &str) -> Result<()> {
+        match &self.1 {
+            Some(bucket) => bucket.erase(id).await,
+            None => Ok(()),
+        }
     }
 
     fn record_store(

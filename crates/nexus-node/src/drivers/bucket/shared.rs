@@ -1,0 +1,64 @@
+//! Keeps the contents of shared zones in a bucket.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use nexus_driver_tiered::{SharedBucket, SharedConfig};
+use nexus_fs::Stores;
+use nexus_host::SharedZone;
+use nexus_kernel::{ObjectStore, Result};
+use nexus_platform::catalog::StoreRole;
+use nexus_platform::managed::Opened;
+use nexus_service_api::SystemEntropy;
+
+use crate::config::{Config, StoreUri};
+use crate::drivers::{KNOWN, bare_bucket, bucket_of, clock};
+
+pub(crate) struct SharedContents(Arc<SharedBucket>);
+
+/// Returns the configured bucket, if there is one, without contacting it.
+pub(crate) fn shared_contents(config: &Config) -> Option<SharedContents> {
+    let uri = bucket_of(config)?.clone();
+    Some(SharedContents(SharedBucket::new(SharedConfig {
+        location: location_of(&uri),
+        connect: Box::new(move || connect(uri.clone()).boxed()),
+        adopt: config.object_cache.adopts,
+        keep_adopted: config.keeps_adopted,
+        raise_format: |rows| nexus_fs::format_with_shared_bucket(rows).boxed(),
+        is_intact: nexus_fs::is_intact_blob,
+        clock: clock(),
+        entropy: Arc::new(SystemEntropy),
+    })))
+}
+
+async fn connect(uri: StoreUri) -> Result<Arc<dyn ObjectStore>> {
+    let bucket = bare_bucket(&uri, true).await?;
+    bucket.ok_or_else(|| KNOWN.missing(&uri, StoreRole::Objects))
+}
+
+/// Returns the URL without the options that may differ between nodes. Zones store this text.
+fn location_of(uri: &StoreUri) -> String {
+    let url = uri.to_string();
+    let (path, options) = url.split_once('?').unwrap_or((&url, ""));
+    let path = path.trim_end_matches('/');
+    match options.split('&').find(|it| it.starts_with("endpoint=")) {
+        Some(endpoint) => format!("{path}?{}", endpoint.trim_end_matches('/')),
+        None => path.to_owned(),
+    }
+}
+
+impl SharedContents {
+    pub(crate) async fn open(
+        &self,
+        id: &str,
+        zone: &SharedZone,
+    ) -> Result<Opened<dyn ObjectStore>> {
+        let Stores { metastore, objects } = zone.stores.clone();
+        let opening = Arc::clone(&self.0).open(id, &metastore, objects, zone.is_read_only);
+        opening.await.map(|(store, driver)| (store, Some(driver)))
+    }
+
+    pub(crate) async fn erase(&self, id: &str) -> Result<()> {
+        Arc::clone(&self.0).erase(id).await
+    }
+}

@@ -1,0 +1,188 @@
+//! Tests for clusters and databases that keep their file contents in a bucket.
+
+use nexus_test_s3::Server;
+use nexus_testkit::postgres_server::PostgresServer;
+use nexus_tests::http::file;
+use nexus_tests::{Cluster, Home, Polling, Random, WAIT_MAX, run, sh};
+use tokio::runtime::Runtime;
+
+use super::{ask, patiently, read, write};
+use crate::buckets::{CREDENTIALS, uri};
+
+struct S3 {
+    server: Server,
+    runtime: Runtime,
+}
+
+impl S3 {
+    fn start() -> Self {
+        let runtime = Runtime::new().unwrap();
+        let server = runtime.block_on(Server::start());
+        Self { server, runtime }
+    }
+
+    fn url(&self, prefix: &str) -> String {
+        uri(self.server.address, prefix)
+    }
+
+    fn keys(&self, prefix: &str) -> Vec<String> {
+        let mut keys = self.runtime.block_on(self.server.backend.keys());
+        keys.retain(|key| key.starts_with(prefix));
+        keys
+    }
+
+    #[track_caller]
+    fn wait_for_blobs(&self, prefix: &str, count: usize) {
+        let (polling, is_blob) = (Polling::by_request(), |key: &String| {
+            key.contains("/blobs/")
+        });
+        while self.keys(prefix).into_iter().filter(is_blob).count() != count {
+            assert!(polling.pause(), "{:?}", self.keys(""));
+        }
+    }
+}
+
+fn settings(store: &str) -> Vec<(&str, &str)> {
+    [&CREDENTIALS[..], &[("NEXUS_OBJECT_STORE", store)]].concat()
+}
+
+fn on_database<'a>(database: &'a str, store: &'a str) -> Vec<(&'a str, &'a str)> {
+    [settings(store), vec![("NEXUS_METASTORE", database)]].concat()
+}
+
+/// Returns a text that is stored as one blob.
+fn text(word: &str) -> String {
+    word.repeat(20_000 / word.len())
+}
+
+#[track_caller]
+fn assert_refused(home: &Home, settings: &[(&str, &str)], reason: &str) {
+    let said = home.launch(settings).wait_for_last_words(WAIT_MAX);
+    assert!(said.contains(reason), "{said}");
+}
+
+#[test]
+fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let (old, large) = (text("old"), Random::new(1).content(3 << 20));
+    write(&cluster, 0, "/old", old.as_bytes());
+    cluster.join(0);
+    cluster.join(0);
+    let (store, cli) = (s3.url("p"), cluster.cli_at_any());
+    let leader = cluster.leader(0);
+    for node in [1, 2, 0].map(|step| (leader + step) % 3) {
+        assert!(cluster.take(node).terminate().success());
+        cluster.start_with(node, &settings(&store));
+        cluster.wait_until_up_to_date(node, node);
+        assert!(read(&cluster, node, "/old") == old.as_bytes());
+    }
+    s3.wait_for_blobs("p/", 1);
+    write(&cluster, 0, "/new", text("OnlyInTheBucket").as_bytes());
+    for node in 0..3 {
+        let search = "grep -rls OnlyInTheBucket . || true";
+        assert_eq!(sh(&cluster.home(node).data(), search), "");
+    }
+    patiently(&cli, "erase --yes /new");
+    s3.wait_for_blobs("p/", 1);
+
+    write(&cluster, 0, "/large", &large);
+    let lost = cluster.leader(0);
+    cluster.take(lost).kill();
+    let (others, polling) = ([1, 2].map(|step| (lost + step) % 3), Polling::by_request());
+    for node in others.into_iter().cycle() {
+        let answer = ask(&cluster.http(node), "GET", &file("/large"), b"").ok();
+        assert!(answer.body == large);
+        if answer.header("x-nexus-cluster") == "follower" {
+            break;
+        }
+        assert!(polling.pause(), "no follower serves the read");
+    }
+    // A follower without the setting forwards its reads.
+    cluster.start(lost);
+    assert!(read(&cluster, lost, "/large") == large);
+    patiently(&cli, "verify");
+}
+
+#[test]
+fn zones_in_a_bucket_are_backed_up_restored_and_destroyed() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    let (store, cli, content) = (s3.url("p"), cluster.cli(0), text("team"));
+    cluster.take(0).kill();
+    cluster.start_with(0, &settings(&store));
+    patiently(&cli, "zone create team");
+    cli.ok(["write", "/zone:team/a", &content]);
+    assert!(cli.fails(["backup"]).contains("no default destination"));
+    assert!(cli.fails(["backup", &store]).contains("another prefix"));
+    cli.ok("backup ./saved --check".split(' '));
+    cli.ok(["write", "/zone:team/a", &text("later")]);
+    cli.ok("zone restore team --replace --from ./saved".split(' '));
+    s3.wait_for_blobs("p/zones/", 1);
+
+    cluster.take(0).kill();
+    assert_refused(cluster.home(0), &[], "contents are in a bucket");
+    assert_refused(cluster.home(0), &settings(&s3.url("q")), "another bucket");
+    assert_refused(&Home::new(), &settings(&store), "contents of a cluster");
+    sh(cluster.home(0).data().as_path(), "mv objects ../elsewhere");
+    assert_refused(cluster.home(0), &settings(&store), "object_store_from");
+    sh(cluster.home(0).data().as_path(), "mv ../elsewhere objects");
+    let second = cluster.add(Home::new());
+    let mut init = cluster.command(second, &["init", "--address", &cluster.address(second)]);
+    run(init.envs(settings(&store)));
+    assert_refused(cluster.home(second), &settings(&store), "another cluster");
+
+    cluster.start_with(0, &settings(&store));
+    assert!(patiently(&cli, "cat /zone:team/a") == content);
+    cli.ok("zone destroy team --confirm team".split(' '));
+    assert_eq!(s3.keys("p/zones/"), [""; 0]);
+}
+
+#[test]
+fn a_database_moves_to_a_bucket_and_is_restored_into_another() {
+    let (s3, server, home) = (S3::start(), PostgresServer::start(), Home::new());
+    let (database, store, content) = (server.uri("nexus"), s3.url("p"), text("old"));
+    let before = on_database(&database, "postgresql:");
+    let node = home.start_with(&before);
+    node.cli().ok("zone create team".split(' '));
+    for path in ["/a", "/zone:team/a"] {
+        node.cli().ok(["write", path, &content]);
+    }
+    assert!(node.stop().success());
+
+    let node = home.start_with(&on_database(&database, &store));
+    let (cli, key, polling) = (node.cli(), node.key().to_owned(), Polling::by_process());
+    cli.ok(["write", "/b", &text("new")]);
+    cli.ok("backup ./saved".split(' '));
+    cli.ok("zone restore team --replace --from ./saved".split(' '));
+    while server.psql("boss", "SELECT count(*) FROM nexus_store_blobs") != "0" {
+        assert!(polling.pause(), "{}", node.process().log());
+    }
+    cli.ok(["verify"]);
+    let format = "SELECT count(*) FROM nexus_store_rows \
+         WHERE key = 'vformat' AND get_byte(value, 1) = 10";
+    assert_eq!(server.psql("boss", format), "2");
+    assert!(node.stop().success());
+    assert_refused(&home, &before, "contents are in a bucket");
+
+    let (server, home) = (PostgresServer::start(), Home::new());
+    let (database, other) = (server.uri("nexus"), s3.url("q"));
+    assert_refused(
+        &Home::new(),
+        &on_database(&database, &store),
+        "another cluster",
+    );
+    let (after, saved) = (on_database(&database, &other), cli.folder().join("saved"));
+    let mut restore = std::process::Command::new(nexus_tests::binary("nexus-node"));
+    restore
+        .env_clear()
+        .envs(after.clone())
+        .current_dir(home.folder());
+    run(restore
+        .arg("--data")
+        .arg(home.data())
+        .arg("restore")
+        .arg(saved));
+    home.knows_admin_key(&key);
+    let node = home.start_with(&after);
+    assert!(node.cli().ok(["cat", "/zone:team/a"]) == content);
+    node.cli().ok(["verify"]);
+}
