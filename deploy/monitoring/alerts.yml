@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: NexusDown
         expr: >-
-          up{job="nexus"} == 0
+          up{job="nexus", mode!="database"} == 0
         for: 2m
         labels:
           severity: critical
@@ -103,3 +103,132 @@ groups:
         annotations:
           summary: "Hooks have been failing for 10 minutes ({{ $labels.instance }})"
           description: "The node's log identifies the failing hooks."
+
+  - name: nexus-storage
+    rules:
+      - alert: NexusDiskIsFilling
+        expr: >-
+          nexus_disk_free_bytes / nexus_disk_size_bytes < 0.15
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Less than 15% of the disk is free ({{ $labels.instance }})"
+          description: "Enlarge the disk, or shorten retention and run `nexus gc`."
+      - alert: NexusDiskIsAlmostFull
+        expr: >-
+          nexus_disk_free_bytes / nexus_disk_size_bytes < 0.05
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Less than 5% of the disk is free ({{ $labels.instance }})"
+          description: "Free space now. A full disk refuses writes, and stops a cluster member."
+      - alert: NexusQuotaIsAlmostUsed
+        expr: >-
+          max_over_time(nexus_zone_quota_used_ratio_max[15m]) > 0.9
+        labels:
+          severity: warning
+        annotations:
+          summary: "A zone uses more than 90% of its quota ({{ $labels.instance }})"
+          description: "Find the zone with `nexus zones`, and raise its quota or remove files."
+      - alert: NexusBucketBacklog
+        expr: >-
+          nexus_bucket_waiting_bytes > 512 * 1024 * 1024
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 512 MiB are waiting for upload to the bucket ({{ $labels.instance }})"
+          description: "Check the connection to the bucket. This data exists only on the node."
+      - alert: NexusBucketFails
+        expr: >-
+          increase(nexus_shared_bucket_failures_total[10m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Requests to the bucket failed after all retries ({{ $labels.instance }})"
+          description: "Check the bucket and its credentials, and read the node's log."
+      - alert: NexusBackupIsOld
+        expr: >-
+          time() - nexus_backup_last_success_timestamp_seconds > 26 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "There has been no complete backup in 26 hours ({{ $labels.instance }})"
+          description: "Run `nexus backup status`, and check the job that runs `nexus backup`."
+
+  - name: nexus-cluster
+    rules:
+      - alert: NexusNoActiveNode
+        expr: >-
+          max by (cluster) (up{job="nexus", mode="database"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of the database is active ({{ $labels.cluster }})"
+          description: "Check PostgreSQL, and read the nodes' logs."
+      - alert: NexusNoLeader
+        expr: >-
+          max by (cluster) (nexus_cluster_has_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster has no leader ({{ $labels.cluster }})"
+          description: "Check that a majority of the members run and can reach each other."
+      - alert: NexusLeaderChangesOften
+        expr: >-
+          max by (cluster) (changes(nexus_cluster_term[15m])) > 5
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster keeps electing leaders ({{ $labels.cluster }})"
+          description: "Look for slow disks, packet loss and members that restart."
+      - alert: NexusMemberIsUnreachable
+        expr: >-
+          max by (cluster) (nexus_cluster_members_unreachable) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The leader cannot reach a member ({{ $labels.cluster }})"
+          description: "Find the member with `nexus cluster status`, and restart or replace it."
+      - alert: NexusTooFewVoters
+        expr: >-
+          max by (cluster) (nexus_cluster_voters) < 3
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster cannot survive the loss of a member ({{ $labels.cluster }})"
+          description: "Add members or a witness until three of them vote."
+      - alert: NexusMemberIsDrained
+        expr: >-
+          nexus_cluster_is_drained == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member has been drained for 30 minutes ({{ $labels.instance }})"
+          description: "Restart the member, or remove it."
+      - alert: NexusMemberLags
+        expr: >-
+          max by (cluster) (nexus_cluster_lag_entries) > 1000
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member is more than 1,000 log entries behind ({{ $labels.cluster }})"
+          description: "Find the member with `nexus cluster status`, and check its disk and network."
+      - alert: NexusReplicaIsDamaged
+        expr: >-
+          max_over_time(nexus_cluster_damaged_replicas[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member found a damaged replica ({{ $labels.instance }})"
+          description: "Check the member's disk. `nexus cluster status` shows whether the rebuild has finished."

@@ -10,8 +10,10 @@ scrape_configs:
   # The alerts and the dashboard depend on this job name. /metrics requires no API key.
   - job_name: nexus
     static_configs:
-      # Every member of a cluster returns the leader's metrics, so list one address for the whole cluster.
       - targets: ["127.0.0.1:2026"]
+      # For a cluster, list every node. The alerts use both labels; the mode is raft or database.
+      # - targets: ["one:2026", "two:2026", "three:2026"]
+      #   labels: {cluster: main, mode: raft}
     # With TLS:
     # scheme: https
     # tls_config:

@@ -1,0 +1,36 @@
+#!/bin/sh
+# Checks the files in this folder. It needs helm, docker compose, promtool, shellcheck and openssl, but no daemon.
+set -eu
+# Work on a copy, so that the generated secrets are temporary.
+copy=$(mktemp -d)
+trap 'rm -rf "$copy"' EXIT
+cp -R "$(dirname "$0")/." "$copy"
+cd "$copy"
+rm -rf compose/.env compose/tls
+
+refused() {
+  if "$@" >/dev/null 2>&1; then
+    echo "this command should have failed: $*" >&2
+    exit 1
+  fi
+}
+
+values=image=nexus:check,tlsSecret=tls,envSecret=env,env.NEXUS_LOG_LEVEL=info,podMonitor.enabled=true
+for mode in raft database; do
+  helm lint --strict helm/nexus --kube-version 1.27.0 --set "$values,mode=$mode"
+  helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,mode=$mode" >/dev/null
+done
+for wrong in mode=other replicas=10 image= tlsSecret= mode=database,envSecret=; do
+  refused helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,$wrong"
+done
+
+refused docker compose -f compose/raft.yaml config # there are no default passwords
+compose/make-secrets.sh
+for file in compose/raft.yaml compose/database.yaml compose.yaml; do
+  PGPASSWORD=check AWS_ACCESS_KEY_ID=check AWS_SECRET_ACCESS_KEY=check docker compose -f $file config --quiet
+done
+
+promtool check config monitoring/prometheus.yml
+promtool test rules monitoring/alerts.test.yml
+shellcheck ./*.sh compose/*.sh helm/nexus/files/*.sh debian/*
+echo "all checks passed"

@@ -1,0 +1,124 @@
+{{- $raft := eq .Values.mode "raft" -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "nexus.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ .Release.Name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # No member is ready until a majority runs. Upgrades still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 20
+  selector:
+    matchLabels: {{- include "nexus.labels" . | nindent 6 }}
+      # A selector is immutable, so Kubernetes refuses a change of mode.
+      app.kubernetes.io/component: {{ .Values.mode }}
+  template:
+    metadata:
+      labels: {{- include "nexus.labels" . | nindent 8 }}
+        app.kubernetes.io/component: {{ .Values.mode }}
+    spec:
+      # A Service named nexus would add variables such as NEXUS_PORT, which the node refuses as unknown settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      serviceAccountName: {{ .Values.serviceAccountName | quote }}
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      affinity:
+        podAntiAffinity:
+          {{- if .Values.separateMachines }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "nexus.labels" . | nindent 18 }}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels: {{- include "nexus.labels" . | nindent 20 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 2026
+        runAsGroup: 2026
+        fsGroup: 2026
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: nexus
+          image: {{ .Values.image | quote }}
+          command: [/opt/nexus/node.sh, {{ .Values.mode }}]
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{ toJson .Values.resources }}
+          {{- with .Values.envSecret }}
+          envFrom:
+            - secretRef: {name: {{ quote . }}}
+          {{- end }}
+          env:
+            - {name: NEXUS_DATA, value: /var/lib/nexus/data}
+            - {name: NEXUS_LISTEN, value: "0.0.0.0:2026"}
+            - {name: NEXUS_TLS_CERTIFICATE, value: /etc/nexus/tls/tls.crt}
+            - {name: NEXUS_TLS_KEY, value: /etc/nexus/tls/tls.key}
+            {{- if $raft }}
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: MEMBER_ADDRESS
+              value: $(POD_NAME).{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc:2027
+            {{- else }}
+            # Naming the key keeps the pod from starting if the Secret lacks it.
+            - name: NEXUS_METASTORE
+              valueFrom:
+                secretKeyRef: {name: {{ .Values.envSecret | quote }}, key: NEXUS_METASTORE}
+            {{- end }}
+            {{- range $name, $value := .Values.env }}
+            - {name: {{ quote $name }}, value: {{ quote $value }}}
+            {{- end }}
+          ports:
+            - {name: https, containerPort: 2026}
+          {{- if $raft }}
+            - {name: members, containerPort: 2027}
+          startupProbe:
+            httpGet: {scheme: HTTPS, port: https, path: /health}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: {{ mul .Values.startupMinutes 12 }}
+          livenessProbe:
+            httpGet: {scheme: HTTPS, port: https, path: /health}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {scheme: HTTPS, port: https, path: /ready}
+            periodSeconds: 3
+            timeoutSeconds: 3
+          {{- else }}
+          # No probes: a standby does not listen, and an active node that loses the database exits.
+          {{- end }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/nexus}
+            - {name: tls, mountPath: /etc/nexus/tls, readOnly: true}
+            - {name: script, mountPath: /opt/nexus, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ .Values.tlsSecret | quote }}, defaultMode: 0440}
+        - name: script
+          configMap: {name: {{ .Release.Name }}-script, defaultMode: 0555}
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size | quote }}}

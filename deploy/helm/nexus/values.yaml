@@ -1,0 +1,42 @@
+# See docs/operations/kubernetes.md.
+
+# raft: the members replicate all zones. database: PostgreSQL holds all zones, and one node is active.
+# The mode cannot be changed after installation.
+mode: raft
+# At most 9 in Raft mode. Run `nexus cluster remove` for the last members before you lower this number.
+replicas: 3
+
+# Required: an image built from deploy/Containerfile, with its tag or digest.
+image: ""
+imagePullSecrets: []
+
+# Required: a Secret of type kubernetes.io/tls, with the certificate that all nodes present to clients.
+tlsSecret: ""
+# A Secret whose keys become environment variables, for credentials and for URLs that contain passwords.
+# Database mode requires it, with the key NEXUS_METASTORE.
+envSecret: ""
+# Environment variables that are not secret. docs/reference/settings.md lists the variable of each setting.
+env: {}
+#  NEXUS_OBJECT_STORE: s3://my-bucket/nexus?region=eu-central-1
+
+# The volume of each node. With a bucket, it also holds a cache of up to 10 GiB by default.
+storage:
+  size: 50Gi
+  className: ""
+
+# How long a Raft member may take to start. A member that rebuilds its root zone answers no probe meanwhile.
+startupMinutes: 360
+
+# Whether to create a PodMonitor for the Prometheus Operator. `tlsSecret` must then have the key ca.crt.
+podMonitor:
+  enabled: false
+  labels: {}
+
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+# Whether each pod needs a machine of its own. Disable this only for a trial.
+separateMachines: true
+# An existing service account, for example one with a workload identity for the bucket.
+serviceAccountName: default
+nodeSelector: {}
+tolerations: []
