@@ -26,6 +26,7 @@ const FILES: &[&str] = &[
     "nexus/v1/federation.proto",
     "nexus/v1/zone_api.proto",
     "nexus/v1/backups.proto",
+    "nexus/v1/cluster.proto",
     "nexus/v1/people.proto",
     "nexus/v1/links.proto",
     "nexus/v1/credentials.proto",

@@ -12,9 +12,12 @@ use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cli, Cluster, Home, Http, Polling, Process, Random, WAIT_MAX, run, widened};
 use rustix::process::{Pid, Signal, kill_process};
 
+mod bucket;
 mod care;
 mod database;
+mod keys;
 mod members;
+mod operating;
 mod reads;
 mod retries;
 mod zones;

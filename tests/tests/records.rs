@@ -268,3 +268,35 @@ fn a_check_of_the_configuration_tries_every_store() {
         "{said}"
     );
 }
+
+#[test]
+fn all_zones_share_one_database_that_no_other_cluster_may_use() {
+    let (server, homes) = (PostgresServer::start(), [Home::new(), Home::new()]);
+    server.psql("boss", "ALTER ROLE nexus CREATEROLE");
+    let (writer, reader) = (server.uri("nexus"), server.uri("reader"));
+    let settings = [
+        ("NEXUS_RECORD_STORE", &*writer),
+        ("NEXUS_RECORD_READER", &*reader),
+        ("NEXUS_RECORD_ZONES", "all"),
+    ];
+    let node = homes[0].start_with(&settings);
+    assert_tables_are_the_zone(&node);
+    for zone in ["acme", "team"] {
+        let key = node.cli().ok(["zone", "create", zone]);
+        let tenant = node.cli_with(key.trim());
+        tenant.ok(["write", &format!("/{zone}"), "text"]);
+        let names = tenant.ok(["sql", "--csv", "select name from files where kind = 'file'"]);
+        assert_eq!(names, format!("name\n{zone}\n"));
+        let refusal = tenant.fails(["sql", "select * from public.files"]);
+        assert!(refusal.contains("permission denied"), "{refusal}");
+    }
+
+    let other = homes[1].start_with(&settings);
+    let key = other.cli().ok(["zone", "create", "acme"]);
+    let refusal = other.cli_with(key.trim()).fails(["sql", "select 1"]);
+    assert!(refusal.contains("another cluster"), "{refusal}");
+
+    node.cli().ok("zone destroy acme --confirm acme".split(' '));
+    let zones = "SELECT count(*) FROM pg_tables WHERE tablename = 'nexus_files'";
+    assert_eq!(server.psql("boss", zones), "2");
+}

@@ -75,6 +75,9 @@ pub struct Services {
     pub zones: Option<Arc<Zones>>,
     /// Root zone only: the backup service for all zones.
     pub backups: Option<Arc<dyn crate::Backups>>,
+    /// Root zone only: the cluster that the node belongs to.
+    #[doc(hidden)]
+    pub cluster: Option<Arc<dyn crate::ClusterAdmin>>,
     /// The origins of web pages that may call the node, such as `https://app.example`.
     pub origins: Vec<String>,
     /// The URL at which browsers reach the node, without a trailing slash.

@@ -12,6 +12,7 @@
 mod app;
 pub mod audit;
 mod backups;
+mod cluster;
 pub mod encoded;
 mod federation;
 mod handles;
@@ -30,6 +31,8 @@ mod zones;
 
 pub use app::{App, Limits, Services};
 pub use backups::{Backups, ServedZones};
+#[doc(hidden)]
+pub use cluster::{ClusterAdmin, ClusterChange};
 pub use jobs::Jobs;
 pub use local::Local;
 pub use nexus_federation::{

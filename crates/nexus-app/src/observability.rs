@@ -1,13 +1,13 @@
 //! The observability settings that a node supplies: the threshold for slow requests, a tracer, and
 //! metrics.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tracing::Span;
 
-use crate::App;
 use crate::handles::Handles;
+use crate::{App, Zones};
 
 /// Request tracing and slow-request logging. Both are off by default.
 #[derive(Clone, Default)]
@@ -57,7 +57,11 @@ pub enum SampleValue {
 }
 
 /// The metrics of a zone, followed by those of the node.
-pub(crate) struct ZoneGauges(pub(crate) App, pub(crate) Arc<Handles>);
+pub(crate) struct ZoneGauges(
+    pub(crate) App,
+    pub(crate) Arc<Handles>,
+    pub(crate) Weak<Zones>,
+);
 
 /// Builds samples from lines that each give a name, a [`SampleValue`] variant with its value, and a
 /// help text.
@@ -69,7 +73,7 @@ macro_rules! samples {
 
 impl Gauges for ZoneGauges {
     fn sample(&self) -> Vec<Sample> {
-        let Self(app, handles) = self;
+        let Self(app, handles, zones) = self;
         let stats = app.zone.stats();
         let mut all = samples! {
             "cache_hits": Counter(stats.cache_hits), "Lookups of names and inodes served from the in-memory cache";
@@ -83,6 +87,8 @@ impl Gauges for ZoneGauges {
                  revisions";
             "collected_rows": Counter(stats.collected), "Rows of history and of the operation log deleted by retention";
             "open_handles": Gauge(handles.count() as f64), "File handles currently held open by clients";
+            "zone_quota_used_ratio_max": Gauge(zones.upgrade().map_or(0.0, |zones| zones.fullest_quota())),
+                "The largest share of its quota of files or bytes that an open zone uses";
         };
         all.extend(app.gauges.sample());
         all

@@ -21,6 +21,7 @@ use crate::local::Call;
 mod automation;
 mod backups;
 mod changes;
+mod cluster;
 mod content;
 mod erase;
 mod federation;
@@ -76,6 +77,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     zones::serve(&mut table);
     federation::serve(&mut table);
     backups::serve(&mut table);
+    cluster::serve(&mut table);
     knowledge::serve(&mut table);
     sandboxes::serve(&mut table);
     table

@@ -94,7 +94,17 @@ impl ServedZone {
     /// Returns the metrics of this zone and of the node, for `/metrics`.
     #[must_use]
     pub fn gauges(&self) -> Arc<dyn Gauges> {
-        Arc::new(ZoneGauges(self.app.clone(), Arc::clone(&self.handles)))
+        let zones = self
+            .services
+            .zones
+            .as_ref()
+            .map(Arc::downgrade)
+            .unwrap_or_default();
+        Arc::new(ZoneGauges(
+            self.app.clone(),
+            Arc::clone(&self.handles),
+            zones,
+        ))
     }
 
     /// Starts the background work of a root zone, and opens the other zones.
@@ -105,6 +115,8 @@ impl ServedZone {
         self.start_automation();
         if let Some(zones) = &self.services.zones {
             tokio::spawn(Arc::clone(zones).open_all(self.clone()));
+            let waking = Arc::clone(zones).keep_awake(self.clone());
+            tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(waking));
             self.start_backups();
         }
         self.start_closing_idle_zones();

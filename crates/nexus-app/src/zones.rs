@@ -24,6 +24,7 @@ use crate::{App, ServedZone, Services};
 
 mod open_zone;
 mod restoring;
+mod waking;
 
 pub use nexus_federation::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator};
 pub use open_zone::OpenZone;
@@ -38,8 +39,8 @@ pub trait ZoneHost: Send + Sync + 'static {
     /// Creates the storage for a new zone.
     async fn lay_out(&self, zone: &ListedZone) -> Result<()>;
 
-    /// Returns whether the stores are replicated in a cluster. If so, a zone stays closed, and its
-    /// background work does not run, until a request needs the zone.
+    /// Returns whether the stores are replicated in a cluster. If so, a zone stays closed until a
+    /// request needs it, unless it may have background work.
     fn is_replicated(&self) -> bool {
         false
     }
@@ -185,6 +186,10 @@ impl Zones {
         if may_answer && !idle.app.zone.finish_work().await? {
             return Ok(());
         }
+        let sleeps = match idle.root().filter(|_| may_answer) {
+            Some(root) => Some((root, waking::may_sleep_until(&idle).await?)),
+            None => None,
+        };
         let (zones, name) = (Arc::clone(self), name.to_owned());
         run_to_completion(async move {
             let (_guard, zone) = (zones.zone_lock(&name).await, zones.list.find(&name)?);
@@ -200,6 +205,9 @@ impl Zones {
                 open_zone.zone.app.closing.cancel();
                 drop((open_zone, idle));
                 zones.host.close_unused(&zone).await;
+                if let Some((root, until)) = sleeps {
+                    zones.note_sleep(&root, &zone, Some(until)).await?;
+                }
                 tracing::debug!(zone = name, "closed an idle zone");
             }
             Ok(())
@@ -278,6 +286,17 @@ impl Zones {
             .values()
             .map(|open_zone| open_zone.zone.clone())
             .collect()
+    }
+
+    /// Returns the largest share of its quota of files or bytes that an open zone uses.
+    pub(crate) fn fullest_quota(&self) -> f64 {
+        let names: Vec<_> = self.open.read().keys().cloned().collect();
+        let zones = names.iter().flat_map(|name| self.list.find(name));
+        let used = zones
+            .map(|zone| self.info(&zone))
+            .flat_map(|it| [it.files.zip(it.quota.files), it.bytes.zip(it.quota.bytes)]);
+        let shares = used.flatten().map(|(used, most)| used as f64 / most as f64);
+        shares.fold(0.0, f64::max)
     }
 
     /// Releases all open zones. Call this after the root zone has begun to close.
@@ -400,8 +419,10 @@ impl Zones {
         if let Some(open_zone) = self.open.read().get(name) {
             return Ok(open_zone.clone());
         }
+        let zone = self.list.find(name)?;
+        self.note_sleep(root, &zone, None).await?;
         let begun = Instant::now();
-        let (app, services) = self.host.open(&*self.list.find(name)?).await?;
+        let (app, services) = self.host.open(&zone).await?;
         let open_zone = OpenZone::new(root.beside(app, services), begun.elapsed());
         open_zone.zone.start_automation();
         self.open.write().insert(name.to_owned(), open_zone.clone());

@@ -1,5 +1,5 @@
-//! Member credentials and invitations. Each cluster has its own certificate authority, and every
-//! member holds the authority's private key.
+//! Member credentials and invitations. A member signs a certificate for its own key with the cluster's
+//! certificate authority. `trust` decides whether that key belongs to a member.
 
 use std::sync::Arc;
 
@@ -9,23 +9,29 @@ use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Entropy;
 use prost::Message;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, PublicKeyData, SigningKey,
+};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::error::unreadable;
-use crate::wire::{self, Invitation, Ticket, shown};
+use crate::trust::Trust;
+use crate::wire::{self, Invitation, JoinRequest, Member, Ticket, shown};
 
 /// The ALPN protocol names, which give the purpose and protocol version of a connection between
 /// members.
 pub(crate) const PEERS: &[u8] = b"nexus-peers/1";
 pub(crate) const TUNNEL: &[u8] = b"nexus-tunnel/1";
 
+/// The length of the P-256 point with which a member's public key ends (RFC 5480).
+const POINT_BYTES: usize = 65;
+
 const TOKEN_MARK: &str = "nx1-";
 
-/// A member's id and address, and the private key of its cluster's certificate authority. Anyone
-/// who holds these credentials can read and change all data in the cluster.
+/// A member's id and address, and its private keys. Anyone who holds these credentials can read and
+/// change all data in the cluster, until the member is removed or its key is rotated.
 #[derive(Clone)]
 pub struct Credentials(pub(crate) wire::Credentials);
 
@@ -79,8 +85,6 @@ impl Credentials {
     pub(crate) fn first(id: u64, address: &str) -> Result<Self> {
         let key = KeyPair::generate().map_err(unusable)?;
         Ok(Self(wire::Credentials {
-            id,
-            address: address.to_owned(),
             authority: authority()
                 .self_signed(&key)
                 .map_err(unusable)?
@@ -88,7 +92,46 @@ impl Credentials {
                 .to_vec()
                 .into(),
             authority_key: key.serialize_der().into(),
+            ..Self::without_authority(id, address)?.0
         }))
+    }
+
+    /// Creates the key of a node that is about to found or join a cluster.
+    pub(crate) fn without_authority(id: u64, address: &str) -> Result<Self> {
+        let mut new = Self(wire::Credentials {
+            id,
+            address: address.to_owned(),
+            ..wire::Credentials::default()
+        });
+        new.add_key(0).map(|()| new)
+    }
+
+    pub(crate) fn add_key(&mut self, rotation: u64) -> Result<()> {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(unusable)?;
+        self.0.keys.push(key.serialize_der().into());
+        self.0.rotation = rotation;
+        Ok(())
+    }
+
+    /// Returns the public part of the credentials.
+    pub(crate) fn as_member(&self) -> Result<Member> {
+        let public = |key: &Bytes| {
+            let pair = KeyPair::try_from(&key[..]).map_err(unusable)?;
+            Ok(pair.subject_public_key_info().into())
+        };
+        Ok(Member {
+            id: self.0.id,
+            address: self.0.address.clone(),
+            keys: self.0.keys.iter().map(public).collect::<Result<_>>()?,
+            rotation: self.0.rotation,
+            ..Member::default()
+        })
+    }
+
+    /// Returns the key in use, or a temporary one if an older version made the credentials.
+    fn key(&self) -> Result<KeyPair, rcgen::Error> {
+        let stored = self.0.keys.first();
+        stored.map_or_else(KeyPair::generate, |key| KeyPair::try_from(&key[..]))
     }
 
     /// Checks that this machine can listen on `address` as a cluster member.
@@ -126,7 +169,7 @@ impl Credentials {
         let issuer = Issuer::new(authority(), KeyPair::try_from(&self.0.authority_key[..])?);
         let (params, key) = (
             CertificateParams::new([name_of(Some(self.0.id)), name_of(None)])?,
-            KeyPair::generate()?,
+            self.key()?,
         );
         let certificate = params.signed_by(&key, &issuer)?.der().clone();
         Ok((
@@ -172,11 +215,16 @@ impl Credentials {
     pub(crate) fn invite(
         &self,
         addresses: Vec<String>,
+        trust: &Trust,
         expires: Timestamp,
         entropy: &dyn Entropy,
-    ) -> String {
+    ) -> Result<String> {
         let nonce = Bytes::copy_from_slice(&entropy.id().to_be_bytes());
         let seal = Bytes::copy_from_slice(self.seal(&nonce, expires.0).as_bytes());
+        let signature = self
+            .key()
+            .and_then(|key| key.sign(&seal))
+            .map_err(unusable)?;
         let ticket = Some(Ticket {
             nonce,
             expires_ns: expires.0,
@@ -186,19 +234,43 @@ impl Credentials {
             authority: self.0.authority.clone(),
             addresses,
             ticket,
+            keys: trust.keys().into_iter().flatten().collect(),
+            signature: signature.into(),
         };
-        format!(
+        Ok(format!(
             "{TOKEN_MARK}{}",
             URL_SAFE_NO_PAD.encode(invitation.encode_to_vec())
-        )
+        ))
     }
 
-    pub(crate) fn check(&self, ticket: &Ticket, now: Timestamp) -> Result<()> {
-        // BLAKE3 hashes are compared in constant time.
-        if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..] {
+    /// Checks the invitation of a node that wants to join, and returns its nonce.
+    pub(crate) fn check(
+        &self,
+        request: &JoinRequest,
+        trust: &Trust,
+        now: Timestamp,
+    ) -> Result<Bytes> {
+        let (ticket, keys) = (request.ticket.clone().unwrap_or_default(), trust.keys());
+        if keys.is_some() && request.key.is_empty() {
             return Err(Error::denied(
-                "the invitation was not issued by this cluster; run `nexus-node cluster \
-                 invite` on a member to get one",
+                "this node runs an older version of Nexus than the cluster; upgrade it first",
+            ));
+        }
+        let has_signed = |key: &Bytes| {
+            let key = &key[key.len().saturating_sub(POINT_BYTES)..];
+            let mut algorithms = provider().signature_verification_algorithms.all.iter();
+            algorithms.any(|it| {
+                it.verify_signature(key, &ticket.seal, &request.signature)
+                    .is_ok()
+            })
+        };
+        // BLAKE3 hashes are compared in constant time.
+        if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..]
+            || keys.is_some_and(|keys| !keys.iter().any(has_signed))
+        {
+            return Err(Error::denied(
+                "the invitation was not issued by this cluster, or its issuer has been removed; \
+                 run `nexus-node cluster invite` on a member to get one",
             ));
         }
         if ticket.expires_ns <= now.0 {
@@ -207,7 +279,7 @@ impl Credentials {
                  to get a new one",
             ));
         }
-        Ok(())
+        Ok(ticket.nonce)
     }
 }
 

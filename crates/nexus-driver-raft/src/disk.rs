@@ -4,13 +4,16 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_kernel::{Metastore, ObjectStore, Result, Revision};
+use nexus_kernel::{Error, Metastore, ObjectStore, Result, Revision};
+
+use crate::credentials::Credentials;
 
 /// The id of the root zone in this crate's API.
 pub const ROOT: &str = "";
 
 /// The local stores of one member. An error from any store in use stops the member, because its
-/// state could otherwise diverge from that of the other members.
+/// state could otherwise diverge from that of the other members. The exception is a zone's metastore
+/// that returns `Corrupt`, which is rebuilt from the other members.
 #[async_trait]
 pub trait Disk: Send + Sync + 'static {
     /// Returns the store for the Raft logs of all zones. The logs share one store so that they
@@ -32,6 +35,14 @@ pub trait Disk: Send + Sync + 'static {
 
     /// Returns false if `content` does not match the hash in the object key.
     fn is_intact(&self, key: &str, content: &[u8]) -> bool;
+
+    /// Durably replaces the credentials with which this member is started. Without it, the member's
+    /// key cannot be rotated.
+    async fn store_credentials(&self, _credentials: &Credentials) -> Result<()> {
+        Err(Error::unsupported(
+            "this member cannot store a new key; implement `Disk::store_credentials`",
+        ))
+    }
 }
 
 /// The stores of one zone on one member.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_kernel::{Error, Result};
@@ -11,17 +12,20 @@ use tokio::sync::{Mutex, mpsc};
 
 use crate::config::{KEPT_BYTES, Tuning};
 use crate::credentials::Credentials;
-use crate::disk::Disk;
+use crate::disk::{Disk, ROOT};
 use crate::error::stopped;
 use crate::following::Following;
-use crate::group::Role;
+use crate::group::{Health, Role};
 use crate::host::Host;
 use crate::leadership::Leadership;
+use crate::log::Log;
 use crate::peers::client_router::ClientRouter;
+use crate::peers::key_keeper::KeyKeeper;
 use crate::peers::links::Links;
 use crate::peers::port::Port;
 use crate::peers::{Connection, Dialer, listen};
 use crate::replica::Tasks;
+use crate::trust::Trust;
 
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
@@ -48,8 +52,9 @@ impl Cluster {
         entropy: &dyn Entropy,
     ) -> Result<Self> {
         let listener = listen(&credentials.0.address).await?;
-        let (dialer, (removed, mut removal)) =
-            (Dialer::new(credentials.client()?), mpsc::channel(1));
+        let trust = Trust::of(Log::head(&*disk.log(), ROOT).await?.members().clone());
+        let dialer = Dialer::new(credentials.client()?, trust.clone());
+        let (removed, mut removal) = mpsc::channel(1);
         let tuning = Tuning {
             kept_bytes: KEPT_BYTES,
             seed: entropy.id() as u64,
@@ -64,12 +69,23 @@ impl Cluster {
             tuning,
         )
         .await?;
+        let tls = Arc::new(parking_lot::Mutex::new(Arc::new(credentials.server()?)));
+        let keys = KeyKeeper {
+            root: host.root.clone(),
+            credentials: credentials.clone(),
+            dialer: dialer.clone(),
+            server: Arc::clone(&tls),
+        };
+        tasks.spawn(keys.run());
         let client_router = Arc::new(ClientRouter::new(dialer, host.root.role.clone()));
         let port = Port {
             host: host.clone(),
             credentials,
             client_router: Arc::clone(&client_router),
             clock,
+            tls,
+            trust,
+            caller: Bytes::new(),
         };
         tasks.spawn(port.serve(listener));
         tasks.spawn(async move { Err(removal.recv().await.unwrap_or_else(stopped)) });
@@ -84,6 +100,12 @@ impl Cluster {
     /// never returns.
     pub async fn leadership(&self) -> Leadership {
         self.host.leadership().await
+    }
+
+    /// Returns what this member knows about itself and the cluster. It waits for nothing.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        *self.host.root.health.borrow()
     }
 
     /// Creates the Raft group of a zone. The root zone must already [list](Disk::listed_zones) the

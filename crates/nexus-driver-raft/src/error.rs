@@ -15,6 +15,30 @@ pub(crate) fn stopped() -> Error {
     Error::unavailable("this node has stopped; use another member of the cluster")
 }
 
+pub(crate) fn removed(id: u64) -> Error {
+    let message =
+        "this node was removed from its cluster; empty its data folder before joining again";
+    Error::denied(message).with("node", format_args!("{id:016x}"))
+}
+
+/// Marks an error of a zone's metastore, if a copy from another member would repair it.
+pub(crate) fn mark_damage(error: Error) -> Error {
+    match error.kind() == Kind::Corrupt && error.fact("part").is_none() {
+        true => error.with("replica", "damaged"),
+        false => error,
+    }
+}
+
+pub(crate) fn being_rebuilt() -> Error {
+    Error::unavailable(
+        "this member's replica of the zone is damaged and is being rebuilt; retry the request",
+    )
+}
+
+pub(crate) fn is_damage(error: &Error) -> bool {
+    error.fact("replica") == Some("damaged")
+}
+
 pub(crate) fn not_leading() -> Error {
     Error::unavailable("this node is not the cluster's leader; retry the request")
 }

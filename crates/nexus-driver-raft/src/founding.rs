@@ -11,6 +11,7 @@ use crate::log::{FORMAT, Log};
 use crate::operator::with_the_leader;
 use crate::peers::{Dialer, listen};
 use crate::state::{POSITION, revision_of};
+use crate::trust::Trust;
 use crate::wire::joining_service_client::JoiningServiceClient;
 use crate::wire::{self, Head, JoinRequest, Member, Membership, Position};
 
@@ -35,17 +36,12 @@ pub(crate) fn id_of(secret: &[u8]) -> u64 {
 pub async fn found(disk: &dyn Disk, address: &str, entropy: &dyn Entropy) -> Result<Credentials> {
     listen(address).await?;
     let credentials = Credentials::first(id_of(&entropy.id().to_be_bytes()), address)?;
-    begin_as_first(disk, credentials.0.id, address).await?;
+    begin_as_first(disk, credentials.as_member()?).await?;
     Ok(credentials)
 }
 
-pub(crate) async fn begin_as_first(disk: &dyn Disk, id: u64, address: &str) -> Result<()> {
-    let members = vec![Member {
-        id,
-        address: address.to_owned(),
-        votes: true,
-        ..Member::default()
-    }];
+pub(crate) async fn begin_as_first(disk: &dyn Disk, own: Member) -> Result<()> {
+    let (id, members) = (own.id, vec![Member { votes: true, ..own }]);
     let head = Head {
         id,
         membership: Some(Membership {
@@ -122,32 +118,39 @@ pub async fn join(
     is_witness: bool,
     entropy: &dyn Entropy,
 ) -> Result<Credentials> {
-    let (invitation, trust) = read_token(token)?;
+    let (invitation, tls) = read_token(token)?;
     listen(address).await?;
     let (dialer, secret) = (
-        Dialer::new(trust),
+        Dialer::new(tls, Trust::of_keys(invitation.keys)),
         Bytes::copy_from_slice(&entropy.id().to_be_bytes()),
     );
     let id = id_of(&secret);
+    let own = Credentials::without_authority(id, address)?;
     let request = JoinRequest {
+        key: own.as_member()?.keys.remove(0),
+        signature: invitation.signature,
         ticket: invitation.ticket,
         address: address.to_owned(),
         secret,
         is_witness,
     };
-    let ask = async |at: &str| {
-        JoiningServiceClient::new(dialer.channel(at, None))
-            .join(request.clone())
-            .await
+    let ask = |at: &str| {
+        let (mut peer, request) = (
+            JoiningServiceClient::new(dialer.channel(at, None)),
+            request.clone(),
+        );
+        async move { peer.join(request).await }
     };
     let welcome = with_the_leader(&invitation.addresses, ask).await?;
-    begin_as_learner(disk, id, welcome.membership.unwrap_or_default()).await?;
+    let membership = welcome.membership.unwrap_or_default();
+    let rotation = membership.get(id).map_or(0, |listed| listed.rotation);
+    begin_as_learner(disk, id, membership).await?;
     let (authority, authority_key) = (invitation.authority, welcome.authority_key);
     Ok(Credentials(wire::Credentials {
-        id,
-        address: address.to_owned(),
         authority,
         authority_key,
+        rotation,
+        ..own.0
     }))
 }
 

@@ -12,17 +12,19 @@ use raft::{Config, RawNode, StateRole};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS, Tuning};
-use crate::error::unreadable;
+use crate::error::{removed, unreadable};
 use crate::log::Write;
 use crate::network::{Envelope, Network, SnapshotParts};
 use crate::state::View;
-use crate::wire::{Head, Member, Membership, shown};
+use crate::wire::{Head, Member, Membership};
 
 mod alignment;
 mod catching_up;
 mod checks;
 mod compaction;
 mod entries;
+mod health;
+mod keys;
 mod leading;
 mod logger;
 mod members;
@@ -33,6 +35,7 @@ mod ready;
 pub(crate) use alignment::TargetMembership;
 use catching_up::CatchingUp;
 use entries::Entries;
+pub use health::Health;
 use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
 pub(crate) use non_root::Root;
@@ -78,6 +81,7 @@ pub(crate) struct GroupChannels {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Sender<Membership>,
     pub(crate) confirmed: Confirmed,
+    pub(crate) health: watch::Sender<Health>,
 }
 
 pub(crate) struct Group {
@@ -92,6 +96,10 @@ pub(crate) struct Group {
     /// The members that have reported that they prefer not to lead.
     declining: BTreeSet<u64>,
     is_drained: bool,
+    /// Root zone only: the other zones whose replica on this member is being rebuilt.
+    pub(crate) damaged: BTreeSet<Arc<str>>,
+    /// An error with which the Raft loop is to end.
+    pub(crate) failure: Option<Error>,
     /// The last entry that every data member has. A witness compacts no later entry, because it may
     /// hold the only second copy.
     kept_by_all: u64,
@@ -100,9 +108,12 @@ pub(crate) struct Group {
     /// How many writes were sent to the log task, and how many of them are durable.
     writes: u64,
     written: u64,
+    /// The write that stores the current membership.
+    members_write: u64,
     unwritten: VecDeque<ready::Unwritten>,
-    /// The index of the last applied entry, and the metastore that it was applied to.
+    /// The index of the last applied entry, the revision after it, and the metastore that has it.
     applied: u64,
+    revision: u64,
     rows: Arc<dyn Metastore>,
     is_syncing: bool,
     /// The last tick at which the log task and the state machine task, respectively, were idle or
@@ -166,6 +177,10 @@ impl Group {
             appended: BTreeMap::new(),
             declining: BTreeSet::new(),
             is_drained: false,
+            damaged: BTreeSet::new(),
+            failure: None,
+            members_write: 0,
+            revision: 0,
             kept_by_all: 0,
             unlisted: BTreeMap::new(),
             writes: 0,
@@ -205,7 +220,8 @@ impl Group {
     /// Returns whether this member leads only when no other can, and then transfers leadership as
     /// soon as possible.
     fn declines(&self) -> bool {
-        self.out.root.is_none() && (self.is_witness() || self.is_drained)
+        self.out.root.is_none()
+            && (self.is_witness() || self.is_drained || !self.damaged.is_empty())
     }
 
     /// # Errors
@@ -246,6 +262,7 @@ impl Group {
         self.ticks += 1;
         self.resign_if_stalled();
         self.expire_checked();
+        self.publish_health();
         self.rest.is_stirred = false;
         if self.is_switching() {
             return;
@@ -322,11 +339,7 @@ impl Group {
     pub(crate) fn receive(&mut self, envelope: Envelope, address: String) -> Result<()> {
         let message = envelope.message;
         if self.members().removed.contains(&message.from) {
-            return Err(Error::denied(
-                "this node was removed from its cluster; empty its data folder before \
-                 joining again",
-            )
-            .with("node", shown(message.from)));
+            return Err(removed(message.from));
         }
         if message.to != self.id() {
             return Ok(());
@@ -375,8 +388,8 @@ impl Group {
     }
 
     /// Records that the state machine has applied the entries up to `index`.
-    pub(crate) fn applied(&mut self, index: u64, rows: Arc<dyn Metastore>) {
-        (self.applied, self.rows) = (index, rows);
+    pub(crate) fn applied(&mut self, index: u64, revision: u64, rows: Arc<dyn Metastore>) {
+        (self.applied, self.revision, self.rows) = (index, revision, rows);
         self.moved[1] = self.ticks;
         self.pass_reached();
     }

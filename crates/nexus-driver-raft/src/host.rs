@@ -12,12 +12,15 @@ use tokio::time::timeout;
 
 use crate::config::Tuning;
 use crate::disk::{Disk, ROOT};
-use crate::error::{not_leading, stopped};
+use crate::error::{is_damage, not_leading, stopped};
 use crate::following::Following;
 use crate::group::Role;
 use crate::leadership::Leadership;
+use crate::log::Log;
 use crate::network::{Envelope, Network, SnapshotParts};
+use crate::rebuild::rebuild;
 use crate::replica::{Replica, Tasks};
+use crate::sources::Sources;
 use crate::state::{blob_names, read_blob, revision_of};
 use crate::wire::{BlobName, Listing};
 
@@ -51,7 +54,7 @@ impl Host {
         network: Arc<dyn Network>,
         tuning: Tuning,
     ) -> Result<(Self, Tasks)> {
-        let (root, mut tasks) = Replica::start(disk, network, tuning, ROOT.into(), None).await?;
+        let (root, mut tasks) = start_root(disk, network, tuning).await?;
         let (id, is_witness) = root
             .ask(|group| Ok((group.id(), group.is_witness())))
             .await?;
@@ -196,6 +199,15 @@ impl Host {
         blob_names(&*self.replica(zone).await?.stores.objects(), after).await
     }
 
+    /// Returns the other members that store a zone.
+    fn sources_of(&self, zone: &Arc<str>) -> Sources {
+        let others = self.root.members.borrow().data_members_except(self.id);
+        Sources {
+            zone: Arc::clone(zone),
+            ..self.root.sources(others)
+        }
+    }
+
     /// Lists the zones according to this member's copy of the root zone.
     pub(crate) async fn listing(&self) -> Result<Listing> {
         let rows = self.root.ask(|group| group.rows()).await?;
@@ -220,4 +232,39 @@ impl Host {
             _ => self.listing().await,
         }
     }
+}
+
+/// Starts the root zone's replica, after rebuilding it if it is damaged.
+async fn start_root(
+    disk: Arc<dyn Disk>,
+    network: Arc<dyn Network>,
+    tuning: Tuning,
+) -> Result<(Replica, Tasks)> {
+    let start = || {
+        Box::pin(Replica::start(
+            disk.clone(),
+            network.clone(),
+            tuning,
+            ROOT.into(),
+            None,
+        ))
+    };
+    let damage = match start().await {
+        Err(error) if is_damage(&error) => error,
+        started => return started,
+    };
+    tracing::error!(error = ?damage, "the root zone's replica is damaged; rebuilding it");
+    let head = Log::head(&*disk.log(), ROOT).await?;
+    // A damaged store does not close cleanly.
+    drop(disk.close(ROOT).await);
+    let rebuilt = rebuild(Sources {
+        network: network.clone(),
+        disk: disk.clone(),
+        zone: ROOT.into(),
+        members: head.members().data_members_except(head.id),
+    });
+    rebuilt
+        .await
+        .map_err(|why| damage.with("not rebuilt because", why))?;
+    start().await
 }

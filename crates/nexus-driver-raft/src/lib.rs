@@ -23,7 +23,9 @@
 //! | `command` | the encoding of transactions as log entries |
 //! | `disk`, `network` | the storage and network traits that a replica depends on |
 //! | `peers` | the real network: gRPC over mutual TLS, and tunnels for clients |
-//! | `credentials` | the cluster's certificate authority, and invitations |
+//! | `credentials` | a member's keys and certificate, and invitations |
+//! | `trust` | which keys belong to members |
+//! | `rebuild` | replacing a damaged metastore with another member's copy |
 //! | `founding` | founding and joining a cluster |
 //! | `recovery` | recovery after the permanent loss of a quorum |
 //! | `operator` | inspecting and administering a running cluster |
@@ -45,6 +47,7 @@ mod log;
 mod network;
 mod operator;
 mod peers;
+mod rebuild;
 mod recovery;
 mod replica;
 #[doc(hidden)]
@@ -53,6 +56,7 @@ mod sources;
 mod state;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod wire;
 
 pub use credentials::Credentials;
@@ -60,6 +64,7 @@ pub use disk::{Disk, ROOT, ZoneDisk};
 pub use driver::Cluster;
 pub use following::Following;
 pub use founding::{found, join};
+pub use group::Health;
 pub use leadership::Leadership;
 pub use operator::{Checked, ClusterStatus, MemberStatus, Operator};
 pub use peers::Connection;

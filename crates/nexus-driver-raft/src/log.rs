@@ -121,19 +121,25 @@ impl Log {
             .await
     }
 
-    pub(crate) async fn open(
-        store: Arc<dyn Metastore>,
-        zone: &str,
-    ) -> Result<(Self, Head, Vec<Entry>)> {
-        let mut log = Self::unread(store, zone);
-        let head = log.store.get(&log.keys.head(), Freshness::Local).await?;
-        let mut head: Head =
-            wire::decode("the log", head.ok_or_else(|| unreadable("the log"))?.bytes)?;
+    pub(crate) async fn head(store: &dyn Metastore, zone: &str) -> Result<Head> {
+        let head = store
+            .get(&Keys(zone.into()).head(), Freshness::Local)
+            .await?;
+        let head: Head = wire::decode("the log", head.ok_or_else(|| unreadable("the log"))?.bytes)?;
         if head.format != FORMAT || head.membership.is_none() {
             let message = "this version of Nexus cannot read the format of the Raft log; run the \
                  version that wrote it";
             return Err(Error::unsupported(message).with("format", head.format));
         }
+        Ok(head)
+    }
+
+    pub(crate) async fn open(
+        store: Arc<dyn Metastore>,
+        zone: &str,
+    ) -> Result<(Self, Head, Vec<Entry>)> {
+        let mut head = Self::head(&*store, zone).await?;
+        let mut log = Self::unread(store, zone);
         let first = head.compacted_index + 1;
         let entries = read_entries(&*log.store, &log.keys, first).await?;
         let end = first + entries.len() as u64;

@@ -10,8 +10,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::credentials::Credentials;
 use crate::disk::ROOT;
 use crate::error::answer;
-use crate::peers::Dialer;
-use crate::wire::{Finding, NodeId, Nothing, Status, ZoneId, shown};
+use crate::peers::{Dialer, Peer};
+use crate::trust::Trust;
+use crate::wire::{self, Finding, Membership, NodeId, Nothing, Rotation, Status, ZoneId, shown};
 
 /// How long to look for the leader. `ANSWER_WITHIN` is the timeout for each member's response.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -54,6 +55,10 @@ pub struct MemberStatus {
     pub answers: bool,
     /// The number of committed root zone entries that the member lacks.
     pub behind: u64,
+    /// The ids of the zones whose replica on the member is damaged and is being rebuilt.
+    pub damaged_zones: Vec<String>,
+    /// Whether the member has a key of its own that is newer than the last rotation.
+    pub has_current_key: bool,
 }
 
 /// The result of a consistency check of one zone on one member.
@@ -98,13 +103,17 @@ pub struct Operator {
     dialer: Dialer,
 }
 
+#[nexus_macros::compile_once]
 impl Operator {
     /// # Errors
     ///
     /// `Corrupt` if the credentials are unusable.
     pub fn new(credentials: Credentials) -> Result<Self> {
         Ok(Self {
-            dialer: Dialer::new(credentials.client()?),
+            dialer: Dialer::new(
+                credentials.client()?,
+                Trust::of_keys(credentials.as_member()?.keys),
+            ),
             credentials,
         })
     }
@@ -116,14 +125,26 @@ impl Operator {
 
     async fn own_status(&self) -> Result<Status> {
         let own = &self.credentials.0;
-        self.status_at(&own.address, own.id).await.map_err(|cause| {
-            Error::unavailable(
-                "this node is not responding; start it, or run the command on another \
+        let status = self
+            .status_at(&own.address, own.id)
+            .await
+            .map_err(|cause| {
+                Error::unavailable(
+                    "this node is not responding; start it, or run the command on another \
                  member's machine",
-            )
-            .with("address", &own.address)
-            .with("cause", cause)
-        })
+                )
+                .with("address", &own.address)
+                .with("cause", cause)
+            })?;
+        self.dialer.trust.learn(Membership {
+            members: status
+                .members
+                .iter()
+                .filter_map(|it| it.member.clone())
+                .collect(),
+            ..Membership::default()
+        });
+        Ok(status)
     }
 
     /// # Errors
@@ -141,36 +162,69 @@ impl Operator {
         {
             status = theirs;
         }
-        if status.leader != status.id {
-            // A follower hears only from the leader, so query each member directly.
-            let answers = status.members.iter_mut().map(async |one| {
-                if let Some(member) = &one.member {
-                    one.answers = self.status_at(&member.address, member.id).await.is_ok();
-                }
-            });
-            futures::future::join_all(answers).await;
-        }
-        let members = status.members.iter().filter_map(|one| {
-            let member = one.member.clone()?;
-            let behind = status.commit.saturating_sub(one.matched);
-            Some(MemberStatus {
-                id: shown(member.id),
-                address: member.address,
-                votes: member.votes,
-                is_leaving: member.is_leaving,
-                is_witness: member.is_witness,
-                is_drained: one.declines && !member.is_witness,
-                answers: one.answers,
-                behind,
-            })
-        });
+        let members = status
+            .members
+            .iter()
+            .map(|one| self.member_status(&status, one));
+        let members = futures::future::join_all(members.collect::<Vec<_>>()).await;
         Ok(ClusterStatus {
             leader: (status.leader == status.id).then(|| shown(status.id)),
             term: status.term,
             committed: status.commit,
-            members: members.collect(),
+            members,
             zones_behind: status.zones_behind,
         })
+    }
+
+    async fn member_status(&self, status: &Status, one: &wire::MemberStatus) -> MemberStatus {
+        let (member, is_from_leader) = (
+            one.member.clone().unwrap_or_default(),
+            status.leader == status.id,
+        );
+        // A follower hears only from the leader, and the leader is not told why a member declines.
+        let own = match !is_from_leader || one.answers && one.declines {
+            true => self.status_at(&member.address, member.id).await.ok(),
+            false => None,
+        };
+        let answers = own.is_some() || is_from_leader && one.answers;
+        let damaged_zones = own.map(|own| own.damaged).unwrap_or_default();
+        MemberStatus {
+            id: shown(member.id),
+            address: member.address,
+            votes: member.votes,
+            is_leaving: member.is_leaving,
+            is_witness: member.is_witness,
+            is_drained: one.declines && !member.is_witness && damaged_zones.is_empty(),
+            answers,
+            behind: status.commit.saturating_sub(one.matched),
+            damaged_zones,
+            has_current_key: member.keys.len() == 1 && member.rotation >= status.rotation,
+        }
+    }
+
+    /// Makes all members begin to replace their keys. This includes the key of this `Operator`, so
+    /// create another from the new credentials to see [when they have finished](MemberStatus::has_current_key).
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if a member is unreachable or runs an older version.
+    pub async fn rotate_keys(&self) -> Result<()> {
+        let status = self.own_status().await?;
+        let rotation = Rotation {
+            number: status.rotation + 1,
+        };
+        self.ask_leader(&status, move |mut peer| async move {
+            peer.rotate_keys(rotation).await
+        })
+        .await
+        .map(drop)
+    }
+
+    async fn ask_leader<T, F>(&self, status: &Status, call: impl Fn(Peer) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        with_the_leader(&addresses(status), |at| call(self.dialer.peer(at, None))).await
     }
 
     /// Returns a token with which one node may [join](crate::join) the cluster before `until`.
@@ -179,9 +233,9 @@ impl Operator {
     ///
     /// `Unavailable` if the local member is not running.
     pub async fn invite(&self, until: Timestamp, entropy: &dyn Entropy) -> Result<String> {
-        Ok(self
-            .credentials
-            .invite(addresses(&self.own_status().await?), until, entropy))
+        let addresses = addresses(&self.own_status().await?);
+        self.credentials
+            .invite(addresses, &self.dialer.trust, until, entropy)
     }
 
     /// Permanently removes a member, given its id or address.
@@ -195,10 +249,14 @@ impl Operator {
         let id = find(&status, node)?;
         let mut behind = 0;
         loop {
-            let remove = async |at: &str| self.dialer.peer(at, None).remove(id).await;
-            let Err(error) = with_the_leader(&addresses(&status), remove).await else {
+            let remove = move |mut peer: Peer| async move { peer.remove(id).await };
+            let Err(error) = self.ask_leader(&status, remove).await else {
                 return Ok(());
             };
+            // A member that has removed itself can no longer be told so in any other way.
+            if id.id == self.credentials.0.id && error.kind() == Kind::PermissionDenied {
+                return Ok(());
+            }
             // With many zones, removal outlasts the timeout. Keep waiting while it makes progress.
             let now = self.status().await.map_or(0, |status| status.zones_behind);
             if error.kind() != Kind::Unavailable
@@ -230,10 +288,12 @@ impl Operator {
             .chain(&others)
             .filter(|member| member.votes)
             .count();
-        let mut left = others
+        let left = others
             .iter()
-            .filter(|member| member.votes && member.answers && !member.is_drained);
-        if left.clone().count() <= voters / 2 || left.all(|member| member.is_witness) {
+            .filter(|member| member.votes && member.answers && !member.is_drained)
+            .filter(|member| member.damaged_zones.is_empty())
+            .collect::<Vec<_>>();
+        if left.len() <= voters / 2 || left.iter().all(|member| member.is_witness) {
             return Err(Error::conflict(
                 "the cluster cannot operate without this node; first start the stopped \
                  members, or restart the drained ones",
@@ -256,8 +316,8 @@ impl Operator {
     ///
     /// `Unavailable` if the local member is not running or no leader can be reached.
     pub async fn zones(&self) -> Result<Vec<String>> {
-        let list = async |at: &str| self.dialer.peer(at, None).list_zones(Nothing {}).await;
-        let listing = with_the_leader(&addresses(&self.own_status().await?), list).await?;
+        let list = |mut peer: Peer| async move { peer.list_zones(Nothing {}).await };
+        let listing = self.ask_leader(&self.own_status().await?, list).await?;
         Ok([ROOT.to_owned()].into_iter().chain(listing.zones).collect())
     }
 
@@ -268,7 +328,11 @@ impl Operator {
     ///
     /// `Unavailable` if there is no leader, or if the leader changes during the check.
     pub async fn check(&self, zone: &str) -> Result<Vec<Checked>> {
-        let status = self.own_status().await?;
+        let (mut status, end) = (self.own_status().await?, Instant::now() + PATIENCE);
+        while status.leader == raft::INVALID_ID && Instant::now() < end {
+            sleep(Duration::from_millis(100)).await;
+            status = self.own_status().await?;
+        }
         let mut leader = self.dialer.peer(&addresses(&status)[0], None);
         let found = answer(leader.check_zone(ZoneId { id: zone.into() }).await)?;
         Ok(found.findings.into_iter().map(Checked::from).collect())
@@ -282,9 +346,10 @@ impl Operator {
     pub async fn transfer(&self, node: &str) -> Result<()> {
         let status = self.own_status().await?;
         let id = find(&status, node)?;
-        with_the_leader(&addresses(&status), async |at| {
-            self.dialer.peer(at, None).transfer(id).await
-        })
+        self.ask_leader(
+            &status,
+            move |mut peer| async move { peer.transfer(id).await },
+        )
         .await
         .map(drop)
     }
@@ -323,9 +388,12 @@ async fn answered<T>(
 }
 
 /// Tries `call` on each address in turn until it reaches the leader. The call must be idempotent.
-pub(crate) async fn with_the_leader<T>(
+pub(crate) async fn with_the_leader<
+    T,
+    F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+>(
     addresses: &[String],
-    call: impl AsyncFn(&str) -> Result<tonic::Response<T>, tonic::Status>,
+    call: impl Fn(&str) -> F,
 ) -> Result<T> {
     let end = Instant::now() + PATIENCE;
     loop {

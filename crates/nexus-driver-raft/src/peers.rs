@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use nexus_kernel::{Error, Result};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,9 +17,11 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::credentials::{PEERS, name_of};
+use crate::trust::Trust;
 use crate::wire::zone_transport_service_client::ZoneTransportServiceClient;
 
 pub(crate) mod client_router;
+pub(crate) mod key_keeper;
 pub(crate) mod links;
 pub(crate) mod port;
 
@@ -38,13 +41,17 @@ pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for S {}
 
 #[derive(Clone)]
-pub(crate) struct Dialer(Arc<ClientConfig>);
+pub(crate) struct Dialer {
+    tls: Arc<Mutex<ClientConfig>>,
+    pub(crate) trust: Trust,
+}
 
 pub(crate) type Peer = ZoneTransportServiceClient<Channel>;
 
 impl Dialer {
-    pub(crate) fn new(config: ClientConfig) -> Self {
-        Self(Arc::new(config))
+    pub(crate) fn new(config: ClientConfig, trust: Trust) -> Self {
+        let tls = Arc::new(Mutex::new(config));
+        Self { tls, trust }
     }
 
     /// Connects to `address` and verifies that the peer is member `id`, or with `None` any member.
@@ -54,7 +61,7 @@ impl Dialer {
         id: Option<u64>,
         protocol: &[u8],
     ) -> io::Result<TlsStream<TcpStream>> {
-        let mut config = ClientConfig::clone(&self.0);
+        let mut config = self.tls.lock().clone();
         config.alpn_protocols = vec![protocol.to_vec()];
         let name = name_of(id).try_into().map_err(io::Error::other)?;
         let dialing = Box::pin(async {
@@ -64,7 +71,16 @@ impl Dialer {
                 .connect(name, stream)
                 .await
         });
-        tokio::time::timeout(CONNECT_TIMEOUT, dialing).await?
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, dialing).await??;
+        let certificate = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .and_then(<[_]>::first);
+        let checked = self
+            .trust
+            .check(certificate.ok_or(io::ErrorKind::InvalidData)?);
+        checked.map(|_| stream).map_err(io::Error::other)
     }
 
     /// Returns a channel that connects on first use and reconnects when the connection is lost.

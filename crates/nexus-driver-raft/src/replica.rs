@@ -5,16 +5,16 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
-use futures::{FutureExt, StreamExt, stream};
-use nexus_kernel::{Blob, Error, ObjectKey, ObjectMeta, Result, Timestamp};
+use futures::{FutureExt, StreamExt, TryFutureExt, stream};
+use nexus_kernel::{Blob, Error, Kind, ObjectKey, ObjectMeta, Result, Timestamp};
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::config::{TICK, Tuning};
 use crate::disk::{Disk, ZoneDisk};
-use crate::error::stopped;
-use crate::group::{Confirmed, Group, GroupChannels, Role, Root, Task};
+use crate::error::{being_rebuilt, mark_damage, stopped};
+use crate::group::{Confirmed, Group, GroupChannels, Health, Role, Root, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
 use crate::sources::Sources;
@@ -40,6 +40,7 @@ pub(crate) struct Replica {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Receiver<Membership>,
     pub(crate) confirmed: Confirmed,
+    pub(crate) health: watch::Receiver<Health>,
     /// The zone stays open while any handle has this set.
     _hold: Option<Arc<()>>,
     pub(crate) stores: Arc<dyn ZoneDisk>,
@@ -62,14 +63,18 @@ impl Replica {
     ) -> Result<(Self, Tasks)> {
         let (log, head, entries) = Log::open(disk.log(), &zone).await?;
         let stores = disk.open(&zone).await?;
-        let state = State::open(Arc::clone(&stores), &head).await?;
+        let state = State::open(Arc::clone(&stores), &head)
+            .await
+            .map_err(mark_damage)?;
         let (tell_members, members) = watch::channel(head.members().clone());
         let ((calls, called), (role, roles)) =
             (mpsc::unbounded_channel(), watch::channel(Role::Nobody));
         let ((to_log, writes), (to_state, work)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (has_won, confirmed) = (Arc::new(Notify::new()), Confirmed::default());
+        let (tell_health, health) = watch::channel(Health::default());
         let out = GroupChannels {
+            health: tell_health,
             has_won: Arc::clone(&has_won),
             zone: Arc::clone(&zone),
             root,
@@ -80,7 +85,8 @@ impl Replica {
             state: to_state,
             role,
         };
-        let group = Group::new((head, entries), (state.index(), state.rows()), out, tuning)?;
+        let mut group = Group::new((head, entries), (state.index(), state.rows()), out, tuning)?;
+        group.applied(state.index(), state.revision(), state.rows());
         let room = Arc::new(Semaphore::new(UNAPPLIED_BYTES_MAX as usize));
         let replica = Self {
             calls,
@@ -89,6 +95,7 @@ impl Replica {
             has_won,
             members,
             confirmed,
+            health,
             _hold: None,
             stores,
             room,
@@ -98,7 +105,9 @@ impl Replica {
         let mut tasks = Tasks::new();
         tasks.spawn(catch_panic(run_raft_loop(group, called)));
         tasks.spawn(catch_panic(replica.clone().write(log, writes)));
-        tasks.spawn(catch_panic(replica.clone().apply(state, work)));
+        tasks.spawn(catch_panic(
+            replica.clone().apply(state, work).map_err(mark_damage),
+        ));
         Ok((replica, tasks))
     }
 
@@ -122,6 +131,18 @@ impl Replica {
         let (reply, answer) = oneshot::channel();
         self.tell(|group| drop(reply.send(call(group))));
         answer.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// Passes on the result of a read of the local rows. If they are damaged and another member has a
+    /// copy, the replica stops so that it is rebuilt, and the caller is told to retry.
+    pub(crate) fn unless_damaged<T>(&self, read: Result<T>) -> Result<T> {
+        read.map_err(|error| {
+            if error.kind() != Kind::Corrupt || self.members.borrow().data_members().count() < 2 {
+                return error;
+            }
+            self.tell(|group| group.failure = Some(mark_damage(error)));
+            being_rebuilt()
+        })
     }
 
     /// Calls `change` once per tick until it returns true.
@@ -218,15 +239,15 @@ impl Replica {
                     reply,
                 } => drop(reply.send(state.snapshot(term, membership).await)),
                 Task::Fetch(from) => {
-                    let head = state.fetch(&self.sources(from)).await;
+                    let head = state.receiver().fetch(&self.sources(from)).await;
                     self.tell(|group| group.fetched(head));
                 }
-                Task::DiscardFetched => state.discard_fetched().await?,
+                Task::DiscardFetched => state.receiver().discard_fetched().await?,
                 Task::View(reply) => drop(reply.send(state.view().await)),
                 Task::Switch(index) => state.switch(index).await?,
             }
-            let (index, rows) = (state.index(), state.rows());
-            self.tell(move |group| group.applied(index, rows));
+            let (index, revision, rows) = (state.index(), state.revision(), state.rows());
+            self.tell(move |group| group.applied(index, revision, rows));
         }
         // The Raft loop has failed, and its task reports the error.
         std::future::pending().await

@@ -2,79 +2,10 @@
 //! root zone.
 
 use nexus_kernel::{Error, Result};
-use serde_json::json;
 
 use crate::disk::ROOT;
-use crate::operator::{Checked, ClusterStatus, MemberStatus, Operator};
+use crate::operator::{Checked, Operator};
 use crate::recovery::{REVISIONS_LEFT_OUT, RecoveredZone, Recovery};
-
-fn role(status: &ClusterStatus, member: &MemberStatus) -> &'static str {
-    match member.votes {
-        _ if status.leader.as_ref() == Some(&member.id) => "leader",
-        true if member.is_witness => "witness",
-        true => "voter",
-        false if member.is_leaving => "leaving",
-        false => "learner",
-    }
-}
-
-/// Formats a table of the members with their roles and progress, followed by the number of voters
-/// that the cluster can lose.
-#[must_use]
-pub fn table(status: &ClusterStatus) -> String {
-    let mut text = String::new();
-    for member in &status.members {
-        let state = match (&status.leader, member.answers, member.behind) {
-            (_, false, _) => "does not answer".into(),
-            _ if member.is_drained => "drained".into(),
-            (None, true, _) => "answers".into(),
-            (_, true, 0) => "up to date".into(),
-            (_, true, behind) => format!("{behind} entries behind"),
-        };
-        let line = format!(
-            "{}  {:<21} {:<7}  {state}",
-            member.id,
-            member.address,
-            role(status, member)
-        );
-        text.extend([line.trim_end(), "\n"]);
-    }
-    if status.zones_behind > 0 {
-        let behind = status.zones_behind;
-        text += &format!("{behind} zones have not yet applied a membership change\n");
-    }
-    let voters = status.members.iter().filter(|member| member.votes);
-    let (quorum, answering) = (
-        voters.clone().count() / 2 + 1,
-        voters.filter(|member| member.answers).count(),
-    );
-    text + &match (&status.leader, answering.saturating_sub(quorum)) {
-        (None, _) => format!(
-            "no leader: {quorum} voters must be running and connected. If they are \
-             permanently lost, run: nexus-node cluster recover\n"
-        ),
-        (_, 0) => "the loss of one more voter would stop the cluster\n".into(),
-        (_, spare) => format!("the cluster keeps running if it loses {spare} of its voters\n"),
-    }
-}
-
-/// Returns the members with their roles and progress as JSON.
-#[must_use]
-pub fn to_json(status: &ClusterStatus) -> serde_json::Value {
-    let is_known = status.leader.is_some();
-    let member = |member: &MemberStatus| {
-        json!({
-            "id": member.id,
-            "address": member.address,
-            "role": role(status, member),
-            "answers": member.answers,
-            "drained": member.is_drained,
-            "behind": is_known.then_some(member.behind),
-        })
-    };
-    let members: Vec<_> = status.members.iter().map(member).collect();
-    json!({"leader": status.leader, "term": status.term, "committed": status.committed, "members": members, "zones_behind": status.zones_behind})
-}
 
 fn shown<'a>(zone: &'a str, root: &'a str) -> &'a str {
     if zone == ROOT { root } else { zone }

@@ -26,7 +26,7 @@ use crate::wire::{self, Command, Head, Position, Transaction};
 mod snapshot;
 mod view;
 
-pub(crate) use snapshot::{RowPages, blob_names};
+pub(crate) use snapshot::{Receiver, RowPages, blob_names};
 pub(crate) use view::View;
 
 /// The row key of the [`Position`]. It is the highest possible key. A range excludes its end, so no
@@ -80,12 +80,7 @@ struct Blobs {
 
 impl State {
     pub(crate) async fn open(disk: Arc<dyn ZoneDisk>, head: &Head) -> Result<Self> {
-        let blobs = Arc::new(Blobs {
-            store: disk.objects(),
-            // Start dirty, because blobs written by an earlier process may not be durable yet.
-            changes: AtomicU64::new(1),
-            durable: AtomicU64::new(0),
-        });
+        let blobs = Blobs::of(&*disk);
         let generation = head.generation;
         for other in generation
             .checked_sub(1)
@@ -120,6 +115,10 @@ impl State {
     /// Returns the index of the last applied entry.
     pub(crate) fn index(&self) -> u64 {
         self.position.index
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.position.revision
     }
 
     pub(crate) fn rows(&self) -> Arc<dyn Metastore> {
@@ -275,6 +274,15 @@ pub(crate) async fn read_blob(store: &dyn ObjectStore, key: &str) -> Result<Opti
 }
 
 impl Blobs {
+    fn of(disk: &dyn ZoneDisk) -> Arc<Self> {
+        Arc::new(Self {
+            store: disk.objects(),
+            // Start dirty, because blobs written by an earlier process may not be durable yet.
+            changes: AtomicU64::new(1),
+            durable: AtomicU64::new(0),
+        })
+    }
+
     async fn put(&self, key: &str, data: Bytes, mode: PutMode) -> Result<PutOutcome> {
         let (key, durability) = (ObjectKey::new(key)?, Durability::Relaxed);
         let body = stream::iter([Ok(data)]).boxed();

@@ -1,5 +1,8 @@
 //! The protobuf types generated from `proto/nexus/cluster`, and helper methods for them.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use nexus_kernel::Result;
 use raft::eraftpb::ConfState;
 
@@ -72,6 +75,20 @@ impl Membership {
         self.members
             .iter()
             .filter(|member| !member.is_witness && !member.is_leaving)
+    }
+
+    pub(crate) fn data_members_except(&self, id: u64) -> Vec<Member> {
+        self.data_members()
+            .filter(|it| it.id != id)
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the keys of all members, or `None` while a member has none.
+    pub(crate) fn keys(&self) -> Option<BTreeSet<Bytes>> {
+        let all = self.members.iter().map(|member| &member.keys);
+        let is_complete = all.clone().all(|keys| !keys.is_empty());
+        is_complete.then(|| all.flatten().cloned().collect())
     }
 
     pub(crate) fn conf_state(&self) -> ConfState {

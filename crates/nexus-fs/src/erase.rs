@@ -15,7 +15,6 @@ use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::forks::{in_part, part_of};
 use crate::log::ChangeKind;
-use crate::manifests::is_zero;
 use crate::records::{self, DentryRecord, Ended, InodeRecord, kind_of, place};
 use crate::resolve::not_found;
 use crate::retention::Released;
@@ -223,24 +222,20 @@ impl Session {
         if stored.is_empty() {
             return Ok(());
         }
-        let _paused = self.zone.content.pause_consolidations().await;
+        let has_parts = stored.iter().any(|(_, place)| *place != place::BLOB);
+        let _paused = match has_parts {
+            true => Some(self.zone.content.pause_consolidations().await),
+            false => None,
+        };
         let view = self.zone.view(At::Latest).await?;
         let mut dependencies = Dependencies::default();
         for content in stored {
             dependencies.add(&view, *content).await?;
         }
-        let has_parts = stored.iter().any(|(_, place)| *place != place::BLOB);
-        // A consolidation may have stored a version under a manifest that nothing refers to.
-        let mut counts = view.scanner(keys::all_manifest_references(), PAGE);
-        while has_parts && let Some(page) = counts.next_page().await? {
-            for count in page.iter().filter(|count| is_zero(&count.value)) {
-                let unused = keys::parse_references(&count.key)?;
-                dependencies.add(&view, (unused, place::CHUNKS)).await?;
-            }
-        }
-        let blobs = dependencies.blobs(&view).await?;
+        let mut blobs = dependencies.blobs(&view).await?;
         if has_parts {
-            self.release_unused().await?;
+            // A consolidation may have stored a version under a manifest that nothing refers to.
+            self.release_unused(|chunk| blobs.push(chunk)).await?;
         }
         for blob in blobs {
             self.collect(blob, false).await?;

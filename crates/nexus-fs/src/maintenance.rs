@@ -71,7 +71,7 @@ impl Session {
         let now = self.zone.config.clock.now();
         let compacted = self.collect_history(now, mode).await?;
         if !dry_run {
-            self.release_unused().await?;
+            self.release_unused(drop).await?;
         }
         let report = GcReport {
             rows: compacted.report.rows,
@@ -151,7 +151,8 @@ impl Session {
     }
 
     /// Removes unreferenced deltas and manifests, and releases their references to blobs.
-    pub(crate) async fn release_unused(&self) -> Result<()> {
+    /// `released` is called with each chunk of those manifests.
+    pub(crate) async fn release_unused(&self, mut released: impl FnMut(Etag) + Send) -> Result<()> {
         crate::deltas::release_all(&self.zone).await?;
         let view = self.zone.view(At::Latest).await?;
         let mut range = keys::all_manifest_references();
@@ -161,6 +162,13 @@ impl Session {
                 let Some(_locked) = self.zone.content.pins.lock(&etag) else {
                     continue;
                 };
+                match chunks(&view, &etag).await {
+                    Err(error) if error.kind() == Kind::Corrupt => {
+                        tracing::warn!(%error, "cannot release the chunks of a damaged manifest");
+                        continue;
+                    }
+                    listed => listed?.into_iter().for_each(|(_, chunk)| released(chunk)),
+                }
                 let ops = manifest_release(&view, &etag).await?;
                 self.drop_zero(entry.key.clone(), &entry.value, ops).await?;
             }

@@ -1,7 +1,7 @@
 //! Service rows: named values with history that services, such as API keys, store in the zone.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use nexus_kernel::{
@@ -11,7 +11,8 @@ use nexus_kernel::{
 use nexus_macros::compile_once;
 use nexus_service_api::helpers::Scanner;
 use nexus_service_api::{
-    Context, Expect, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows, Setting,
+    Context, Expect, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, RowFollower, Service,
+    ServiceRows, Setting,
 };
 use nexus_tree::errors::collected;
 
@@ -87,6 +88,10 @@ impl ServiceRows for ZoneRows {
             Error::conflict("too many concurrent changes to the same records; try again")
                 .with("service", self.service.name),
         )
+    }
+
+    fn follow(&self, follower: Weak<dyn RowFollower>) {
+        self.tree.follow_rows(self.service, follower);
     }
 
     async fn adopt_settings(&self, prefix: &str) -> Result<()> {

@@ -126,7 +126,7 @@ impl Zone {
 
     /// Opens a zone that another process serves, on read-only stores, for reading files and their
     /// history. The zone [follows](nexus_kernel::CommitObserver) that process's commits until a
-    /// service row changes, because service rows are read only once.
+    /// service row changes that no service [follows](nexus_service_api::ServiceRows::follow).
     ///
     /// # Errors
     ///

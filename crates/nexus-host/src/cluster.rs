@@ -11,13 +11,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_server::{Limits, Stream, Tls};
+use nexus_server::{ClusterAdmin, Limits, Sandboxes, Stream, Tls};
+use nexus_store_api::Metric;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
+use crate::metrics::MemberGauges;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 use follower::Follower;
@@ -41,9 +43,14 @@ pub trait Cluster: Send + Sync + 'static {
     /// be reopened.
     async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)>;
 
-    /// Returns whether this member is a follower that may serve reads. Waits up to `patience` for
-    /// an election.
-    async fn follows(&self, patience: Duration) -> bool;
+    /// Returns whether this member has replicas that clients may read while it follows.
+    fn may_serve_reads(&self) -> bool;
+
+    /// Returns the revision of this member's root zone, or why clients should use another member.
+    fn check_ready(&self) -> Result<Revision>;
+
+    /// Returns this member's view of the cluster. It must not wait.
+    fn metrics(&self) -> Vec<Metric>;
 
     /// Returns the client connections that members forward to this one.
     fn clients(&self) -> BoxStream<'static, Box<dyn Stream>>;
@@ -76,6 +83,10 @@ pub struct Member {
     pub environment: Environment,
     /// The TLS configuration of the client port.
     pub tls: Option<Tls>,
+    /// Serves the API's operations on the cluster.
+    pub admin: Arc<dyn ClusterAdmin>,
+    /// The sandboxes, which run on this member while it is the leader.
+    pub sandboxes: Option<Arc<Sandboxes>>,
     /// Whether the member serves reads while it is a follower.
     pub follower_reads: bool,
     /// The longest that a shutdown may wait for requests.
@@ -89,10 +100,10 @@ impl Member {
     /// leadership first.
     #[compile_once]
     pub async fn serve(&self, listener: TcpListener) -> Result<()> {
-        let follower = Arc::new(Follower::new(&self.cluster, self.follower_reads));
+        let follower = Arc::new(Follower::new(self));
         let leading = async {
             while let Some(term) = self.stop.run_until_cancelled(self.cluster.term()).await {
-                match Box::pin(self.lead(&term)).await {
+                match Box::pin(self.lead(&term, &follower)).await {
                     Err(error) if term.confirm().await.is_ok() => return Err(error),
                     Err(error) => tracing::debug!(
                         ?error,
@@ -113,12 +124,15 @@ impl Member {
     }
 
     /// Serves as the leader for one term, or until the node stops.
-    async fn lead(&self, term: &Arc<dyn Term>) -> Result<()> {
+    async fn lead(&self, term: &Arc<dyn Term>, follower: &Follower) -> Result<()> {
         let mut environment = self.environment.clone();
         environment.storage.shared = Some(term.clone());
         let mut node = OpenNode::open(environment, None).await?;
-        let (app, mut services) = node.start_services().await?;
+        let (mut app, mut services) = node.start_services().await?;
         services.tls.clone_from(&self.tls);
+        services.cluster = Some(Arc::clone(&self.admin));
+        services.sandboxes.clone_from(&self.sandboxes);
+        app.gauges = MemberGauges::beside(&self.cluster, app.gauges);
         let ending = || async {
             tokio::select! {
                 () = term.ended() => LAST_ANSWERS_WITHIN,
@@ -126,8 +140,15 @@ impl Member {
             }
         };
         tracing::info!("serving");
+        let clients = self.cluster.clients();
+        follower.is_leading.send_replace(true);
+        let shutdown = async {
+            ending().await;
+            follower.is_leading.send_replace(false);
+        };
         tokio::select! {
-            () = nexus_server::serve_relayed(self.cluster.clients(), app, services, async { _ = ending().await }) => {}
+            biased;
+            () = nexus_server::serve_relayed(clients, app, services, shutdown) => {}
             () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("aborting requests that are still in progress"),
         }
         node.close().await

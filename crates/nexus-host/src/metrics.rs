@@ -1,38 +1,62 @@
 //! Exposes the metrics of a zone's drivers and automation to `/metrics`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use nexus_automation::Counts;
-use nexus_kernel::Result;
+use nexus_kernel::{Result, Revision};
 use nexus_platform::managed::Monitor;
-use nexus_server::{Gauges, Sample, SampleValue};
+use nexus_server::{Gauges, MemberHealth, Sample, SampleValue};
 use nexus_store_api::{Managed, Metric, MetricValue, metrics};
 
-pub(crate) struct DriverGauges(pub Monitor);
+use crate::cluster::Cluster;
+
+mod machine;
+
+/// The metrics of some drivers, and those of the process and of the disk with the data folder.
+pub(crate) struct DriverGauges(pub Monitor, pub Option<PathBuf>);
 
 impl Gauges for DriverGauges {
     fn sample(&self) -> Vec<Sample> {
-        let sample = |(name, help, value)| {
-            let figure = match value {
-                MetricValue::Total(value) => SampleValue::Counter(value),
-                MetricValue::Now(value) => SampleValue::Gauge(value as f64),
-            };
-            Sample { name, help, figure }
-        };
-        let all = self.0.metrics().into_iter().chain(buffer_metrics());
+        let all = self
+            .0
+            .metrics()
+            .into_iter()
+            .chain(machine::metrics(self.1.as_deref()));
         all.map(sample).collect()
     }
 }
 
-fn buffer_metrics() -> Vec<Metric> {
-    let stats = nexus_buffers::installed().stats();
-    metrics! {
-        "buffers_pooled" = Total(stats.pooled), "Large buffers that came from the buffer pool";
-        "buffers_from_heap" = Total(stats.from_heap), "Large buffers that came from the heap, because the pool was full or there is none";
-        "buffers_used_bytes" = Now(stats.used_bytes), "Bytes of the buffer pool that are in use";
-        "buffers_resident_bytes" = Now(stats.resident_bytes), "Bytes of the buffer pool that take memory";
+fn sample((name, help, value): Metric) -> Sample {
+    let figure = match value {
+        MetricValue::Total(value) => SampleValue::Counter(value),
+        MetricValue::Now(value) => SampleValue::Gauge(value as f64),
+    };
+    Sample { name, help, figure }
+}
+
+/// A member's view of its cluster, after other metrics.
+pub(crate) struct MemberGauges(Arc<dyn Cluster>, Arc<dyn Gauges>);
+
+impl MemberGauges {
+    pub(crate) fn beside(cluster: &Arc<dyn Cluster>, others: Arc<dyn Gauges>) -> Arc<Self> {
+        Arc::new(Self(Arc::clone(cluster), others))
+    }
+}
+
+impl Gauges for MemberGauges {
+    fn sample(&self) -> Vec<Sample> {
+        let mut all = self.1.sample();
+        all.extend(self.0.metrics().into_iter().map(sample));
+        all
+    }
+}
+
+impl MemberHealth for MemberGauges {
+    fn check_ready(&self) -> Result<Revision> {
+        self.0.check_ready()
     }
 }
 

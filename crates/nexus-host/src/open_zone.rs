@@ -174,6 +174,12 @@ impl OpenZone {
         }
         if let Some(store) = self.stores.records.take() {
             let source = self.zone.record_source(&[sharing::TABLE]);
+            if let Some(shared) = &environment.storage.records
+                && self.parts.zone == ROOT_ZONE
+            {
+                // The edits of an update are read on demand, so this reads only the mark.
+                shared.identify(source.update(None).await?.mark.zone);
+            }
             let records = Arc::new(Records::start(source, store, by_key));
             // The tables are closed before the stores that they read.
             self.stores.managed.insert(0, records.clone());
@@ -191,7 +197,7 @@ impl OpenZone {
             keys: Arc::new(self.keys.clone()),
             clock: Arc::clone(&environment.zone.clock),
             entropy: Arc::clone(&environment.entropy),
-            gauges: Arc::new(DriverGauges(self.monitor())),
+            gauges: Arc::new(DriverGauges(self.monitor(), self.folder.clone())),
             limits: Limits::default(),
             closing: CancellationToken::new(),
         };

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "driver-raft")]
+mod admin;
 #[cfg_attr(not(feature = "driver-raft"), path = "cluster/absent.rs")]
 mod commands;
 
@@ -49,7 +51,7 @@ pub enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Remove a member from the cluster permanently.
+    /// Remove a member from the cluster permanently, and revoke its key.
     Remove {
         /// The member's id or address.
         node: String,
@@ -75,4 +77,9 @@ pub enum ClusterCommand {
         #[arg(long)]
         apply: bool,
     },
+    /// Replace the keys with which the members authenticate to each other. Earlier copies of data
+    /// folders and unused invitations no longer give access afterwards.
+    Rotate,
+    /// Print the id of the member that owns the data folder. It fails for any other folder.
+    Id,
 }

@@ -80,6 +80,8 @@ pub struct Config {
     pub record_store: Option<StoreUri>,
     /// The URI of the record store's database for a read-only role.
     pub record_reader: Option<StoreUri>,
+    /// Whether the record store's database holds the SQL tables of all zones.
+    pub(crate) shares_records: bool,
     /// The hosts to which automation may send HTTP requests.
     pub(crate) outbound_hosts: AllowedHosts,
     /// The message brokers that exporters may use, each as `scheme://host:port`.
@@ -278,6 +280,7 @@ impl Config {
             backup_keep: raw.read(&set::BACKUP_KEEP, values::some)?,
             record_store: raw.read(&set::RECORD_STORE, values::record_store)?,
             record_reader: raw.read(&set::RECORD_READER, values::maybe_store)?,
+            shares_records: raw.read(&set::RECORD_ZONES, either("all", "root"))?,
             outbound_hosts: raw.read(&set::OUTBOUND_HOSTS, str::parse)?,
             outbound_brokers: raw.read(&set::OUTBOUND_BROKERS, values::words)?,
             hook_programs: raw.read(&set::HOOKS_PROGRAMS, values::maybe_path)?,

@@ -27,7 +27,8 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
     services.watching.tracer = drivers::traces::tracer(config)?;
     let masters = config.master_key.as_ref().map(|key| key.read()?.parse());
     let provider = config.provider.as_ref().map(drivers::provider);
-    let storage = drivers::zones::storage(config);
+    let mut storage = drivers::zones::storage(config);
+    storage.records = drivers::shared_records(config)?;
     Ok(Environment {
         zone: zone_config(config),
         compresses: config.compresses.unwrap_or(false),

@@ -8,7 +8,7 @@ use nexus_api::ROOT_ZONE;
 use nexus_host::OpenNode;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_platform::data_folder::{DataFolder, check_kind, restoring};
+use nexus_platform::data_folder::{DataFolder, check_kind, member, restoring};
 use nexus_platform::logging::SpanLayer;
 use nexus_platform::process::host_name;
 use nexus_server::{App, Services};
@@ -340,7 +340,7 @@ async fn start_on(config: Config, database: Option<Database>) -> Result<RunningN
         // A member needs extra time after its last request to hand over leadership and close its
         // stores.
         node.deadline += Duration::from_secs(10);
-        let started = cluster::start(config, listener, node.stop.clone());
+        let started = cluster::start(config, listener, address, node.stop.clone());
         let (serving, fingerprint) = Box::pin(started).await?;
         (node.serving, node.fingerprint) = (Some(serving), fingerprint);
     } else if config.requires_cluster {
@@ -348,6 +348,7 @@ async fn start_on(config: Config, database: Option<Database>) -> Result<RunningN
              member; run `nexus-node cluster join` first";
         return Err(Error::invalid(message).with("folder", config.data.display()));
     } else {
+        data.map_or(Ok(()), member::check_not_wiped)?;
         let mut zones = open(&config, database).await?;
         let tls = tls::open(&config, data)?;
         node.fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());

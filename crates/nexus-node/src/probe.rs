@@ -98,6 +98,9 @@ impl Prober<'_> {
         if let Some(why) = self.left_alone.filter(|_| uri.rest().is_empty()) {
             return Ok(Probed::LeftAlone(why));
         }
+        if let Some(shared) = drivers::shared_records(self.from.config)? {
+            probe::records(shared.zone("probe")).await?;
+        }
         probe::records(store).await
     }
 

@@ -73,3 +73,14 @@ pub(crate) fn write_durably(folder: &Path, name: &str, bytes: &[u8]) -> io::Resu
     fs::rename(&draft, folder.join(name))?;
     File::open(folder)?.sync_all()
 }
+
+/// Returns the free and the total bytes of the disk that holds a folder, if it can be queried.
+#[must_use]
+pub fn disk_space(folder: &Path) -> Option<(u64, u64)> {
+    let disk = rustix::fs::statvfs(folder).ok()?;
+    Some(
+        [disk.f_bavail, disk.f_blocks]
+            .map(|blocks| blocks.saturating_mul(disk.f_frsize))
+            .into(),
+    )
+}

@@ -10,6 +10,7 @@ use prost::Message;
 mod audit;
 mod backups;
 mod changes;
+mod cluster;
 mod contexts;
 mod credentials;
 mod federation;

@@ -16,23 +16,25 @@ use axum::response::{IntoResponse, Response};
 use axum::{BoxError, Router};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ok};
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_api::MEMBER_HEADER;
 use nexus_kernel::Kind;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::ERROR_HEADER;
-use crate::read_barrier::has_failed_as;
+use crate::read_barrier::{as_member, has_failed_as};
 use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
 use crate::router::routes;
 use crate::serve::builder;
 use crate::shared::Shared;
 use crate::tls::Stream;
-use crate::{App, Services};
+use crate::{App, Relay, Services, health};
 
 mod upstream;
 
@@ -98,21 +100,40 @@ async fn kept(body: Body) -> Result<Bytes, Body> {
     ))
 }
 
-/// Serves a connection. When `until` completes, the connection is shut down gracefully so that the
-/// client reconnects.
+/// Serves a connection. It is shut down gracefully, so that the client reconnects, when `closes` is
+/// cancelled or with the first request after `until` has completed.
 pub(crate) async fn serve(
     client: Box<dyn Stream>,
-    reader: impl Fn() -> Option<Reader> + Clone + Send + 'static,
+    relay: Arc<dyn Relay>,
     leader: Upstream,
     until: BoxFuture<'static, ()>,
+    closes: CancellationToken,
     silence_max: Duration,
 ) -> Result<(), BoxError> {
-    let leader = Arc::new(leader);
+    let (leader, requested) = (Arc::new(leader), Arc::new(Notify::new()));
+    // If an idle connection were closed, a request that is already on its way would be lost.
+    let until = until.then({
+        let requested = Arc::clone(&requested);
+        |()| requested.notified_owned()
+    });
     let service = tower::service_fn(move |request: http::Request<_>| {
+        requested.notify_waiters();
         let (mut request, leader) = (complete_or_failing(request), Arc::clone(&leader));
         let class = RequestClass::of(&request);
-        let reader = (class == RequestClass::Read).then(&reader).flatten();
+        let reader = (class == RequestClass::Read)
+            .then(|| relay.reader())
+            .flatten();
+        let probed = health::is_probe(&request).then(|| relay.health()).flatten();
         async move {
+            if let Some((member, reader)) = probed {
+                let (uri, reads) = (
+                    request.uri().clone(),
+                    reader.as_ref().map(|it| &*it.root.metrics),
+                );
+                return Ok(as_member(
+                    health::of_member(uri.path(), member, reads).await,
+                ));
+            }
             if let Some(reader) = reader {
                 match Box::pin(reader.answer(request)).await {
                     Ok(answer) => return Ok(answer),
@@ -130,7 +151,7 @@ pub(crate) async fn serve(
         pin!(builder.serve_connection_with_upgrades(client, TowerToHyperService::new(service)));
     tokio::select! {
         ended = connection.as_mut() => return ended,
-        () = until => connection.as_mut().graceful_shutdown(),
+        _ = closes.run_until_cancelled(until) => connection.as_mut().graceful_shutdown(),
     }
     connection.await
 }

@@ -20,6 +20,7 @@ use tower::ServiceExt;
 
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
+use crate::health::is_probe;
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, check_response, reject_unhandled};
 use crate::request_class::{RequestClass, consistency_of};
@@ -59,7 +60,9 @@ async fn enter(
             .map(|name| (zones, name.to_owned()));
     }
     let mut consistency = None;
-    if let Some(barrier) = &root.services.gate {
+    if let Some(barrier) = &root.services.gate
+        && !is_probe(&request)
+    {
         let own = *consistency.insert(consistency_of(&request, class)?);
         if let Err(error) = if other.is_some() { own.through() } else { own }
             .enter(&**barrier)

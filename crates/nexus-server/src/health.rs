@@ -1,22 +1,52 @@
 //! The routes `/health`, `/ready` and `/metrics`. They need no key and reveal no secrets.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use http::{Method, Request, StatusCode};
+use nexus_app::Gauges;
 use nexus_dispatch::requests::CheckReady;
-use nexus_kernel::Error;
+use nexus_kernel::{Error, Result, Revision};
 use nexus_service_api::Context;
 use serde_json::json;
 
+use crate::metrics::Metrics;
 use crate::shared::Shared;
 
 /// How long the stores may take to respond before the node is reported as not ready.
 const READY_WITHIN: Duration = Duration::from_secs(2);
+
+/// What a cluster member reports about itself while another member serves its clients.
+pub trait MemberHealth: Gauges {
+    /// Fails with the reason if clients should use another member.
+    fn check_ready(&self) -> Result<Revision>;
+}
+
+/// Returns whether a request is for one of these routes, which never wait for other members.
+pub(crate) fn is_probe<B>(request: &Request<B>) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD)
+        && matches!(request.uri().path(), "/health" | "/ready" | "/metrics")
+}
+
+/// Answers a probe on a member that is not the leader. `reads` are the metrics of the reads that it
+/// serves, which include the member's own.
+pub(crate) async fn of_member(
+    path: &str,
+    member: Arc<dyn MemberHealth>,
+    reads: Option<&Metrics>,
+) -> Response {
+    match (path, reads) {
+        ("/health", _) => health().await.into_response(),
+        ("/ready", _) => readiness(member.check_ready()),
+        (_, Some(reads)) => scraped(reads),
+        (_, None) => scraped(&Metrics::new(member)),
+    }
+}
 
 pub(crate) fn router() -> Router<Shared> {
     Router::new()
@@ -39,16 +69,29 @@ async fn health() -> Json<serde_json::Value> {
 /// Reports whether the stores respond.
 async fn ready(State(shared): State<Shared>) -> Response {
     let zone = shared.client(Context::system());
-    let answer = tokio::time::timeout(READY_WITHIN, zone.call(CheckReady)).await;
+    let check = async {
+        if let Some(barrier) = &shared.services.gate {
+            barrier.pass().await?;
+        }
+        zone.call(CheckReady).await
+    };
+    let answer = tokio::time::timeout(READY_WITHIN, check).await;
     let late = |_| {
         Err(Error::unavailable(
             "the stores did not respond in time; see the node's log",
         ))
     };
-    match answer.unwrap_or_else(late) {
+    readiness(
+        answer
+            .unwrap_or_else(late)
+            .inspect_err(crate::protocol::log),
+    )
+}
+
+fn readiness(checked: Result<Revision>) -> Response {
+    match checked {
         Ok(revision) => Json(json!({ "status": "ready", "revision": revision.0 })).into_response(),
         Err(error) => {
-            crate::protocol::log(&error);
             let body = json!({ "status": "not ready", "reason": error.message() });
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
@@ -56,8 +99,12 @@ async fn ready(State(shared): State<Shared>) -> Response {
 }
 
 async fn metrics(State(shared): State<Shared>) -> Response {
+    scraped(&shared.metrics)
+}
+
+fn scraped(metrics: &Metrics) -> Response {
     const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    match shared.metrics.text() {
+    match metrics.text() {
         Ok(text) => ([(CONTENT_TYPE, TEXT)], text).into_response(),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }

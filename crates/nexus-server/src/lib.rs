@@ -46,11 +46,15 @@ use nexus_app::audit;
 use nexus_service_api::wrong_json;
 
 pub use following::Reader;
+#[doc(hidden)]
+pub use health::MemberHealth;
 pub use in_process::InProcess;
 pub use nexus_app::{
     App, Backups, ConsistencyCheck, Gauges, Jobs, Limits, Runner, Sample, SampleValue, Sandboxes,
     ServedZones, Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
 };
+#[doc(hidden)]
+pub use nexus_app::{ClusterAdmin, ClusterChange};
 #[doc(hidden)]
 pub use nexus_app::{Federation, NewRouter, keep_revocations};
 pub use relay::{Relay, relay};

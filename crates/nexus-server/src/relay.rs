@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use axum::BoxError;
-use futures::FutureExt;
-use futures::future::{BoxFuture, ok, select};
+use futures::future::{BoxFuture, ok};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use nexus_kernel::{Error, Result};
@@ -18,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Limits;
 use crate::following::{self, Reader, Upstream};
+use crate::health::MemberHealth;
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, reject_unhandled};
 use crate::serve::{accept, builder};
@@ -41,6 +41,13 @@ pub trait Relay: Send + Sync + 'static {
 
     /// Returns the reader that serves those reads, if one is open.
     fn reader(&self) -> Option<Reader> {
+        None
+    }
+
+    /// Returns what answers `/health`, `/ready` and `/metrics` on those connections, and the reader
+    /// whose metrics to include. By default, these routes are forwarded.
+    #[doc(hidden)]
+    fn health(&self) -> Option<(Arc<dyn MemberHealth>, Option<Reader>)> {
         None
     }
 }
@@ -98,9 +105,7 @@ async fn follow(
     silence_max: Duration,
 ) -> Result<(), BoxError> {
     let (relay, refused) = (Arc::clone(&to), CancellationToken::new());
-    let until = select(until, Box::pin(refused.clone().cancelled_owned()))
-        .map(drop)
-        .boxed();
+    let closes = refused.clone();
     let leader = Upstream::new(move |stream| {
         let (relay, refused) = (Arc::clone(&relay), refused.clone());
         tokio::spawn(async move {
@@ -111,7 +116,7 @@ async fn follow(
             }
         });
     });
-    following::serve(client, move || to.reader(), leader, until, silence_max).await
+    following::serve(client, to, leader, until, closes, silence_max).await
 }
 
 async fn refuse(

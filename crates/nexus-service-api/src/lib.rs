@@ -57,7 +57,9 @@ pub use prefixes::{join_prefixes, split_prefixes};
 #[doc(hidden)]
 pub use provider::VerifiedIdentity as Vouched;
 pub use provider::{IdentityProvider, SignInAttempt, VerifiedIdentity};
-pub use rows::{ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, Service, ServiceRows};
+pub use rows::{
+    ApplyRows, ROW_CHANGES_MAX, ROW_NAME_BYTES_MAX, RowChange, RowFollower, Service, ServiceRows,
+};
 pub use settings::{Expect, Setting, Settings};
 
 /// The name of the error context entry that gives the number of files that an incomplete search

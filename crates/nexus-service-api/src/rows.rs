@@ -1,5 +1,7 @@
 //! Service rows: the versioned data that services store in a zone.
 
+use std::sync::{Arc, Weak};
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use nexus_kernel::{Result, Revision};
@@ -55,6 +57,21 @@ pub trait ServiceRows: Send + Sync + 'static {
     /// Converts the settings whose names begin with `prefix` into rows, and removes the prefix from
     /// their names. If the call is interrupted, each value is either a setting or a row.
     async fn adopt_settings(&self, prefix: &str) -> Result<()>;
+
+    /// Tells `follower` of the changes that another process makes to these rows. Call it after the
+    /// rows have been loaded. A replica of a zone ends at the first change that nothing follows, so
+    /// no change is missed in between.
+    fn follow(&self, _follower: Weak<dyn RowFollower>) {}
+}
+
+/// Applies prepared changes to a service's memory, given the revision that made them.
+pub type ApplyRows = Box<dyn FnOnce(Revision) + Send>;
+
+/// A service that keeps its rows in memory on a node that only reads the zone.
+pub trait RowFollower: Send + Sync + 'static {
+    /// Decodes the changes of a commit that is about to be applied. If the commit succeeds, the result
+    /// is called before any later commit. With `None`, the zone is opened again instead.
+    fn prepare(self: Arc<Self>, changes: &[RowChange]) -> Option<ApplyRows>;
 }
 
 /// A change of one row.

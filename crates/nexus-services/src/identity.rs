@@ -97,7 +97,7 @@ impl Keys {
     /// and any error from the settings store.
     pub async fn open(parts: KeyParts) -> Result<Self> {
         Ok(Self {
-            store: Arc::new(KeyStore::open(parts).await?),
+            store: KeyStore::open(parts).await?,
             rates: None,
         })
     }

@@ -134,7 +134,7 @@ impl DirectoryLeases {
     pub async fn await_recall(&self, context: &Context, confirmed: u64) -> Result<Recall> {
         let (mut newest, confirmed) =
             self.with_holder(context, |holder| holder.confirm(confirmed))?;
-        let gone = scopeguard::guard(newest.clone(), |newest| self.end(&newest));
+        let gone = scopeguard::guard(newest.clone(), |newest| drop(self.end(&newest)));
         _ = timeout(TERM, newest.wait_for(|newest| *newest > confirmed)).await;
         scopeguard::ScopeGuard::into_inner(gone);
         self.with_holder(context, |holder| {

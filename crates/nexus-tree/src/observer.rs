@@ -5,15 +5,20 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use nexus_kernel::{AfterCommit, CommitObserver, KeyRange, Op, Result, Revision};
+use nexus_service_api::{ApplyRows, Expect, RowChange, RowFollower, Service};
+use parking_lot::Mutex;
 
 use crate::cache::Changing;
 use crate::floor::Floor;
 use crate::tree::{FormatRecord, Tree};
 use crate::{keys, records};
 
+/// The services that follow their rows, each with the prefix of its row keys.
+pub(crate) type RowFollowers = Mutex<Vec<(Bytes, Weak<dyn RowFollower>)>>;
+
 struct Observer {
     tree: Weak<Tree>,
-    /// Ranges of rows that were loaded once and are never reloaded.
+    /// Ranges of rows that were loaded once and are not reloaded unless a service follows them.
     settled: Vec<KeyRange>,
 }
 
@@ -29,9 +34,47 @@ impl Tree {
         self.floor.raise(Floor::load(&*self.metastore).await?.get());
         Ok(())
     }
+
+    /// Lets a service follow its rows, so that their changes do not end [`follow`](Self::follow).
+    pub fn follow_rows(&self, service: Service, follower: Weak<dyn RowFollower>) {
+        let mut followers = self.row_followers.lock();
+        followers.retain(|(_, other)| other.strong_count() > 0);
+        followers.push((keys::service_row(service, ""), follower));
+    }
+}
+
+/// Returns the change that `op` makes to a service's rows, if it makes one.
+fn row_change(op: &Op, prefix: &[u8]) -> Option<RowChange> {
+    let (key, value) = match op {
+        Op::Put(key, value) => (key, Some(value)),
+        Op::Delete(key) => (key, None),
+        _ => return None,
+    };
+    Some(RowChange {
+        name: str::from_utf8(key.strip_prefix(prefix)?).ok()?.to_owned(),
+        value: value.cloned(),
+        expect: Expect::Any,
+    })
 }
 
 impl Observer {
+    /// Prepares the services for a commit. Returns `None` if any part of it cannot be followed.
+    fn prepare_services(&self, tree: &Tree, ops: &[Op]) -> Option<Vec<ApplyRows>> {
+        let settled: Vec<_> = ops.iter().filter(|op| !self.can_follow(op)).collect();
+        let (mut prepared, mut followed) = (Vec::new(), 0);
+        for (prefix, follower) in tree.row_followers.lock().iter() {
+            let changes: Vec<_> = settled
+                .iter()
+                .filter_map(|op| row_change(op, prefix))
+                .collect();
+            if !changes.is_empty() {
+                prepared.push(follower.upgrade()?.prepare(&changes)?);
+                followed += changes.len();
+            }
+        }
+        (followed == settled.len()).then_some(prepared)
+    }
+
     fn can_follow(&self, op: &Op) -> bool {
         match op {
             Op::DeleteRange(range) => {
@@ -58,10 +101,8 @@ impl Observer {
 
 impl CommitObserver for Observer {
     fn before(&self, ops: &[Op]) -> Option<AfterCommit> {
-        let tree = self
-            .tree
-            .upgrade()
-            .filter(|_| ops.iter().all(|op| self.can_follow(op)))?;
+        let tree = self.tree.upgrade()?;
+        let services = self.prepare_services(&tree, ops)?;
         let (mut changing, mut floor, mut may_move) = (Changing::default(), Revision::ZERO, false);
         for op in ops {
             match op {
@@ -82,6 +123,7 @@ impl CommitObserver for Observer {
             let Some(revision) = applied else {
                 return tree.cache.unchanged(changing);
             };
+            services.into_iter().for_each(|apply| apply(revision));
             tree.cache.changed_elsewhere(revision, changing);
             tree.floor.raise(floor);
             tree.counters

@@ -177,6 +177,8 @@ fn a_data_folder_of_format_2_is_served_and_changed_by_nothing_else() {
     assert!(said.contains("belongs to a cluster member"), "{said}");
     let node = home.start();
     assert_eq!(node.cli().ok(["cat", "/small.txt"]), "small");
+    let has_own_key = || !node.cli().ok(["cluster", "status"]).contains("old key");
+    nexus_tests::Polling::by_process().until("the member has a key", has_own_key);
     assert_eq!(node.cli().ok(["cat", "/blob.txt"]), "blob\n".repeat(4000));
     assert_eq!(
         node.cli().ok(["cat", "/zone:team/small.txt"]),

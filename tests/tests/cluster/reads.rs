@@ -132,6 +132,30 @@ fn a_follower_goes_by_the_keys_and_roles_of_now_in_every_zone() {
 }
 
 #[test]
+fn a_follower_goes_on_serving_reads_when_keys_and_roles_change() {
+    let cluster = Cluster::of(2);
+    let (cli, follower) = (cluster.cli_at_any(), cluster.http(1 - cluster.leader(0)));
+    cli.ok("write -p /private/f text".split(' '));
+    cli.ok(["restrict", "/private"]);
+    let target = file("/private/f");
+    // A slow follower forwards a read too, so one of several rounds has to show it.
+    let served = (0..10).any(|round| {
+        agreed(std::slice::from_ref(&follower), &target);
+        let name = format!("ann{round}");
+        let key = cli.ok(["keys", "create", &name, "--rights", "read-only"]);
+        let reader = follower.with_key(key.trim());
+        let after_key = ask(&reader, "GET", "/api/v2/list?path=/", b"").ok();
+        assert_eq!(ask(&reader, "GET", &target, b"").status, 404);
+        cli.ok(["share", "/private", "--with", &name]);
+        let after_role = ask(&reader, "GET", &target, b"").ok();
+        cli.ok(["unshare", "/private", "--with", &name]);
+        assert_eq!(ask(&reader, "GET", &target, b"").status, 404);
+        is_of_a_follower(&after_key) && is_of_a_follower(&after_role)
+    });
+    assert!(served);
+}
+
+#[test]
 fn a_follower_without_a_leader_answers_who_allows_it_to_be_behind() {
     let cluster = Cluster::of(2);
     let leader = cluster.leader(0);

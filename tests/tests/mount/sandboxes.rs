@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use nexus_tests::{Home, python_with_client, run};
+use nexus_tests::{Cluster, Home, python_with_client, run};
 use serde_json::json;
 
 use crate::automation::{enable, until};
@@ -154,4 +154,26 @@ fn a_command_whose_write_a_hook_refuses_is_not_kept() {
     );
     assert_eq!(cli.ok(["cat", "/p/a"]), "precious");
     cli.fails(["stat", "/p/.run-sb-0123456789abcdef"]);
+}
+
+#[test]
+fn a_workflows_command_runs_on_whichever_member_leads() {
+    const WORKFLOW: &str = "on: {files: in/*}\nsteps:\n  - run: cat in/* > all";
+    let mut cluster = Cluster::of(2);
+    for node in 0..2 {
+        cluster.take(node).kill();
+        cluster.start_with(node, &[("NEXUS_SANDBOXES_FOR", "admins")]);
+    }
+    let cli = cluster.cli_at_any();
+    cli.ok(["mkdir", "-p", "/p/in"]);
+    cli.ok(["workflow", "commands", "/p"]);
+    enable(&cli, "/p/.nexus/workflows/w.yaml", WORKFLOW);
+    for node in 0..2 {
+        run(&mut cluster.command(0, &["transfer", &cluster.address(node)]));
+        cli.ok(["write", &format!("/p/in/{node}"), &node.to_string()]);
+        until(&cli, "workflow runs", |said| {
+            said.matches("succeeded").count() > node
+        });
+    }
+    assert_eq!(cli.ok(["cat", "/p/all"]), "01");
 }

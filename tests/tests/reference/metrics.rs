@@ -18,7 +18,7 @@ current value. A histogram is served as three series, whose names end in `_bucke
 `_count`.
 
 The request metrics cover all zones, while the metrics of the filesystem and its stores describe the
-root zone. A cluster adds no metrics, and a follower forwards `/metrics` to the leader.
+root zone. In a cluster, each member reports its own metrics, and a follower has only some.
 [Monitoring](../operations/monitoring.md) has alerts and a dashboard.";
 
 const GENERAL: &str = "\
@@ -27,7 +27,17 @@ const GENERAL: &str = "\
 These metrics are present with any choice of stores.";
 
 /// Each source file that has a `metrics!` list, with the heading and introduction of its section.
-const SECTIONS: [(&str, &str, &str); 7] = [
+const SECTIONS: [(&str, &str, &str); 10] = [
+    (
+        "crates/nexus-host/src/metrics/machine.rs",
+        "Buffers and the disk",
+        "Every node has these metrics.",
+    ),
+    (
+        "crates/nexus-node/src/drivers/raft.rs",
+        "Clusters",
+        "Every member of a cluster has these metrics, also while there is no quorum.",
+    ),
     (
         "crates/nexus-host/src/metrics.rs",
         "Automation",
@@ -51,7 +61,13 @@ const SECTIONS: [(&str, &str, &str); 7] = [
     (
         "crates/nexus-node/src/drivers/bucket.rs",
         "Buckets",
-        "These metrics are present if `object_store` is a bucket.",
+        "These metrics are present if `object_store` is a bucket, on a single node.",
+    ),
+    (
+        "crates/nexus-driver-tiered/src/shared/background.rs",
+        "Shared buckets",
+        "The node that serves a cluster or a database has these metrics if `object_store` is a bucket. \
+         The counters cover all zones.",
     ),
     (
         "crates/nexus-driver-tiered/src/managed.rs",

@@ -1,19 +1,24 @@
-//! `nexus cluster`: delegates to `nexus-node cluster`, because cluster commands are authorised by
-//! access to a member's data folder rather than by an API key.
+//! `nexus cluster`: runs `nexus-node cluster` on a member's data folder, or else uses the API.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::error::ErrorKind;
+use clap::{Args, Parser};
 use nexus_client::{Error, Result};
 
 use crate::app::App;
 use crate::node_program;
 
+mod remote;
+
+use remote::Remote;
+
 #[derive(Args, Debug)]
 #[command(after_help = "\
-This command runs `nexus-node cluster`. Use it on a member's machine, as a user who can read the
-member's data folder. `nexus cluster help` describes each subcommand.
+`status`, `invite`, `remove`, `transfer`, `drain` and `rotate` work from any machine, with an admin
+key of the root zone. If this machine has a member's data folder, `nexus-node cluster` is run on it
+instead, which needs no key and has further commands. `nexus cluster help` describes each.
 
 Examples:
   nexus cluster init --address one:2027
@@ -30,19 +35,35 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    #[expect(clippy::unused_async, reason = "every command has the same signature")]
     pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
+        // `nexus-node` has no such option, and these commands print no notes or progress.
+        self.words.retain(|word| word != "-q" && word != "--quiet");
+        let words = self.words.iter().filter(|word| *word != "--json");
+        match Remote::try_parse_from(words.clone()) {
+            _ if self.data.is_some() => {}
+            Ok(remote) if !is_member() => {
+                if words.count() < self.words.len() {
+                    app.out.use_json();
+                }
+                return remote.run(app).await;
+            }
+            Err(usage)
+                if node_program::find().is_none()
+                    && usage.kind() != ErrorKind::InvalidSubcommand =>
+            {
+                usage.exit()
+            }
+            _ => {}
+        }
         let mut command = node_program::find().ok_or_else(|| {
             Error::unavailable(
-                "cluster commands need nexus-node, which is neither beside this program nor \
+                "this command needs nexus-node, which is neither beside this program nor \
                  on the PATH; install it",
             )
         })?;
         if let Some(data) = self.data {
             command.arg("--data").arg(data);
         }
-        // `nexus-node` has no such option, and these commands print no notes or progress.
-        self.words.retain(|word| word != "-q" && word != "--quiet");
         let lacks_json = app.out.is_json() && self.words == ["status"];
         command
             .arg("cluster")
@@ -50,4 +71,11 @@ impl Cluster {
             .args(lacks_json.then_some("--json"));
         Err(node_program::exec(&mut command))
     }
+}
+
+/// Returns whether the data folder in this machine's node configuration belongs to a member.
+fn is_member() -> bool {
+    let asked =
+        node_program::find().and_then(|mut node| node.args(["cluster", "id"]).output().ok());
+    asked.is_some_and(|output| output.status.success())
 }

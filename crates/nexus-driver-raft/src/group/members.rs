@@ -45,6 +45,8 @@ impl Group {
             term: raft.term,
             commit: raft.raft_log.committed,
             members: self.members().members.iter().map(status).collect(),
+            damaged: self.damaged.iter().map(ToString::to_string).collect(),
+            rotation: self.members().rotation,
             zones_behind: self
                 .leading
                 .as_ref()
@@ -82,6 +84,7 @@ impl Group {
     /// is not the leader.
     pub(crate) fn drain(&mut self) -> bool {
         self.is_drained = true;
+        self.publish_health();
         self.leading.is_none()
     }
 
@@ -116,6 +119,7 @@ impl Group {
         }
         next.members.push(Member {
             votes: false,
+            rotation: next.rotation,
             ..new
         });
         next.invitations.push(invitation);
@@ -262,7 +266,7 @@ impl Group {
         Ok(false)
     }
 
-    fn members_to_change(&self) -> Result<Membership> {
+    pub(super) fn members_to_change(&self) -> Result<Membership> {
         self.serves()
             .then(|| self.members().clone())
             .ok_or_else(not_leading)
@@ -300,17 +304,18 @@ impl Group {
         self.raw
             .apply_conf_change(&change)
             .map_err(|why| failed().because(why))?;
-        if self.out.root.is_none() {
+        if self.out.root.is_none() && change.node_id != raft::INVALID_ID {
             tracing::info!(node = shown(change.node_id), change = ?change.change_type, "the cluster's membership has changed");
         }
         self.out.members.send_replace(membership.clone());
         self.raw.mut_store().head.membership = Some(membership);
         self.write(false, Vec::new());
+        self.members_write = self.writes;
         Ok(())
     }
 }
 
-fn no_member(id: u64) -> Error {
+pub(super) fn no_member(id: u64) -> Error {
     Error::not_found("the cluster has no such node; `nexus-node cluster status` lists its members")
         .with("node", shown(id))
 }

@@ -27,6 +27,7 @@ impl Group {
     /// `Corrupt` if an entry cannot be decoded or this member is quarantined.
     pub(crate) fn advance(&mut self) -> Result<()> {
         self.check_quarantine()?;
+        self.failure.take().map_or(Ok(()), Err)?;
         // This comes first, so that a term ends before entries from another term change its state.
         self.note_role();
         self.propose_gathered();

@@ -98,15 +98,8 @@ impl Host {
             .until(move |group| Ok(group.has_applied(index)))
             .await?;
         let rows = replica.ask(move |group| group.take_checked(index)).await?;
-        let checksum = checksum(rows, &pace).await?;
-        let others = self
-            .root
-            .members
-            .borrow()
-            .data_members()
-            .filter(|member| member.id != self.id)
-            .cloned()
-            .collect();
+        let checksum = replica.unless_damaged(checksum(rows, &pace).await)?;
+        let others = self.root.members.borrow().data_members_except(self.id);
         let mut scrub = Scrub {
             sources: replica.sources(others),
             replica,

@@ -2,6 +2,7 @@
 //! the zone's requests in order and ends when the zone is closed.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,16 +14,18 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Host;
 use crate::config::{IDLE, KEPT_SHARE, Tuning};
-use crate::error::stopped;
+use crate::error::{being_rebuilt, is_damage, stopped};
 use crate::founding::{begin, begin_empty};
 use crate::group::Root;
 use crate::log::Log;
 use crate::network::Envelope;
+use crate::rebuild::rebuild;
 use crate::replica::{Replica, Tasks};
 use crate::wire::{Head, Membership};
 
 /// After a zone fails to open, Raft messages for it are dropped for this long.
 const DROP_MESSAGES_FOR: Duration = Duration::from_millis(100);
+const REBUILD_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) enum ZoneRequest {
     Deliver(Box<Envelope>, String),
@@ -57,7 +60,7 @@ pub(super) async fn dispatch_requests(
                     let (sender, inbox) = mpsc::unbounded_channel();
                     drop(sender.send(zone_request));
                     inboxes.insert(Arc::clone(&zone), sender);
-                    workers.spawn(ZoneWorker { host: host.clone(), zone, inbox, open: None, drop_messages_until: Instant::now() }.run());
+                    workers.spawn(ZoneWorker { host: host.clone(), zone, inbox, open: None, is_damaged: false, drop_messages_until: Instant::now() }.run());
                 }
             },
         }
@@ -69,6 +72,8 @@ struct ZoneWorker {
     zone: Arc<str>,
     inbox: UnboundedReceiver<ZoneRequest>,
     open: Option<Open>,
+    /// Whether the replica must be rebuilt before it is opened again.
+    is_damaged: bool,
     drop_messages_until: Instant,
 }
 
@@ -111,7 +116,11 @@ impl ZoneWorker {
         {
             tokio::select! {
                 biased;
-                ended = tasks.join_next() => return Err(ended.and_then(|ended| ended.ok()?.err()).unwrap_or_else(stopped)),
+                ended = tasks.join_next() => {
+                    let error = ended.and_then(|ended| ended.ok()?.err()).unwrap_or_else(stopped);
+                    self.note_damage(error)?;
+                    self.stop().await;
+                }
                 zone_request = self.inbox.recv() => return Ok(zone_request),
                 () = sleep(IDLE) => {
                     if Arc::strong_count(holds) == 1 && replica.ask(|group| Ok(group.try_quiesce())).await? {
@@ -121,11 +130,61 @@ impl ZoneWorker {
                 }
             }
         }
+        if self.is_damaged {
+            return Ok(Some(Box::pin(self.repair()).await));
+        }
         // `timeout_at` polls the inbox before it checks the deadline.
         Ok(timeout_at(self.drop_messages_until, self.inbox.recv())
             .await
             .ok()
             .flatten())
+    }
+
+    /// Returns the error, unless it is damage that another member's copy can repair.
+    fn note_damage(&mut self, error: Error) -> Result<()> {
+        if !is_damage(&error) || self.host.sources_of(&self.zone).members.is_empty() {
+            return Err(error);
+        }
+        tracing::error!(
+            ?error,
+            zone = &*self.zone,
+            "a zone's replica is damaged; rebuilding it"
+        );
+        self.is_damaged = true;
+        Ok(())
+    }
+
+    /// Rebuilds the replica, and refuses requests meanwhile. This member does not lead the cluster
+    /// during that time. Returns the request to handle next.
+    async fn repair(&mut self) -> ZoneRequest {
+        let (host, zone) = (&self.host, &self.zone);
+        let [begun, ended] = [zone.clone(), zone.clone()];
+        host.root.tell(move |group| _ = group.damaged.insert(begun));
+        // A damaged store does not close cleanly.
+        drop(host.root.disk.close(zone).await);
+        let mut rebuilding = pin!(async {
+            while let Err(error) = rebuild(host.sources_of(zone)).await {
+                tracing::warn!(%error, zone = &**zone, "cannot rebuild a damaged replica; will retry");
+                sleep(REBUILD_AGAIN_AFTER).await;
+            }
+        });
+        let erase = loop {
+            tokio::select! {
+                biased;
+                () = &mut rebuilding => break None,
+                Some(zone_request) = self.inbox.recv() => match zone_request {
+                    ZoneRequest::Deliver(..) | ZoneRequest::RootChanged => {}
+                    ZoneRequest::Hold(reply) => drop(reply.send(Err(being_rebuilt()))),
+                    ZoneRequest::Found(reply) => drop(reply.send(Err(being_rebuilt()))),
+                    ZoneRequest::Erase(_) => break Some(zone_request),
+                },
+            }
+        };
+        host.root
+            .tell(move |group| _ = group.damaged.remove(&ended));
+        self.is_damaged = false;
+        // Opening the replica deletes the damaged metastore.
+        erase.unwrap_or_else(|| ZoneRequest::Hold(oneshot::channel().0))
     }
 
     async fn stop(&mut self) {
@@ -159,6 +218,7 @@ impl ZoneWorker {
             Some(open) => open,
             None => Box::pin(self.open())
                 .await
+                .or_else(|error| self.note_damage(error).and(Err(being_rebuilt())))
                 .map_err(|error| error.with("zone", &self.zone))?,
         };
         Ok(self.open.insert(open))

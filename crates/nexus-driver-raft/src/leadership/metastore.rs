@@ -36,6 +36,12 @@ impl Replicated {
         &*self.leader.term.rows
     }
 
+    fn checked<T>(&self, read: Result<T>) -> Result<T> {
+        self.leader
+            .replica
+            .unless_damaged(self.leader.lasting(read))
+    }
+
     /// Waits until the local rows satisfy `freshness`.
     async fn reach(&self, freshness: Freshness) -> Result<()> {
         match freshness {
@@ -56,21 +62,18 @@ impl Metastore for Replicated {
 
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
         self.reach(freshness).await?;
-        self.leader
-            .lasting(self.rows().get(key, Freshness::Local).await)
+        self.checked(self.rows().get(key, Freshness::Local).await)
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
         LIMITS.check_keys(keys)?;
         self.reach(freshness).await?;
-        self.leader
-            .lasting(self.rows().get_many(keys, Freshness::Local).await)
+        self.checked(self.rows().get_many(keys, Freshness::Local).await)
     }
 
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
         self.reach(freshness).await?;
-        self.leader
-            .lasting(self.rows().scan(scan, Freshness::Local).await)
+        self.checked(self.rows().scan(scan, Freshness::Local).await)
     }
 
     async fn commit(&self, txn: Txn) -> Result<Commit> {

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -13,8 +14,10 @@ use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Clock;
+use parking_lot::Mutex;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
+use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -32,13 +35,15 @@ use crate::error::to_status;
 use crate::founding::id_of;
 use crate::host::Host;
 use crate::network::Envelope;
+use crate::trust::Trust;
 use crate::wire::joining_service_server::{JoiningService, JoiningServiceServer};
 use crate::wire::zone_transport_service_server::{
     ZoneTransportService, ZoneTransportServiceServer,
 };
 use crate::wire::{
     BlobData, BlobNames, BlobOfZone, Delivery, Examination, Finding, Findings, JoinRequest,
-    Listing, LogEnds, Member, NodeId, Nothing, SnapshotPart, Status, Welcome, ZoneId, shown,
+    Listing, LogEnds, Member, Membership, NodeId, Nothing, Rotation, SnapshotPart, Status, Welcome,
+    ZoneId, shown,
 };
 
 /// The maximum number of concurrent connections that have presented no certificate. The next
@@ -55,12 +60,15 @@ pub(crate) struct Port {
     pub(crate) credentials: Credentials,
     pub(crate) client_router: Arc<ClientRouter>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) tls: Arc<Mutex<Arc<ServerConfig>>>,
+    pub(crate) trust: Trust,
+    /// The key of the member on the other end of a connection.
+    pub(crate) caller: Bytes,
 }
 
 impl Port {
     /// Accepts connections until the future is dropped, which also closes them.
     pub(crate) async fn serve(self, listener: TcpListener) -> Result<()> {
-        let acceptor = TlsAcceptor::from(Arc::new(self.credentials.server()?));
         let (mut newest, mut connections) = (VecDeque::new(), JoinSet::new());
         loop {
             match listener.accept().await {
@@ -70,8 +78,7 @@ impl Port {
                     let eviction = CancellationToken::new();
                     newest.push_front(eviction.clone().drop_guard());
                     newest.truncate(UNAUTHENTICATED_MAX);
-                    let answering =
-                        Box::pin(self.clone().answer(acceptor.clone(), stream, eviction));
+                    let answering = Box::pin(self.clone().answer(stream, eviction));
                     connections.spawn(async move {
                         match answering.await {
                             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -91,13 +98,9 @@ impl Port {
         }
     }
 
-    async fn answer(
-        self,
-        acceptor: TlsAcceptor,
-        stream: TcpStream,
-        eviction: CancellationToken,
-    ) -> io::Result<()> {
+    async fn answer(mut self, stream: TcpStream, eviction: CancellationToken) -> io::Result<()> {
         stream.set_nodelay(true)?;
+        let acceptor = TlsAcceptor::from(self.tls.lock().clone());
         let Some(stream) = eviction
             .run_until_cancelled(timeout(CONNECT_TIMEOUT, acceptor.accept(stream)))
             .await
@@ -106,21 +109,21 @@ impl Port {
         };
         let stream = stream??;
         let session = stream.get_ref().1;
-        let (is_member, is_tunnel) = (
-            session.peer_certificates().is_some(),
-            session.alpn_protocol() == Some(TUNNEL),
-        );
+        let certificate = session.peer_certificates().and_then(<[_]>::first).cloned();
+        let is_tunnel = session.alpn_protocol() == Some(TUNNEL);
+        let checked = certificate.as_ref().map(|it| self.trust.check(it));
         let mut builder = Builder::new(TokioExecutor::new()).http2_only();
         builder
             .http2()
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT);
-        if !is_member {
+        let (Some(certificate), Some(Ok(key))) = (certificate, &checked) else {
+            if is_tunnel {
+                return Ok(());
+            }
             builder.http2().max_concurrent_streams(1);
-            let routes = Routes::new(
-                JoiningServiceServer::new(self).max_decoding_message_size(JOIN_BYTES_MAX),
-            );
+            let routes = self.for_stranger(checked.and_then(Result::err));
             let serving =
                 builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
             let served = timeout(
@@ -129,7 +132,9 @@ impl Port {
             )
             .await?;
             return served.unwrap_or(Ok(())).map_err(io::Error::other);
-        }
+        };
+        self.caller = key.clone();
+        let trust = self.trust.clone();
         if is_tunnel {
             return self.client_router.take_tunnel(stream).await;
         }
@@ -143,13 +148,32 @@ impl Port {
         );
         let serving =
             builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
-        serving.await.map_err(io::Error::other)
+        tokio::select! {
+            served = serving => served.map_err(io::Error::other),
+            () = trust.revoked(&certificate) => Ok(()),
+        }
+    }
+
+    /// Returns the routes for a peer that is no member. One without a certificate may ask to join,
+    /// and any other is told why it is refused.
+    fn for_stranger(self, refusal: Option<Error>) -> Routes {
+        match refusal.map(to_status) {
+            None => Routes::new(
+                JoiningServiceServer::new(self).max_decoding_message_size(JOIN_BYTES_MAX),
+            ),
+            Some(status) => Routes::new(ZoneTransportServiceServer::with_interceptor(
+                self,
+                move |_| Err(status.clone()),
+            )),
+        }
     }
 
     async fn admit(&self, ask: JoinRequest) -> Result<Welcome> {
-        let ticket = ask.ticket.unwrap_or_default();
-        self.credentials.check(&ticket, self.clock.now())?;
+        let nonce = self
+            .credentials
+            .check(&ask, &self.trust, self.clock.now())?;
         let new = Member {
+            keys: Vec::from_iter(Some(ask.key).filter(|key| !key.is_empty())),
             id: id_of(&ask.secret),
             address: ask.address,
             is_witness: ask.is_witness,
@@ -157,7 +181,7 @@ impl Port {
         };
         self.host
             .root
-            .until(move |group| group.admit(new.clone(), ticket.nonce.clone()))
+            .until(move |group| group.admit(new.clone(), nonce.clone()))
             .await?;
         let membership = self
             .host
@@ -268,6 +292,25 @@ impl ZoneTransportService for Port {
 
     async fn quarantine(&self, _: Request<Nothing>) -> Reply<Nothing> {
         reply(self.host.quarantine().await.map(|()| Nothing {}))
+    }
+
+    async fn get_membership(&self, _: Request<Nothing>) -> Reply<Membership> {
+        reply(self.host.root.ask(|group| group.durable_members()).await)
+    }
+
+    async fn register_keys(&self, request: Request<Member>) -> Reply<Nothing> {
+        let (new, caller) = (request.into_inner(), self.caller.clone());
+        let registered = self
+            .host
+            .root
+            .until(move |group| group.register_keys(&new, &caller));
+        reply(registered.await.map(|()| Nothing {}))
+    }
+
+    async fn rotate_keys(&self, request: Request<Rotation>) -> Reply<Nothing> {
+        let number = request.get_ref().number;
+        let requested = self.host.root.until(move |group| group.rotate_keys(number));
+        reply(requested.await.map(|()| Nothing {}))
     }
 
     async fn drain(&self, _: Request<Nothing>) -> Reply<Nothing> {

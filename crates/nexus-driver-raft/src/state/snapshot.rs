@@ -15,12 +15,13 @@ use nexus_kernel::{
 };
 use prost::Message;
 
-use super::{POSITION, State, open_rows};
+use super::{Blobs, POSITION, State, open_rows};
+use crate::disk::ZoneDisk;
 use crate::network::SnapshotParts;
 use crate::sources::{RateLimiter, Sources, in_time, incomplete_transfer};
 use crate::wire::snapshot_part::What;
 use crate::wire::{
-    BlobName, BlobNames, Membership, Nothing, Position, Row, Rows, SnapshotHead, SnapshotPart,
+    BlobName, BlobNames, Head, Membership, Nothing, Position, Row, Rows, SnapshotHead, SnapshotPart,
 };
 
 const PAGE: usize = 10_000;
@@ -112,6 +113,62 @@ impl State {
             .boxed())
     }
 
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver {
+            disk: Arc::clone(&self.disk),
+            generation: self.generation,
+            blobs: Arc::clone(&self.blobs),
+            is_witness: self.is_witness,
+        }
+    }
+
+    /// Copies the rows into the next generation, whose revision is higher by `revisions`. Returns
+    /// the new revision.
+    pub(crate) async fn skip_revisions(&self, revisions: u64) -> Result<u64> {
+        let revision = self.sync().await? + revisions;
+        let staged = self
+            .receiver()
+            .stage(Position {
+                revision,
+                ..self.position.clone()
+            })
+            .await?;
+        let mut pages = RowPages::of(self.rows.snapshot().await?);
+        while let Some(rows) = pages.next().await? {
+            staged.add(rows).await?;
+        }
+        staged.finish().await.map(|()| revision)
+    }
+
+    /// Switches to the fetched generation, which the Raft log now records as the state at `index`.
+    pub(crate) async fn switch(&mut self, index: u64) -> Result<()> {
+        self.end_view().await;
+        (self.rows, self.position) =
+            open_rows(&*self.disk, self.generation + 1, &self.blobs).await?;
+        self.position.index = index;
+        self.generation += 1;
+        self.disk.discard_state(self.generation - 1).await
+    }
+}
+
+/// Fills the next generation of a zone's metastore. It does not need the current one.
+pub(crate) struct Receiver {
+    disk: Arc<dyn ZoneDisk>,
+    generation: u64,
+    blobs: Arc<Blobs>,
+    is_witness: bool,
+}
+
+impl Receiver {
+    pub(crate) fn new(disk: Arc<dyn ZoneDisk>, head: &Head) -> Self {
+        Self {
+            blobs: Blobs::of(&*disk),
+            disk,
+            generation: head.generation,
+            is_witness: head.is_witness,
+        }
+    }
+
     /// Fetches another member's rows into the next generation of the metastore and its blobs into
     /// the local object store, and makes both durable.
     pub(crate) async fn fetch(&self, sources: &Sources) -> Result<SnapshotHead> {
@@ -177,23 +234,6 @@ impl State {
         Ok(())
     }
 
-    /// Copies the rows into the next generation, whose revision is higher by `revisions`. Returns
-    /// the new revision.
-    pub(crate) async fn skip_revisions(&self, revisions: u64) -> Result<u64> {
-        let revision = self.sync().await? + revisions;
-        let staged = self
-            .stage(Position {
-                revision,
-                ..self.position.clone()
-            })
-            .await?;
-        let mut pages = RowPages::of(self.rows.snapshot().await?);
-        while let Some(rows) = pages.next().await? {
-            staged.add(rows).await?;
-        }
-        staged.finish().await.map(|()| revision)
-    }
-
     async fn stage(&self, position: Position) -> Result<Staged> {
         self.discard_fetched().await?;
         let (revision, note) = (Revision(position.revision), Bytes::new());
@@ -207,16 +247,6 @@ impl State {
 
     pub(crate) async fn discard_fetched(&self) -> Result<()> {
         self.disk.discard_state(self.generation + 1).await
-    }
-
-    /// Switches to the fetched generation, which the Raft log now records as the state at `index`.
-    pub(crate) async fn switch(&mut self, index: u64) -> Result<()> {
-        self.end_view().await;
-        (self.rows, self.position) =
-            open_rows(&*self.disk, self.generation + 1, &self.blobs).await?;
-        self.position.index = index;
-        self.generation += 1;
-        self.disk.discard_state(self.generation - 1).await
     }
 }
 

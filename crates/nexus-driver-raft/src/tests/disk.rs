@@ -84,6 +84,8 @@ pub(super) struct Rows {
     store: MemoryMetastore,
     history: History<Step>,
     flushed: Mutex<Option<Revision>>,
+    /// If set, every read of a row fails.
+    pub(super) is_damaged: AtomicBool,
     barrier: Mutex<Option<Arc<dyn FlushBarrier>>>,
     drive: Drive,
 }
@@ -94,6 +96,7 @@ impl Rows {
             store: MemoryMetastore::new(),
             history: History::new(),
             flushed: Mutex::default(),
+            is_damaged: AtomicBool::new(false),
             barrier: Mutex::default(),
             drive: drive.clone(),
         }
@@ -128,7 +131,10 @@ impl Metastore for Rows {
     }
 
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
-        self.store.get(key, freshness).await
+        match self.is_damaged.load(Ordering::Relaxed) {
+            true => Err(Error::corrupt("the read fails on purpose")),
+            false => self.store.get(key, freshness).await,
+        }
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
@@ -286,6 +292,10 @@ impl TestZone {
         let kept = blobs.history.len();
         blobs.history.0.lock().1 = kept;
         zone
+    }
+
+    pub(super) fn lose_rows(&self) {
+        self.states.lock().clear();
     }
 
     /// The rows that are in use, of a node that has caught up; and how many snapshots it has installed.

@@ -272,6 +272,19 @@ async fn fault(world: &Arc<World>, number: usize) {
     }
 }
 
+/// Makes one member lose the metastore of a zone, but not its Raft log.
+async fn lose_rows(world: &Arc<World>) {
+    let ids = world.ids();
+    let id = ids[world.chance.below(ids.len())];
+    world.crash(id).await;
+    if let Some(stores) = world.disk_of(id).zone("late")
+        && ids.starts_with(&[1, 2, 3])
+    {
+        stores.lose_rows();
+    }
+    world.restart(id).await;
+}
+
 async fn restart_all(world: &Arc<World>) {
     for id in world.ids() {
         world.crash(id).await;
@@ -386,6 +399,9 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         }
         for number in 0..FAULTS {
             fault(&world, number).await;
+            if seed.is_multiple_of(5) && number == 2 {
+                lose_rows(&world).await;
+            }
         }
         *world.weather.lock() = NetworkFaults::default();
         for node in world.nodes.lock().values() {

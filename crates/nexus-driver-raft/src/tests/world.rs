@@ -91,7 +91,12 @@ impl World {
             disks_lie,
         });
         let disk = world.disk();
-        begin_as_first(&*disk, 1, "1").await.unwrap();
+        let first = Member {
+            id: 1,
+            address: "1".into(),
+            ..Member::default()
+        };
+        begin_as_first(&*disk, first).await.unwrap();
         world.try_start(1, disk).await.unwrap();
         world
     }
@@ -283,12 +288,21 @@ fn reach(world: &Weak<World>, from: u64, to: u64) -> Result<(Arc<World>, Host)> 
     reached.ok_or_else(|| Error::unavailable("not reached"))
 }
 
+/// Succeeds if a response gets back now. The caller may still be starting.
+fn is_answered(world: &Weak<World>, from: u64, to: u64) -> Result<()> {
+    let open = world
+        .upgrade()
+        .filter(|world| !world.weather.lock().cut.contains(&(from, to)));
+    open.map(drop)
+        .ok_or_else(|| Error::unavailable("not reached"))
+}
+
 impl Wire {
     /// For a question and its answer.
     async fn call(&self, other: &Member) -> Result<Host> {
         let chance = reach(&self.world, self.id, other.id)?.0.chance.clone();
         chance.delay().await;
-        reach(&self.world, other.id, self.id)?;
+        is_answered(&self.world, other.id, self.id)?;
         Ok(reach(&self.world, self.id, other.id)?.1)
     }
 }
@@ -327,7 +341,7 @@ impl Network for Wire {
             let (chance, world) = (chance.clone(), world.clone());
             async move {
                 chance.delay().await;
-                reach(&world, from, to).and(part)
+                is_answered(&world, from, to).and(part)
             }
         });
         Ok(parts.boxed())

@@ -245,23 +245,21 @@ impl<'a> Import<'a> {
 
     async fn store_blob(&self, name: BlobName, bytes: Bytes) -> Result<()> {
         let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
-        let options = PutOptions {
-            mode: PutMode::IfAbsent,
-            durability: Durability::Relaxed,
+        let put = |mode: PutMode| {
+            let body = Box::pin(futures::stream::iter([Ok(bytes.clone())]));
+            let durability = Durability::Relaxed;
+            self.objects
+                .put(&key, body, PutOptions { mode, durability })
         };
-        let body = Box::pin(futures::stream::once(async { Ok(bytes) }));
-        match self.objects.put(&key, body, options).await? {
-            PutOutcome::Stored { .. } => Ok(()),
-            PutOutcome::AlreadyExists => self.verify_blob(name).await,
+        if let PutOutcome::Stored { .. } = put(PutMode::IfAbsent).await? {
+            return Ok(());
         }
-    }
-
-    async fn verify_blob(&self, name: BlobName) -> Result<()> {
-        let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
         let blob = self.objects.get(&key, None).await?;
         let size = usize::try_from(blob.meta.size).unwrap_or(usize::MAX);
         match is_intact_blob(&key, &collect(blob.body, size).await?) {
-            true => Ok(()),
+            true if size == bytes.len() => Ok(()),
+            // The stored blob is compressed, which the archive's zone format may not allow.
+            true => put(PutMode::Overwrite).await.map(drop),
             false => Err(damaged_blob(name)),
         }
     }
@@ -273,10 +271,8 @@ impl<'a> Import<'a> {
             let key = blob_key(&Etag::from_bytes(name.as_bytes())?);
             match self.objects.head(&key).await {
                 Ok(there) if there.size == bytes.len() as u64 => {}
-                // The store may have had the blob before, in compressed form.
-                Ok(_) => self.verify_blob(*name).await?,
                 Err(error) if error.kind() != Kind::NotFound => return Err(error),
-                Err(_) => return Err(damaged_blob(*name)),
+                _ => return Err(damaged_blob(*name)),
             }
         }
         Ok(())

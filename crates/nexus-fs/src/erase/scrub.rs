@@ -111,7 +111,7 @@ impl Session {
                 return Ok(());
             }
             tokio::time::sleep(RELEASE_PAUSE).await;
-            self.release_unused().await?;
+            self.release_unused(drop).await?;
             for blob in blobs {
                 self.collect(blob, false).await?;
             }

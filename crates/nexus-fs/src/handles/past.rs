@@ -388,9 +388,6 @@ impl PastContent for PastFile {
         if self.size() < BACKED_BYTES_MIN {
             return Ok(None);
         }
-        let file = self.local_file().await?;
-        // Do not use a truncated file. A normal read through the store reports the damage.
-        let is_whole = |file: &File| file.metadata().is_ok_and(|meta| meta.len() == self.size());
-        Ok(file.filter(is_whole))
+        self.local_file().await
     }
 }

@@ -1,7 +1,7 @@
 //! Opens zones on a follower, so that it can serve reads for its own clients.
 //!
-//! A zone is opened when a read first needs it, and reopened after API keys, roles or other service
-//! rows change. The leader serves the reads in the meantime.
+//! A zone is opened when a read first needs it, and follows changes to its files, keys and roles. It
+//! is reopened after any other service row changes, and the leader serves the reads in the meantime.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -11,28 +11,32 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
-use nexus_server::{Reader, Relay, Stream};
+use nexus_platform::managed::Monitor;
+use nexus_server::{MemberHealth, Reader, Relay, Stream};
 use nexus_services::rates::Rates;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::Cluster;
+use super::{Cluster, Member};
 use crate::environment::Environment;
+use crate::metrics::{DriverGauges, MemberGauges};
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 
-/// The minimum interval between two openings of a zone, so that constantly changing roles do not
+/// The minimum interval between two openings of a zone, so that constantly changing users do not
 /// keep a follower busy. The root zone also waits `REST_OPENINGS` times as long as it took to open.
 const REST: Duration = Duration::from_millis(500);
 const REST_OPENINGS: u32 = 4;
-const ELECTION_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Follower {
     cluster: Arc<dyn Cluster>,
     answers_reads: bool,
     open: Mutex<Option<Reader>>,
     wanted: Notify,
+    health: Arc<MemberGauges>,
+    /// Whether this member is serving as the leader, which takes new connections directly.
+    pub(super) is_leading: watch::Sender<bool>,
 }
 
 #[async_trait]
@@ -42,20 +46,21 @@ impl Relay for Follower {
     }
 
     async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
-        // Waiting for an election saves the client a second connection if this member wins. Do not
-        // wait if the zones are open, because that would delay reads that need no leader.
-        let patience = match *self.open.lock() {
-            Some(_) => Duration::ZERO,
-            None => ELECTION_WITHIN,
-        };
-        let cluster = Arc::clone(&self.cluster);
-        let follows = self.answers_reads && cluster.follows(patience).await;
-        follows.then(|| async move { drop(cluster.term().await) }.boxed())
+        let mut is_leading = self.is_leading.subscribe();
+        let follows = !*is_leading.borrow();
+        follows.then(|| async move { drop(is_leading.wait_for(|it| *it).await) }.boxed())
+    }
+
+    fn health(&self) -> Option<(Arc<dyn MemberHealth>, Option<Reader>)> {
+        Some((self.health.clone(), self.open.lock().clone()))
     }
 
     fn reader(&self) -> Option<Reader> {
+        if !self.answers_reads || !self.cluster.may_serve_reads() {
+            return None;
+        }
         let open = self.open.lock().clone();
-        if open.is_none() && self.answers_reads {
+        if open.is_none() {
             self.wanted.notify_one();
         }
         open
@@ -63,10 +68,13 @@ impl Relay for Follower {
 }
 
 impl Follower {
-    pub(super) fn new(cluster: &Arc<dyn Cluster>, answers_reads: bool) -> Self {
+    pub(super) fn new(member: &Member) -> Self {
+        let machine = DriverGauges(Monitor::of(&[]), member.environment.storage.data.clone());
         Self {
-            cluster: Arc::clone(cluster),
-            answers_reads,
+            cluster: Arc::clone(&member.cluster),
+            answers_reads: member.follower_reads,
+            health: MemberGauges::beside(&member.cluster, Arc::new(machine)),
+            is_leading: watch::Sender::new(false),
             open: Mutex::default(),
             wanted: Notify::new(),
         }
@@ -107,7 +115,8 @@ impl Follower {
             resting: Mutex::default(),
         }));
         let mut node = OpenNode::open_with(environment, None, Some(rates)).await?;
-        let (app, services) = node.start_services().await?;
+        let (mut app, services) = node.start_services().await?;
+        app.gauges = self.health.clone();
         *took = begun.elapsed();
         let _closing = app.closing.clone().drop_guard();
         *self.open.lock() = Some(Reader::new(app, services));

@@ -20,6 +20,7 @@ pub(crate) async fn run(_: &Config, _: ClusterCommand) -> Result<String> {
 pub(crate) async fn start(
     _: Config,
     _: TcpListener,
+    _: std::net::SocketAddr,
     _: CancellationToken,
 ) -> Result<(JoinHandle<()>, Option<String>)> {
     Err(absent())

@@ -2,19 +2,22 @@
 //! a member's data folder can use all of them.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
-use nexus_driver_raft::{Cluster, Credentials, Operator, Recovery, found, join, reports};
+use nexus_driver_raft::{Cluster, Credentials, Recovery, found, join, reports};
 use nexus_host::{Environment, Member, OpenNode};
 use nexus_kernel::{Error, Result};
 use nexus_platform::data_folder::{DataFolder, member};
+use nexus_server::{ClusterAdmin, ClusterChange};
 use nexus_service_api::SystemEntropy;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterCommand;
+use super::admin::Admin;
 use crate::config::Config;
 use crate::drivers::member_disk::MemberDisk;
 use crate::drivers::raft::Raft;
@@ -26,6 +29,7 @@ use crate::environment::environment;
 pub(crate) async fn start(
     config: Config,
     listener: TcpListener,
+    address: SocketAddr,
     stop: CancellationToken,
 ) -> Result<(JoinHandle<()>, Option<String>)> {
     check(&config)?;
@@ -33,7 +37,16 @@ pub(crate) async fn start(
     let folder = DataFolder::open_of_member(&config.data)?;
     let tls = crate::tls::open(&config, Some(folder.path()))?;
     let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
-    let (credentials, disk) = (credentials(&config)?, Arc::new(MemberDisk::open(&config)?));
+    if let Err(error) = member::leave_marker(&config.data)
+        && !config.requires_cluster
+    {
+        tracing::warn!(%error, "cannot write a marker beside the data folder; set `cluster.required = true`, or this \
+             node would start as an empty single node if it lost the folder");
+    }
+    let sandboxes =
+        crate::sandboxes::open(&config, Some(folder.path()), address, tls.as_ref()).await?;
+    let admin = Arc::new(Admin(config.data.clone()));
+    let (credentials, disk) = (admin.credentials()?, Arc::new(MemberDisk::open(&config)?));
     tracing::info!(node = credentials.id(), "a member of a cluster");
     let cluster = Cluster::start(credentials, disk.clone(), clock(), &SystemEntropy);
     let cluster = Arc::new(Box::pin(cluster).await?);
@@ -46,6 +59,8 @@ pub(crate) async fn start(
         }),
         environment,
         tls,
+        admin,
+        sandboxes,
         stop,
     };
     let serving = async move {
@@ -61,8 +76,9 @@ pub(crate) async fn start(
 
 /// Returns the text to print.
 pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<String> {
-    let environment = environment(config)?;
-    let operator = || Operator::new(credentials(config)?);
+    let environment = environment(&drivers::on_member_disk(config)?)?;
+    let admin = Admin(config.data.clone());
+    let change = async |done: String, change| admin.change(change).await.map(|()| done);
     match command {
         ClusterCommand::Init { address, restored } => {
             Box::pin(init(config, environment, &address, restored)).await
@@ -72,34 +88,32 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
             token,
             witness,
         } => Box::pin(enter(config, &address, token, witness)).await,
-        ClusterCommand::Invite { valid } => {
-            let valid = valid.as_nanos().try_into().unwrap_or(i64::MAX);
-            let until = clock().now().plus_nanos(valid);
-            Ok(operator()?.invite(until, &SystemEntropy).await? + "\n")
-        }
-        ClusterCommand::Status { json } => {
-            let status = operator()?.status().await?;
-            Ok(match json {
-                true => format!("{:#}\n", reports::to_json(&status)),
-                false => reports::table(&status),
-            })
+        ClusterCommand::Invite { valid } => Ok(admin.invite(valid).await? + "\n"),
+        ClusterCommand::Status { json: false } => Ok(admin.status().await?.to_string()),
+        ClusterCommand::Status { json: true } => {
+            Ok(format!("{:#}\n", serde_json::json!(admin.status().await?)))
         }
         ClusterCommand::Remove { node } => {
-            operator()?.remove(&node).await?;
-            Ok(format!(
-                "{node} is removed. Erase its data folder, which still contains all files \
-                 and the cluster's key.\n"
-            ))
+            let done =
+                format!("{node} is removed. Erase its data folder, which still contains files.\n");
+            change(done, ClusterChange::Remove(node)).await
         }
-        ClusterCommand::Transfer { node } => operator()?
-            .transfer(&node)
-            .await
-            .map(|()| format!("{node} leads\n")),
+        ClusterCommand::Transfer { node } => {
+            change(format!("{node} leads\n"), ClusterChange::Transfer(node)).await
+        }
         ClusterCommand::Drain { node } => {
-            operator()?.drain(&node).await?;
-            Ok(format!("{node} is drained, and may be stopped\n"))
+            let done = format!("{node} is drained, and may be stopped\n");
+            change(done, ClusterChange::Drain(node)).await
         }
-        ClusterCommand::Check => reports::compare(&operator()?, ROOT_ZONE).await,
+        ClusterCommand::Rotate => {
+            change(
+                "all members have new keys\n".into(),
+                ClusterChange::RotateKeys,
+            )
+            .await
+        }
+        ClusterCommand::Id => Ok(admin.credentials()?.id() + "\n"),
+        ClusterCommand::Check => reports::compare(&admin.operator()?, ROOT_ZONE).await,
         ClusterCommand::Recover { apply } => recover(config, apply).await,
     }
 }
@@ -107,23 +121,19 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
 /// Rejects settings that a cluster member does not support.
 fn check(config: &Config) -> Result<()> {
     drivers::check(config)?;
+    let config = &drivers::on_member_disk(config)?;
     let refused = [
         ("metastore", config.stores.metastore.scheme() != "redb"),
         ("object_store", config.stores.objects.scheme() != "local"),
         ("object_store_from", config.objects_from.is_some()),
         ("mount.directory", config.mount.is_some()),
-        ("sandboxes.for", config.sandboxes.is_some()),
     ];
-    let message = "a cluster member stores its data on its own disk and supports neither a mount nor \
-         sandboxes; remove this setting";
+    let message = "a cluster member stores its metadata on its own disk and its contents there or in a \
+         bucket, and supports no mount; remove this setting";
     match refused.into_iter().find(|(_, is_set)| *is_set) {
         Some((setting, _)) => Err(Error::unsupported(message).with("setting", setting)),
         None => Ok(()),
     }
-}
-
-fn credentials(config: &Config) -> Result<Credentials> {
-    Credentials::from_bytes(&member::read_credentials(&config.data)?)
 }
 
 /// Locks a data folder that does not yet belong to a member, and removes anything left by an
@@ -215,7 +225,7 @@ async fn enter(
 }
 
 async fn recover(config: &Config, apply: bool) -> Result<String> {
-    credentials(config)?;
+    member::read_credentials(&config.data)?;
     let _folder = DataFolder::open_of_member(&config.data)?;
     let disk = MemberDisk::open(config)?;
     let recovery = Recovery::plan(&disk).await?;

@@ -110,6 +110,10 @@ settings! {
     /// When `record_store` is PostgreSQL, the URL of the same database for an unprivileged role
     /// that runs users' SQL queries. The node grants that role read access to the tables.
     RECORD_READER: "record_reader" = "";
+    /// The zones whose SQL tables are in the PostgreSQL database of `record_store`: root or all.
+    /// With root, the other zones use SQLite in the data folder. With all, the database role needs
+    /// CREATEROLE, because each zone gets its own schema and role.
+    RECORD_ZONES: "record_zones" = "root";
     /// The access rules for new personal directories of memories and trajectories. With private,
     /// they are private to their owner and only administrators can change /skills/system. With
     /// open, all of these are ordinary directories.

@@ -6,16 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nexus_driver_sql::ZoneDatabase;
+use nexus_driver_sql::{RecordDatabase, ZoneDatabase};
 use nexus_fs::Stores;
-use nexus_host::{ReadBarrier, SharedZone, SharedZones};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_host::{ReadBarrier, SharedRecords, SharedZone, SharedZones};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_platform::data_folder::DataFolder;
 use nexus_platform::folders::{make_folder, remove_folder, zone_folder};
+use nexus_store_api::RecordStore;
 use tokio::time::Instant;
 
 use super::Database;
-use crate::config::Config;
+use crate::config::{Config, StoreUri};
 
 /// The file in the data folder with which the node detects a database that has lost commits.
 const POSITION_FILE: &str = "database-position";
@@ -90,5 +91,28 @@ impl ReadBarrier for AcquiredDatabase {
 
     async fn admit_change(&self) -> Result<()> {
         Ok(())
+    }
+}
+
+struct Records(RecordDatabase);
+
+/// Returns the database at `uri` as the record store of all zones.
+pub(super) fn records(uri: &StoreUri) -> Result<Arc<dyn SharedRecords>> {
+    let database = RecordDatabase::new(&uri.unmasked()).map_err(|why| why.with("store", uri))?;
+    Ok(Arc::new(Records(database)))
+}
+
+#[async_trait]
+impl SharedRecords for Records {
+    fn identify(&self, root: Timestamp) {
+        self.0.identify(root);
+    }
+
+    fn zone(&self, id: &str) -> Arc<dyn RecordStore> {
+        self.0.zone(id)
+    }
+
+    async fn erase(&self, id: &str) -> Result<()> {
+        self.0.erase(id).await
     }
 }

@@ -15,11 +15,11 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use nexus_driver_local::LocalObjectStore;
-use nexus_driver_raft::{Disk, ROOT, ZoneDisk};
+use nexus_driver_raft::{Credentials, Disk, ROOT, ZoneDisk};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result, Revision};
-use nexus_platform::data_folder::member::CLUSTER;
-use nexus_platform::folders::{make_folder, missing, remove_folder, zone_folder};
+use nexus_platform::data_folder::member::{self, CLUSTER};
+use nexus_platform::folders::{disk_space, make_folder, missing, remove_folder, zone_folder};
 use nexus_services::zones::{ListedZone, SERVICE};
 use nexus_store_api::Managed;
 use tokio::sync::{Mutex, OnceCell};
@@ -64,7 +64,7 @@ impl MemberDisk {
     pub(crate) fn open(config: &Config) -> Result<Self> {
         // Only the leader rejects changes when space is low, because every member must apply what
         // has been committed.
-        let mut config = config.clone();
+        let mut config = super::on_member_disk(config)?;
         let reserve_bytes = std::mem::take(&mut config.disk_reserve_bytes);
         let log = RedbConfig {
             path: config.data.join(CLUSTER).join("log.redb"),
@@ -184,13 +184,18 @@ impl Disk for MemberDisk {
         for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
             let zone = ListedZone::read(&row)?;
             if zone.bucket.is_some() && self.is_founding {
-                let message = "a zone stores its contents in a bucket, which a cluster does not \
-                     support; export the zone and destroy it first";
+                let message = "a zone stores its contents in a single node's bucket, which a cluster \
+                     cannot read; export the zone and destroy it first";
                 return Err(Error::unsupported(message).with("zone", zone.name));
             }
             ids.extend((!zone.destroyed).then_some(zone.id));
         }
         Ok(ids)
+    }
+
+    async fn store_credentials(&self, credentials: &Credentials) -> Result<()> {
+        let (data, bytes) = (self.config.data.clone(), credentials.to_bytes());
+        blocking(move || member::write_credentials(&data, &bytes)).await
     }
 
     fn is_intact(&self, key: &str, content: &[u8]) -> bool {
@@ -230,10 +235,9 @@ impl ZoneDisk for ZoneFiles {
         if now < *ample_until {
             return true;
         }
-        let disks = [&self.folder, &self.data]
+        let free = [&self.folder, &self.data]
             .into_iter()
-            .filter_map(|folder| rustix::fs::statvfs(folder).ok());
-        let free = disks.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+            .filter_map(|folder| Some(disk_space(folder)?.0));
         let needed = self.reserve_bytes.saturating_add(LOG_ROOM_BYTES);
         let spare = free.min().unwrap_or(u64::MAX).checked_sub(needed);
         if spare.is_some_and(|spare| spare >= AMPLE_BYTES) {

@@ -1,7 +1,6 @@
 //! Adapts the Raft driver to the traits through which `nexus-host` runs a cluster member.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -10,8 +9,9 @@ use futures::stream::BoxStream;
 use nexus_driver_raft::{Cluster, Following, Leadership, ROOT};
 use nexus_fs::Stores;
 use nexus_host::{ReadBarrier, SharedZone, SharedZones, Term, for_the_leader};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Result, Revision};
 use nexus_server::Stream;
+use nexus_store_api::{Metric, metrics};
 use tokio::time::Instant;
 
 use crate::config::MemberConfig;
@@ -40,8 +40,28 @@ impl nexus_host::Cluster for Raft {
         Ok((zone, Box::pin(async move { following.ended().await })))
     }
 
-    async fn follows(&self, patience: Duration) -> bool {
-        self.cluster.follows(patience).await
+    fn may_serve_reads(&self) -> bool {
+        let own = self.cluster.health();
+        !(own.is_witness || own.is_drained || own.is_leader)
+    }
+
+    fn check_ready(&self) -> Result<Revision> {
+        self.cluster.health().check_ready()
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        let own = self.cluster.health();
+        metrics! {
+            "cluster_is_leader" = Now(own.is_leader.into()), "Whether this member is the leader";
+            "cluster_has_leader" = Now(own.has_leader.into()), "Whether this member is the leader, or has heard from one in the last half second";
+            "cluster_is_drained" = Now(own.is_drained.into()), "Whether this member is drained";
+            "cluster_term" = Now(own.term), "The Raft term, which increases with each election";
+            "cluster_members" = Now(own.members), "Members of the cluster";
+            "cluster_voters" = Now(own.voters), "Members that vote";
+            "cluster_members_unreachable" = Now(own.unreachable), "On the leader, the members that it has not heard from in the last half second";
+            "cluster_lag_entries" = Now(own.lag), "Committed entries of the root zone that this member has not applied, or on the leader, the most that a member lacks";
+            "cluster_damaged_replicas" = Now(own.damaged_zones), "Zones whose replica on this member is damaged and is being rebuilt";
+        }
     }
 
     fn clients(&self) -> BoxStream<'static, Box<dyn Stream>> {

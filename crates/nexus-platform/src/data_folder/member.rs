@@ -2,8 +2,8 @@
 //! it.
 
 use std::fs;
-use std::io::ErrorKind;
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
 
@@ -53,8 +53,44 @@ pub fn prepare(data: &Path) -> Result<DataFolder> {
 /// Stores the credentials and marks the folder as a member's. Until this final step, the folder
 /// still belongs to a standalone node.
 pub fn finish(folder: &DataFolder, credentials: &[u8]) -> Result<()> {
-    let own = folder.path().join(CLUSTER);
-    write_durably(&own, CREDENTIALS, credentials)
-        .map_err(|error| unwritable(folder.path(), error))?;
+    write_credentials(folder.path(), credentials)?;
     folder.become_member()
+}
+
+/// Replaces the credentials atomically.
+pub fn write_credentials(data: &Path, credentials: &[u8]) -> Result<()> {
+    write_durably(&data.join(CLUSTER), CREDENTIALS, credentials)
+        .map_err(|error| unwritable(data, error))
+}
+
+/// Returns the folder and the name of the file that outlasts the loss of a member's data folder.
+fn marker(data: &Path) -> Option<(PathBuf, String)> {
+    let data = std::path::absolute(data).ok()?;
+    let name = format!(".{}.cluster-member", data.file_name()?.display());
+    Some((data.parent()?.to_owned(), name))
+}
+
+/// Records beside the data folder that it belongs to a member.
+pub fn leave_marker(data: &Path) -> io::Result<()> {
+    const TEXT: &str =
+        "This file keeps a wiped member of a Nexus cluster from starting as a single node.\n";
+    match marker(data).ok_or(ErrorKind::InvalidInput)? {
+        (folder, name) if folder.join(&name).exists() => Ok(()),
+        (folder, name) => write_durably(&folder, &name, TEXT.as_bytes()),
+    }
+}
+
+/// Fails if a folder that is not a member's has been one.
+pub fn check_not_wiped(data: &Path) -> Result<()> {
+    let marker = marker(data).map(|(folder, name)| folder.join(name));
+    match marker.filter(|marker| marker.exists()) {
+        Some(marker) => Err(Error::conflict(
+            "this data folder belonged to a cluster member, and has lost its data; mount its disk, or \
+             remove the member and run `nexus-node cluster join`; to start a single node here \
+             instead, delete the marker file",
+        )
+        .with("folder", data.display())
+        .with("marker", marker.display())),
+        None => Ok(()),
+    }
 }

@@ -7,8 +7,8 @@ use arc_swap::ArcSwap;
 use nexus_api::Delegate;
 use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_service_api::{
-    Context, CreatedKey, Expect, KeyInfo, KeyUpdate, NewKey, Principal, Rate, Revocation, Rights,
-    Setting,
+    ApplyRows, Context, CreatedKey, Expect, KeyInfo, KeyUpdate, NewKey, Principal, Rate,
+    Revocation, Rights, RowChange, RowFollower, Setting,
 };
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -55,20 +55,24 @@ pub(super) struct ChangeLock<'a> {
 }
 
 impl KeyStore {
-    pub(super) async fn open(parts: KeyParts) -> Result<Self> {
+    pub(super) async fn open(parts: KeyParts) -> Result<Arc<Self>> {
         let storage = KeyStorage::open(&parts.settings).await?;
         let table = read_all(&storage).await?;
         let roster = match storage {
             KeyStorage::Rows(_) => Some(Arc::new(Roster::open(&*parts.settings).await?)),
             KeyStorage::Settings(_) => None,
         };
-        Ok(Self {
+        let store = Arc::new(Self {
             roster,
             parts,
             storage,
             table: ArcSwap::from_pointee(table),
             changes: Mutex::new(()),
-        })
+        });
+        if let KeyStorage::Rows(rows) = &store.storage {
+            rows.follow(Arc::<Self>::downgrade(&store));
+        }
+        Ok(store)
     }
 
     pub(super) fn find(&self, key_id: &str) -> Result<Arc<Stored>> {
@@ -400,6 +404,21 @@ impl KeyStore {
         for key in before.iter().chain(delegated) {
             key.revocation.revoke();
         }
+    }
+}
+
+impl RowFollower for KeyStore {
+    fn prepare(self: Arc<Self>, changes: &[RowChange]) -> Option<ApplyRows> {
+        let decode = |RowChange { name, value, .. }: &RowChange| {
+            let record = value.as_ref().map(|value| Record::decode(name, value));
+            Some((name.clone(), record.transpose().ok()?))
+        };
+        let records: Vec<_> = changes.iter().map(decode).collect::<Option<_>>()?;
+        Some(Box::new(move |revision| {
+            for (key_id, record) in records {
+                self.replace(&key_id, record.map(|record| Stored::new(record, revision)));
+            }
+        }))
     }
 }
 

@@ -75,7 +75,7 @@ impl SharingAuthorizer {
         keys: Arc<dyn KeyService>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Shares>> {
-        let relation_store = Arc::new(RelationStore::open(settings).await?);
+        let relation_store = RelationStore::open(settings).await?;
         let shares = Arc::new(Shares {
             relation_store,
             personal: self.guards_personal.then(|| Personal::new(settings)),

@@ -1,15 +1,17 @@
 //! The relationship store, which persists relationships as rows of the zone and keeps all of them
 //! in memory.
 //!
-//! A row's name is the relationship, and its value is the bracketed caveat and expiry. This process
-//! is the only writer, and it updates memory before a change returns.
+//! A row's name is the relationship, and its value is the bracketed caveat and expiry. Only one process
+//! writes, and it updates memory before a change returns. A follower updates it with each commit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_kernel::{Error, Outcome, Result, Revision};
 use nexus_relations::{Change, Files, Loader, Tuple};
-use nexus_service_api::{Context, Expect, RowChange, Service, ServiceRows, Setting, Settings};
+use nexus_service_api::{
+    ApplyRows, Context, Expect, RowChange, RowFollower, Service, ServiceRows, Setting, Settings,
+};
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 
@@ -47,7 +49,7 @@ pub(super) struct WriteLock {
 }
 
 impl RelationStore {
-    pub(super) async fn open(settings: &dyn Settings) -> Result<Self> {
+    pub(super) async fn open(settings: &dyn Settings) -> Result<Arc<Self>> {
         let rows = settings.rows(RELATIONS);
         let rows =
             rows.ok_or_else(|| Error::unsupported("sharing requires a zone's settings store"))?;
@@ -71,13 +73,15 @@ impl RelationStore {
             }
             page = rows.list(Some(&last.name), PAGE).await?;
         }
-        Ok(Self {
+        let store = Arc::new(Self {
             rows,
             index: RwLock::new(index.finish()),
             in_doubt: AtomicBool::new(false),
             write_lock: Arc::default(),
             changed: watch::Sender::default(),
-        })
+        });
+        store.rows.follow(Arc::<Self>::downgrade(&store));
+        Ok(store)
     }
 
     pub(super) fn index(&self) -> Result<RwLockReadGuard<'_, Files>> {
@@ -96,6 +100,24 @@ impl RelationStore {
             who: who.clone(),
             _held: Arc::clone(&self.write_lock).lock_owned().await,
         }
+    }
+}
+
+impl RowFollower for RelationStore {
+    /// A change of the schema is not followed, because its row is not a relationship.
+    fn prepare(self: Arc<Self>, rows: &[RowChange]) -> Option<ApplyRows> {
+        let decode = |row: &RowChange| match &row.value {
+            _ if row.name == SCHEMA => None,
+            Some(value) => tuple_of(&row.name, value).ok().map(Change::Write),
+            None => tuple_of(&row.name, b"").ok().map(Change::Delete),
+        };
+        let changes: Vec<_> = rows.iter().map(decode).collect::<Option<_>>()?;
+        self.index().ok()?.validate(&changes).ok()?;
+        Some(Box::new(move |revision| {
+            let applied = self.index.write().apply(revision, &changes);
+            self.in_doubt.fetch_or(applied.is_err(), Ordering::AcqRel);
+            self.changed.send_replace(revision);
+        }))
     }
 }
 
