@@ -55,6 +55,19 @@ pub trait ZoneHost: Send + Sync + 'static {
         None
     }
 
+    /// Returns a name for the store to which open zones move their contents. When it changes, all
+    /// closed zones are opened.
+    #[doc(hidden)]
+    fn contents_store(&self) -> String {
+        String::new()
+    }
+
+    /// Returns whether an open zone is still moving its contents, and must therefore stay open.
+    #[doc(hidden)]
+    async fn is_moving(&self, _zone: &ListedZone) -> bool {
+        false
+    }
+
     /// Closes an idle zone. The zone is reopened at its next request.
     async fn close_unused(&self, _zone: &ListedZone) {}
 
@@ -183,7 +196,8 @@ impl Zones {
             Some(barrier) => barrier.pass_for_now().await.is_ok(),
             None => true,
         };
-        if may_answer && !idle.app.zone.finish_work().await? {
+        let is_moving = self.host.is_moving(&*self.list.find(name)?).await;
+        if may_answer && (is_moving || !idle.app.zone.finish_work().await?) {
             return Ok(());
         }
         let sleeps = match idle.root().filter(|_| may_answer) {

@@ -1,6 +1,7 @@
 //! Member credentials and invitations. A member signs a certificate for its own key with the cluster's
 //! certificate authority. `trust` decides whether that key belongs to a member.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -63,6 +64,19 @@ fn unusable(why: impl std::error::Error + Send + Sync + 'static) -> Error {
 )]
 fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Returns whether one of the public keys has made the signature.
+pub(crate) fn is_signed(keys: &BTreeSet<Bytes>, message: &[u8], signature: &[u8]) -> bool {
+    let algorithms = provider().signature_verification_algorithms.all;
+    let mut points = keys
+        .iter()
+        .filter_map(|key| key.last_chunk::<POINT_BYTES>());
+    points.any(|point| {
+        algorithms
+            .iter()
+            .any(|it| it.verify_signature(point, message, signature).is_ok())
+    })
 }
 
 fn roots(authority: &[u8]) -> Result<RootCertStore, rustls::Error> {
@@ -206,6 +220,11 @@ impl Credentials {
             .map_err(unusable)
     }
 
+    pub(crate) fn sign(&self, message: &[u8]) -> Result<Bytes> {
+        let signature = self.key().and_then(|key| key.sign(message));
+        signature.map(Bytes::from).map_err(unusable)
+    }
+
     fn seal(&self, nonce: &[u8], expires_ns: i64) -> blake3::Hash {
         let key = blake3::derive_key("nexus cluster invitation, version 1", &self.0.authority_key);
         blake3::keyed_hash(&key, &[&expires_ns.to_be_bytes(), nonce].concat())
@@ -221,10 +240,7 @@ impl Credentials {
     ) -> Result<String> {
         let nonce = Bytes::copy_from_slice(&entropy.id().to_be_bytes());
         let seal = Bytes::copy_from_slice(self.seal(&nonce, expires.0).as_bytes());
-        let signature = self
-            .key()
-            .and_then(|key| key.sign(&seal))
-            .map_err(unusable)?;
+        let signature = self.sign(&seal)?;
         let ticket = Some(Ticket {
             nonce,
             expires_ns: expires.0,
@@ -235,7 +251,7 @@ impl Credentials {
             addresses,
             ticket,
             keys: trust.keys().into_iter().flatten().collect(),
-            signature: signature.into(),
+            signature,
         };
         Ok(format!(
             "{TOKEN_MARK}{}",
@@ -256,17 +272,9 @@ impl Credentials {
                 "this node runs an older version of Nexus than the cluster; upgrade it first",
             ));
         }
-        let has_signed = |key: &Bytes| {
-            let key = &key[key.len().saturating_sub(POINT_BYTES)..];
-            let mut algorithms = provider().signature_verification_algorithms.all.iter();
-            algorithms.any(|it| {
-                it.verify_signature(key, &ticket.seal, &request.signature)
-                    .is_ok()
-            })
-        };
         // BLAKE3 hashes are compared in constant time.
         if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..]
-            || keys.is_some_and(|keys| !keys.iter().any(has_signed))
+            || keys.is_some_and(|keys| !is_signed(&keys, &ticket.seal, &request.signature))
         {
             return Err(Error::denied(
                 "the invitation was not issued by this cluster, or its issuer has been removed; \

@@ -62,7 +62,7 @@ pub trait ZoneDisk: Send + Sync + 'static {
         None
     }
 
-    /// Closes and deletes the metastore of the given generation, if it exists.
+    /// Closes and deletes the metastore of the given generation, if it exists, even if it is damaged.
     async fn discard_state(&self, generation: u64) -> Result<()>;
 
     /// Returns whether the disk has enough free space. If it does not, a leader accepts only

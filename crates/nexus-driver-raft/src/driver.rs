@@ -22,7 +22,7 @@ use crate::log::Log;
 use crate::peers::client_router::ClientRouter;
 use crate::peers::key_keeper::KeyKeeper;
 use crate::peers::links::Links;
-use crate::peers::port::Port;
+use crate::peers::port::{Identity, Port};
 use crate::peers::{Connection, Dialer, listen};
 use crate::replica::Tasks;
 use crate::trust::Trust;
@@ -69,21 +69,19 @@ impl Cluster {
             tuning,
         )
         .await?;
-        let tls = Arc::new(parking_lot::Mutex::new(Arc::new(credentials.server()?)));
+        let identity = Arc::new(parking_lot::Mutex::new(Identity::of(credentials)?));
         let keys = KeyKeeper {
             root: host.root.clone(),
-            credentials: credentials.clone(),
             dialer: dialer.clone(),
-            server: Arc::clone(&tls),
+            identity: Arc::clone(&identity),
         };
         tasks.spawn(keys.run());
         let client_router = Arc::new(ClientRouter::new(dialer, host.root.role.clone()));
         let port = Port {
             host: host.clone(),
-            credentials,
             client_router: Arc::clone(&client_router),
             clock,
-            tls,
+            identity,
             trust,
             caller: Bytes::new(),
         };

@@ -132,6 +132,9 @@ pub(crate) struct Group {
     /// The tick at which a quarantined member stops.
     stops_at: Option<u64>,
     rest: non_root::IdleState,
+    /// Makes the Raft loop stand still for this long, as in a paused process.
+    #[cfg(test)]
+    pub(crate) pause: Option<std::time::Duration>,
 }
 
 impl Group {
@@ -198,6 +201,8 @@ impl Group {
             checked: None,
             stops_at: None,
             rest: non_root::IdleState::default(),
+            #[cfg(test)]
+            pause: None,
         };
         if group.out.root.is_none() && group.members().voters().eq([config.id]) {
             logger::ignored(group.raw.campaign());

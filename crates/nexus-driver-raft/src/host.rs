@@ -255,8 +255,6 @@ async fn start_root(
     };
     tracing::error!(error = ?damage, "the root zone's replica is damaged; rebuilding it");
     let head = Log::head(&*disk.log(), ROOT).await?;
-    // A damaged store does not close cleanly.
-    drop(disk.close(ROOT).await);
     let rebuilt = rebuild(Sources {
         network: network.clone(),
         disk: disk.clone(),

@@ -261,6 +261,8 @@ async fn run_raft_loop(mut group: Group, mut calls: mpsc::UnboundedReceiver<Call
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut batch = Vec::new();
     loop {
+        #[cfg(test)]
+        OptionFuture::from(group.pause.take().map(tokio::time::sleep)).await;
         group.advance()?;
         tokio::select! {
             biased;

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 use tokio::sync::watch;
 
-use crate::credentials::name_of;
+use crate::credentials::{is_signed, name_of};
 use crate::error::removed;
 use crate::wire::{Member, Membership};
 
@@ -44,6 +44,19 @@ impl Trust {
                 *known = membership;
             }
             is_news
+        });
+    }
+
+    /// Adds a member that a known member has admitted. Anything else is ignored.
+    pub(crate) fn introduce(&self, new: Member) {
+        self.0.send_if_modified(|known| {
+            let is_admitted = known.get(new.id).is_none()
+                && !known.removed.contains(&new.id)
+                && known
+                    .keys()
+                    .is_some_and(|keys| is_signed(&keys, &new.admission_text(), &new.admission));
+            known.members.extend(is_admitted.then_some(new));
+            is_admitted
         });
     }
 
@@ -82,9 +95,9 @@ impl Trust {
         Some(key).filter(is_listed).ok_or_else(unknown)
     }
 
-    /// Waits until the certificate is no longer trusted.
-    pub(crate) async fn revoked(&self, certificate: &CertificateDer<'_>) {
+    /// Waits until the certificate is trusted, or until it is not.
+    pub(crate) async fn until(&self, certificate: &CertificateDer<'_>, is_trusted: bool) {
         let mut changes = self.0.subscribe();
-        while self.check(certificate).is_ok() && changes.changed().await.is_ok() {}
+        while self.check(certificate).is_ok() != is_trusted && changes.changed().await.is_ok() {}
     }
 }

@@ -96,6 +96,23 @@ impl Membership {
     }
 }
 
+impl Member {
+    /// Returns what the leader signs when it admits this member.
+    pub(crate) fn admission_text(&self) -> Vec<u8> {
+        let identity = Self {
+            id: self.id,
+            address: self.address.clone(),
+            keys: self.keys.clone(),
+            ..Self::default()
+        };
+        [
+            b"nexus cluster admission, version 1",
+            &prost::Message::encode_to_vec(&identity)[..],
+        ]
+        .concat()
+    }
+}
+
 impl Head {
     pub(crate) fn members(&self) -> &Membership {
         let membership = self.membership.as_ref();

@@ -19,13 +19,14 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
-use crate::metrics::MemberGauges;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 use follower::Follower;
 pub use follower::for_the_leader;
+use gauges::MemberGauges;
 
 mod follower;
+mod gauges;
 
 /// How long requests in progress have to return a response after the term has ended.
 const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);

@@ -6,12 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use nexus_automation::Counts;
-use nexus_kernel::{Result, Revision};
+use nexus_kernel::Result;
 use nexus_platform::managed::Monitor;
-use nexus_server::{Gauges, MemberHealth, Sample, SampleValue};
+use nexus_server::{Gauges, Sample, SampleValue};
 use nexus_store_api::{Managed, Metric, MetricValue, metrics};
-
-use crate::cluster::Cluster;
 
 mod machine;
 
@@ -29,35 +27,12 @@ impl Gauges for DriverGauges {
     }
 }
 
-fn sample((name, help, value): Metric) -> Sample {
+pub(crate) fn sample((name, help, value): Metric) -> Sample {
     let figure = match value {
         MetricValue::Total(value) => SampleValue::Counter(value),
         MetricValue::Now(value) => SampleValue::Gauge(value as f64),
     };
     Sample { name, help, figure }
-}
-
-/// A member's view of its cluster, after other metrics.
-pub(crate) struct MemberGauges(Arc<dyn Cluster>, Arc<dyn Gauges>);
-
-impl MemberGauges {
-    pub(crate) fn beside(cluster: &Arc<dyn Cluster>, others: Arc<dyn Gauges>) -> Arc<Self> {
-        Arc::new(Self(Arc::clone(cluster), others))
-    }
-}
-
-impl Gauges for MemberGauges {
-    fn sample(&self) -> Vec<Sample> {
-        let mut all = self.1.sample();
-        all.extend(self.0.metrics().into_iter().map(sample));
-        all
-    }
-}
-
-impl MemberHealth for MemberGauges {
-    fn check_ready(&self) -> Result<Revision> {
-        self.0.check_ready()
-    }
 }
 
 pub(crate) struct AutomationCounts(pub Arc<Counts>);

@@ -204,6 +204,10 @@ impl OpenZone {
         Ok((app, services))
     }
 
+    pub(crate) fn is_moving(&self) -> bool {
+        self.stores.managed.iter().any(|driver| driver.is_moving())
+    }
+
     pub(crate) fn monitor(&self) -> Monitor {
         Monitor::of(&self.stores.managed)
     }

@@ -86,6 +86,8 @@ pub struct Storage {
     pub is_durable: bool,
     /// The bucket that holds a single node's file contents. `None` if the zones are shared.
     pub bucket: Option<StoreUri>,
+    /// The URL of the configured bucket without its secrets, or nothing if there is none.
+    pub contents_store: String,
     /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
     /// The database that replaces the zones' own record stores, if they share one.

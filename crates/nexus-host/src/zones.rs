@@ -123,6 +123,18 @@ impl ZoneHost for ZoneStores {
         self.is_replicated().then_some(self.environment.zone_idle)
     }
 
+    fn contents_store(&self) -> String {
+        self.environment.storage.contents_store.clone()
+    }
+
+    async fn is_moving(&self, zone: &ListedZone) -> bool {
+        self.open
+            .lock()
+            .await
+            .get(&zone.id)
+            .is_some_and(OpenZone::is_moving)
+    }
+
     async fn close_unused(&self, zone: &ListedZone) {
         self.close_one(zone).await;
     }

@@ -135,6 +135,18 @@ fn mask_option(option: &str) -> Cow<'_, str> {
     }
 }
 
+/// Returns a bucket's URL without the options that may differ between nodes. Zones store this text.
+#[must_use]
+pub fn location_of(uri: &StoreUri) -> String {
+    let url = uri.to_string();
+    let (path, options) = url.split_once('?').unwrap_or((&url, ""));
+    let path = path.trim_end_matches('/');
+    match options.split('&').find(|it| it.starts_with("endpoint=")) {
+        Some(endpoint) => format!("{path}?{}", endpoint.trim_end_matches('/')),
+        None => path.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

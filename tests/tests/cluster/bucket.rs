@@ -186,3 +186,32 @@ fn a_database_moves_to_a_bucket_and_is_restored_into_another() {
     assert!(node.cli().ok(["cat", "/zone:team/a"]) == content);
     node.cli().ok(["verify"]);
 }
+
+#[test]
+fn a_closed_zone_moves_to_a_new_bucket_without_a_request() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(1));
+    cluster.take(0).kill();
+    cluster.start_with(0, &super::zones::QUICKLY_IDLE);
+    patiently(&cluster.cli(0), "zone create team");
+    let closings = || {
+        cluster
+            .process(0)
+            .log()
+            .matches("closed an idle zone")
+            .count()
+    };
+    ask(
+        &cluster.http(0),
+        "PUT",
+        &format!("/zone:team{}", file("/f")),
+        text("old").as_bytes(),
+    )
+    .ok();
+    Polling::by_process().until("the zone is closed", || closings() > 0);
+    cluster.take(0).kill();
+    cluster.start_with(0, &settings(&s3.url("p")));
+    let has_moved = |line: &str| line.find("all contents of the zone are in the bucket");
+    cluster
+        .process(0)
+        .wait_for_line("the move", nexus_tests::WAIT_MAX, has_moved);
+}

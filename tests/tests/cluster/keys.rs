@@ -67,11 +67,15 @@ fn a_rotation_ends_the_old_keys_and_needs_every_member() {
 }
 
 #[test]
-fn a_member_accepts_a_leader_that_joined_while_it_was_away() {
+fn a_member_forms_a_quorum_with_one_that_joined_while_it_was_away() {
     let mut cluster = Cluster::of(3);
     cluster.take(2).kill();
     let new = cluster.join(0);
-    run(&mut cluster.command(0, &["transfer", &cluster.address(new)]));
+    run(&mut cluster.command(1, &["remove", &cluster.address(0)]));
+    write(&cluster, new, "/a", b"a");
+    for node in [0, 1] {
+        cluster.take(node).kill();
+    }
     cluster.start(2);
-    cluster.wait_until_up_to_date(new, 2);
+    assert_eq!(read(&cluster, 2, "/a"), b"a");
 }

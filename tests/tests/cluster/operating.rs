@@ -77,12 +77,8 @@ fn a_new_leader_opens_the_zones_that_have_work_and_no_others() {
     const TICK: &str =
         "on: {every: 1s}\nsteps:\n  - write: {path: /ticks, content: x, append: true}";
     let mut cluster = Cluster::of(1);
-    let settings = [
-        ("NEXUS_CLUSTER_ZONE_IDLE", "1s"),
-        ("NEXUS_LOG_LEVEL", "info,nexus_server::zones=debug"),
-    ];
     cluster.take(0).kill();
-    cluster.start_with(0, &settings);
+    cluster.start_with(0, &super::zones::QUICKLY_IDLE);
     let cli = cluster.cli(0);
     let keys = ["busy", "idle"].map(|name| patiently(&cli, &format!("zone create {name}")));
     let closings = || {

@@ -6,6 +6,12 @@ use nexus_tests::{Cli, Cluster, Home, Polling, Process, Random, WAIT_MAX, binary
 
 use super::{ask, patiently};
 
+/// Settings with which a zone is closed after a second, and the log says so.
+pub(super) const QUICKLY_IDLE: [(&str, &str); 2] = [
+    ("NEXUS_CLUSTER_ZONE_IDLE", "1s"),
+    ("NEXUS_LOG_LEVEL", "info,nexus_server::zones=debug"),
+];
+
 fn zones_on_disk(cluster: &Cluster, node: usize) -> usize {
     std::fs::read_dir(cluster.home(node).data().join("zones"))
         .unwrap()
@@ -116,11 +122,7 @@ fn backups_of_zones_make_a_cluster_without_those_that_have_none() {
 fn a_zone_that_nobody_uses_is_closed_and_one_that_is_watched_is_not() {
     let mut cluster = Cluster::of(1);
     cluster.take(0).kill();
-    let settings = [
-        ("NEXUS_CLUSTER_ZONE_IDLE", "1s"),
-        ("NEXUS_LOG_LEVEL", "info,nexus_server::zones=debug"),
-    ];
-    cluster.start_with(0, &settings);
+    cluster.start_with(0, &QUICKLY_IDLE);
     let cli = cluster.cli(0);
     patiently(&cli, "zone create watched");
     let watch = Process::start(&mut cli.command("--zone watched watch --after 0".split(' ')));

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt, stream};
 use nexus_fs::{ProgressEdits, ProgressRecords};
 use nexus_kernel::{Durability, Result, Timestamp};
@@ -24,10 +23,13 @@ const ROUND: Duration = Duration::from_secs(2);
 /// All other zones are checked once in this many rounds.
 const ROUNDS_PER_SCAN: u32 = 300;
 const ZONES_AT_ONCE: usize = 4;
+/// Beyond this many, zones are opened slowly, so that the idle ones among them can close first.
+const MANY_OPEN: usize = 256;
 /// How long a zone with retention policies stays closed, in nanoseconds.
 const RETENTION_EVERY_NS: i64 = 3_600_000_000_000;
 
-/// Returns the name of a zone's record. Its value is a time in nanoseconds, as 8 big-endian bytes.
+/// Returns the name of a zone's record. Its value is a time in nanoseconds, as 8 big-endian bytes,
+/// followed by the name of the store that has its contents.
 fn record_of(zone: &ListedZone) -> String {
     format!("closed-zones/{}", zone.id)
 }
@@ -61,7 +63,13 @@ impl Zones {
         };
         let (name, mut edits) = (record_of(zone), ProgressEdits::default());
         match until {
-            Some(until) => edits.put(&name, Bytes::copy_from_slice(&until.0.to_be_bytes())),
+            Some(until) => {
+                let store = self.host.contents_store();
+                edits.put(
+                    &name,
+                    [&until.0.to_be_bytes(), store.as_bytes()].concat().into(),
+                );
+            }
             None if records.get(&name).await?.is_none() => return Ok(()),
             None => edits.remove(&name),
         }
@@ -98,12 +106,15 @@ impl Zones {
             if !self.open.read().contains_key(&name) {
                 // A zone that is just being closed has no record yet.
                 drop(self.zone_lock(&name).await);
-                let until = records.get(&record_of(&zone)).await?;
-                let until = until
-                    .and_then(|it| it.first_chunk().copied())
-                    .map(i64::from_be_bytes);
-                if until > Some(root.app.clock.now().0) {
+                let record = records.get(&record_of(&zone)).await?.unwrap_or_default();
+                if let Some((until, store)) = record.split_first_chunk()
+                    && i64::from_be_bytes(*until) > root.app.clock.now().0
+                    && store == self.host.contents_store().as_bytes()
+                {
                     return Ok(false);
+                }
+                if self.open.read().len() > MANY_OPEN {
+                    sleep(ROUND / 4).await;
                 }
             }
             // At this level, the read barrier sends no message to other members.

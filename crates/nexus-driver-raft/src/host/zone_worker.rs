@@ -160,8 +160,6 @@ impl ZoneWorker {
         let (host, zone) = (&self.host, &self.zone);
         let [begun, ended] = [zone.clone(), zone.clone()];
         host.root.tell(move |group| _ = group.damaged.insert(begun));
-        // A damaged store does not close cleanly.
-        drop(host.root.disk.close(zone).await);
         let mut rebuilding = pin!(async {
             while let Err(error) = rebuild(host.sources_of(zone)).await {
                 tracing::warn!(%error, zone = &**zone, "cannot rebuild a damaged replica; will retry");

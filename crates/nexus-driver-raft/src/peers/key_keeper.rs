@@ -9,28 +9,27 @@ use std::time::Duration;
 use futures::future::join_all;
 use nexus_kernel::{Kind, Result};
 use parking_lot::Mutex;
-use rustls::ServerConfig;
 use tokio::time::{sleep, timeout};
 
-use super::{CONNECT_TIMEOUT, Dialer};
-use crate::credentials::Credentials;
+use super::port::Identity;
+use super::{CONNECT_TIMEOUT, Dialer, Peer};
 use crate::error::{answer, not_leading, stopped};
 use crate::group::Role;
 use crate::replica::Replica;
+use crate::wire::joining_service_client::JoiningServiceClient;
 use crate::wire::{Member, Membership, Nothing};
 
 const ROUND: Duration = Duration::from_millis(500);
 
 pub(crate) struct KeyKeeper {
     pub(crate) root: Replica,
-    pub(crate) credentials: Credentials,
     pub(crate) dialer: Dialer,
-    pub(crate) server: Arc<Mutex<Arc<ServerConfig>>>,
+    pub(crate) identity: Arc<Mutex<Identity>>,
 }
 
 impl KeyKeeper {
     /// Returns only if this member turns out to have been removed.
-    pub(crate) async fn run(mut self) -> Result<()> {
+    pub(crate) async fn run(self) -> Result<()> {
         let (mut members, trust) = (self.root.members.clone(), self.dialer.trust.clone());
         let following = async {
             loop {
@@ -77,19 +76,37 @@ impl KeyKeeper {
     }
 
     async fn memberships(&self) -> Vec<Result<Membership>> {
-        let asking = self.dialer.trust.members().into_iter().map(|member| {
-            let mut peer = self.dialer.peer(&member.address, Some(member.id));
-            async move {
-                let answered = timeout(CONNECT_TIMEOUT, peer.get_membership(Nothing {})).await;
-                answer(answered.map_err(|_| stopped())?)
-            }
-        });
-        join_all(asking).await
+        let members = self.dialer.trust.members();
+        let asking = members
+            .iter()
+            .map(|member| timeout(CONNECT_TIMEOUT, self.membership_of(member)));
+        let answers = join_all(asking.collect::<Vec<_>>()).await.into_iter();
+        answers
+            .map(|answer| answer.map_err(|_| stopped())?)
+            .collect()
     }
 
-    async fn step(&mut self) -> Result<()> {
-        let (membership, mut next) = (self.root.members.borrow().clone(), self.credentials.clone());
-        let own = self.credentials.as_member()?;
+    /// Asks one member. If it refuses, it may not know this member, and is told of all admissions.
+    async fn membership_of(&self, member: &Member) -> Result<Membership> {
+        let channel = self.dialer.channel(&member.address, Some(member.id));
+        let theirs = answer(Peer::new(channel.clone()).get_membership(Nothing {}).await);
+        if theirs.is_err() {
+            let mut stranger = JoiningServiceClient::new(channel);
+            for admitted in self.dialer.trust.members() {
+                if stranger.introduce(admitted).await.is_err() {
+                    break;
+                }
+            }
+        }
+        theirs
+    }
+
+    async fn step(&self) -> Result<()> {
+        let (membership, mut next) = (
+            self.root.members.borrow().clone(),
+            self.identity.lock().credentials.clone(),
+        );
+        let own = next.as_member()?;
         let lists_own =
             |it: &Membership| it.get(own.id).is_some_and(|listed| listed.keys == own.keys);
         if !lists_own(&membership) {
@@ -110,9 +127,8 @@ impl KeyKeeper {
             }
         }
         self.root.disk.store_credentials(&next).await?;
-        *self.server.lock() = Arc::new(next.server()?);
         *self.dialer.tls.lock() = next.client()?;
-        self.credentials = next;
+        *self.identity.lock() = Identity::of(next)?;
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -54,13 +55,25 @@ const JOIN_BYTES_MAX: usize = 1024;
 
 type Reply<T> = Result<Response<T>, tonic::Status>;
 
+/// This member's current credentials, and the TLS configuration that presents them.
+pub(crate) struct Identity {
+    pub(crate) credentials: Credentials,
+    tls: Arc<ServerConfig>,
+}
+
+impl Identity {
+    pub(crate) fn of(credentials: Credentials) -> Result<Self> {
+        let tls = Arc::new(credentials.server()?);
+        Ok(Self { credentials, tls })
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Port {
     pub(crate) host: Host,
-    pub(crate) credentials: Credentials,
     pub(crate) client_router: Arc<ClientRouter>,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) tls: Arc<Mutex<Arc<ServerConfig>>>,
+    pub(crate) identity: Arc<Mutex<Identity>>,
     pub(crate) trust: Trust,
     /// The key of the member on the other end of a connection.
     pub(crate) caller: Bytes,
@@ -100,7 +113,7 @@ impl Port {
 
     async fn answer(mut self, stream: TcpStream, eviction: CancellationToken) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let acceptor = TlsAcceptor::from(self.tls.lock().clone());
+        let acceptor = TlsAcceptor::from(self.identity.lock().tls.clone());
         let Some(stream) = eviction
             .run_until_cancelled(timeout(CONNECT_TIMEOUT, acceptor.accept(stream)))
             .await
@@ -118,7 +131,8 @@ impl Port {
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT);
-        let (Some(certificate), Some(Ok(key))) = (certificate, &checked) else {
+        let trust = self.trust.clone();
+        let (Some(certificate), Some(Ok(key))) = (&certificate, &checked) else {
             if is_tunnel {
                 return Ok(());
             }
@@ -126,15 +140,18 @@ impl Port {
             let routes = self.for_stranger(checked.and_then(Result::err));
             let serving =
                 builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
-            let served = timeout(
+            let serving = timeout(
                 UNAUTHENTICATED_TIMEOUT,
                 eviction.run_until_cancelled(serving),
-            )
-            .await?;
-            return served.unwrap_or(Ok(())).map_err(io::Error::other);
+            );
+            // A peer that turns out to be a member has to connect again.
+            let is_known = certificate.as_ref().map(|it| trust.until(it, true));
+            return tokio::select! {
+                served = serving => served?.unwrap_or(Ok(())).map_err(io::Error::other),
+                Some(()) = OptionFuture::from(is_known) => Ok(()),
+            };
         };
         self.caller = key.clone();
-        let trust = self.trust.clone();
         if is_tunnel {
             return self.client_router.take_tunnel(stream).await;
         }
@@ -150,35 +167,33 @@ impl Port {
             builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
         tokio::select! {
             served = serving => served.map_err(io::Error::other),
-            () = trust.revoked(&certificate) => Ok(()),
+            () = trust.until(certificate, false) => Ok(()),
         }
     }
 
-    /// Returns the routes for a peer that is no member. One without a certificate may ask to join,
-    /// and any other is told why it is refused.
+    /// Returns the routes for a peer that is not known as a member. If it has a certificate, it is
+    /// told why that is refused.
     fn for_stranger(self, refusal: Option<Error>) -> Routes {
-        match refusal.map(to_status) {
-            None => Routes::new(
-                JoiningServiceServer::new(self).max_decoding_message_size(JOIN_BYTES_MAX),
-            ),
-            Some(status) => Routes::new(ZoneTransportServiceServer::with_interceptor(
-                self,
-                move |_| Err(status.clone()),
-            )),
-        }
+        let joining =
+            JoiningServiceServer::new(self.clone()).max_decoding_message_size(JOIN_BYTES_MAX);
+        let Some(status) = refusal.map(to_status) else {
+            return Routes::new(joining);
+        };
+        let refuse = move |_| Err(status.clone());
+        Routes::new(joining).add_service(ZoneTransportServiceServer::with_interceptor(self, refuse))
     }
 
     async fn admit(&self, ask: JoinRequest) -> Result<Welcome> {
-        let nonce = self
-            .credentials
-            .check(&ask, &self.trust, self.clock.now())?;
-        let new = Member {
+        let credentials = self.identity.lock().credentials.clone();
+        let nonce = credentials.check(&ask, &self.trust, self.clock.now())?;
+        let mut new = Member {
             keys: Vec::from_iter(Some(ask.key).filter(|key| !key.is_empty())),
             id: id_of(&ask.secret),
             address: ask.address,
             is_witness: ask.is_witness,
             ..Member::default()
         };
+        new.admission = credentials.sign(&new.admission_text())?;
         self.host
             .root
             .until(move |group| group.admit(new.clone(), nonce.clone()))
@@ -189,7 +204,7 @@ impl Port {
             .ask(|group| Ok(group.members().clone()))
             .await?;
         Ok(Welcome {
-            authority_key: self.credentials.0.authority_key.clone(),
+            authority_key: credentials.0.authority_key,
             membership: Some(membership),
         })
     }
@@ -201,6 +216,11 @@ fn reply<T>(answer: Result<T>) -> Reply<T> {
 
 #[tonic::async_trait]
 impl JoiningService for Port {
+    async fn introduce(&self, request: Request<Member>) -> Reply<Nothing> {
+        self.trust.introduce(request.into_inner());
+        reply(Ok(Nothing {}))
+    }
+
     async fn join(&self, request: Request<JoinRequest>) -> Reply<Welcome> {
         let ask = request.into_inner();
         let (node, address) = (

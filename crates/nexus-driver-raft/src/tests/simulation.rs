@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep};
 
 use super::disk::body;
 use super::world::{NetworkFaults, SharedRng, World};
+use crate::config::TICK;
+use crate::group::Group;
 use crate::state::read_blob;
 use crate::{Leadership, ROOT, ZoneDisk};
 
@@ -76,7 +78,14 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
                 .map_err(|txn| unknown = txn)
                 .is_ok(),
             (None, 0) => replace_blob(&leader, number, step).await.is_ok(),
-            (None, way) => match increment(&leader, &history, id, way == 1).await {
+            (None, way) => match increment(
+                &leader,
+                &history,
+                id,
+                way == 1 && !world.chance.has_clock_jumps(),
+            )
+            .await
+            {
                 Ok(txn) => commit(&leader, &history, txn, false)
                     .await
                     .map_err(|txn| unknown = txn)
@@ -272,6 +281,30 @@ async fn fault(world: &Arc<World>, number: usize) {
     }
 }
 
+/// Pauses a member, or makes its clock jump ahead.
+async fn disturb_time(world: &Arc<World>) {
+    let (ids, chance) = (world.ids(), &world.chance);
+    let leader = world.leaders().pop().filter(|_| chance.one_in(2));
+    let id = leader.map_or(ids[chance.below(ids.len())], |(id, _)| id);
+    let (ticks, jumps) = (
+        chance.below(60) as u32,
+        chance.has_clock_jumps() && chance.one_in(2),
+    );
+    let Some(host) = world.host(id) else { return };
+    for zone in ZONES.into_iter().rev() {
+        match host.replica(zone).await {
+            Ok(replica) if jumps => {
+                for _ in 0..ticks {
+                    replica.tell(Group::tick);
+                    drop(replica.ask(|_| Ok(())).await);
+                }
+            }
+            Ok(replica) => replica.tell(move |group| group.pause = Some(TICK * ticks)),
+            Err(_) => {}
+        }
+    }
+}
+
 /// Makes one member lose the metastore of a zone, but not its Raft log.
 async fn lose_rows(world: &Arc<World>) {
     let ids = world.ids();
@@ -399,6 +432,9 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         }
         for number in 0..FAULTS {
             fault(&world, number).await;
+            if seed % 4 < 2 && world.chance.one_in(3) {
+                disturb_time(&world).await;
+            }
             if seed.is_multiple_of(5) && number == 2 {
                 lose_rows(&world).await;
             }

@@ -39,6 +39,11 @@ impl SharedRng {
         Self(Self::new(0).0, None)
     }
 
+    /// Returns whether clocks jump in this run. Lease reads are not safe then.
+    pub(super) fn has_clock_jumps(&self) -> bool {
+        self.1.is_some_and(|seed| seed.is_multiple_of(4))
+    }
+
     pub(super) fn below(&self, end: usize) -> usize {
         self.0.lock().random_range(0..end)
     }

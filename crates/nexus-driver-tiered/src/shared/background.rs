@@ -69,9 +69,7 @@ async fn maintain(zone: &Arc<Zone>) -> Result<()> {
     if zone.objects.is_root() {
         zone.epoch().await?;
     }
-    if zone.old().is_some() {
-        move_all(zone).await?;
-    }
+    move_all(zone).await?;
     zone.sweep_if_due().await
 }
 
@@ -81,6 +79,7 @@ pub(super) async fn move_all(zone: &Arc<Zone>) -> Result<()> {
         let page = zone.old.list("", after.as_ref(), PAGE).await?;
         after = page.objects.last().map(|last| last.key.clone()).or(after);
         more = page.more;
+        zone.has_old.fetch_or(after.is_some(), Ordering::AcqRel);
         let move_one = |blob: ObjectMeta| move_one(zone, blob.key);
         let blobs = stream::iter(page.objects).map(Ok);
         blobs

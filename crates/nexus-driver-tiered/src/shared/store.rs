@@ -128,8 +128,10 @@ impl Zone {
 
     async fn delete(&self, key: &ObjectKey) -> Result<bool> {
         let epoch = self.epoch().await?;
-        // The old copy goes first, because the index entry hides it.
-        let was_in_old = self.is_in_old(key).await? && self.old.delete(key).await?;
+        // The old copy goes first, because the index entry hides it. The old store is asked even if
+        // it was empty, because a member that missed the move can bring its copies back.
+        let is_in_old = none_if(Kind::NotFound, self.old.head(key).await)?.is_some();
+        let was_in_old = is_in_old && self.old.delete(key).await?;
         let Some(indexed) = self.index.blob(key).await? else {
             return Ok(was_in_old);
         };

@@ -283,6 +283,22 @@ async fn old_blobs_move_unless_they_are_damaged_and_a_follower_reads_them_throug
 }
 
 #[tokio::test]
+async fn old_copies_that_return_after_the_move_are_deleted_or_moved_again() {
+    let parts = Parts::new();
+    let (store, zone) = parts.zone("", false);
+    background::move_all(&zone).await.unwrap();
+    for name in ["erased", "kept"] {
+        put(&store, name, "text").await;
+        put(&parts.old, name, "text").await;
+    }
+    store.delete(&key("erased")).await.unwrap();
+    assert_missing(&store, "erased").await;
+    background::move_all(&zone).await.unwrap();
+    assert_eq!(names(&store, "").await, ["kept"]);
+    assert_missing(&parts.old, "kept").await;
+}
+
+#[tokio::test]
 async fn an_old_blob_stays_if_the_bucket_returns_other_bytes() {
     struct Truncating(Store);
     #[async_trait]

@@ -18,9 +18,10 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep};
 
+use super::gauges::MemberGauges;
 use super::{Cluster, Member};
 use crate::environment::Environment;
-use crate::metrics::{DriverGauges, MemberGauges};
+use crate::metrics::DriverGauges;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 

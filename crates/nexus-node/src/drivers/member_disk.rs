@@ -268,7 +268,8 @@ impl ZoneDisk for ZoneFiles {
 
     async fn discard_state(&self, generation: u64) -> Result<()> {
         if let Some(open) = self.states.lock().await.remove(&generation) {
-            RedbMetastore::close(&open).await?;
+            // A damaged store does not close cleanly, and nothing in this one is needed.
+            drop(RedbMetastore::close(&open).await);
         }
         let config = self.config_of(generation);
         blocking(move || RedbMetastore::remove(&config)).await

@@ -8,7 +8,7 @@ use nexus_host::{CACHE_SHARE, Drivers, OpenStores, SharedZone, Storage};
 use nexus_kernel::{Error, Freshness, Metastore, ObjectStore, Result};
 use nexus_platform::data_folder::DataFolder;
 use nexus_platform::managed::Opened;
-use nexus_platform::store_uri::{StoreUri, prefix_of};
+use nexus_platform::store_uri::{StoreUri, location_of, prefix_of};
 use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
 
@@ -33,6 +33,9 @@ pub(crate) fn storage(config: &Config) -> Storage {
         data: super::needs_data_folder(config).then(|| config.data.clone()),
         is_durable: stores.iter().all(|store| store.scheme() != "memory"),
         bucket: super::bucket_of(config).filter(|_| !is_shared).cloned(),
+        contents_store: super::bucket_of(config)
+            .map(location_of)
+            .unwrap_or_default(),
         shared: None,
         records: None,
     }

@@ -9,6 +9,7 @@ use nexus_host::SharedZone;
 use nexus_kernel::{ObjectStore, Result};
 use nexus_platform::catalog::StoreRole;
 use nexus_platform::managed::Opened;
+use nexus_platform::store_uri::location_of;
 use nexus_service_api::SystemEntropy;
 
 use crate::config::{Config, StoreUri};
@@ -34,17 +35,6 @@ pub(crate) fn shared_contents(config: &Config) -> Option<SharedContents> {
 async fn connect(uri: StoreUri) -> Result<Arc<dyn ObjectStore>> {
     let bucket = bare_bucket(&uri, true).await?;
     bucket.ok_or_else(|| KNOWN.missing(&uri, StoreRole::Objects))
-}
-
-/// Returns the URL without the options that may differ between nodes. Zones store this text.
-fn location_of(uri: &StoreUri) -> String {
-    let url = uri.to_string();
-    let (path, options) = url.split_once('?').unwrap_or((&url, ""));
-    let path = path.trim_end_matches('/');
-    match options.split('&').find(|it| it.starts_with("endpoint=")) {
-        Some(endpoint) => format!("{path}?{}", endpoint.trim_end_matches('/')),
-        None => path.to_owned(),
-    }
 }
 
 impl SharedContents {
