@@ -30,6 +30,7 @@ impl Cli {
         let mut command = command();
         help::exit_if_requested(&mut command, &words);
         habits::translate(&mut command, &mut words);
+        crate::commands::cluster::move_global_options(&mut command, &mut words);
         let (matches, zone) = zones::read(&mut command, words);
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         let extras = Extras {

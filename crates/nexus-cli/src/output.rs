@@ -50,10 +50,6 @@ impl Output {
         self.live
     }
 
-    pub(crate) fn use_json(&mut self) {
-        self.json = true;
-    }
-
     pub(crate) fn style(&self) -> Style {
         self.style
     }

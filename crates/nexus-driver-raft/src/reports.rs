@@ -35,7 +35,7 @@ pub async fn compare(operator: &Operator, root: &str) -> Result<String> {
     match unsound.is_empty() {
         true => Ok(sound + "all nodes have the same data\n"),
         false if !is_damaged => Err(Error::unavailable(format!(
-            "no damage was found, but not all nodes could be checked; check again when all are up to date:\n{}",
+            "not all nodes could be checked, and the others agree; check again when all are up to date:\n{}",
             unsound.trim_end()
         ))),
         false => Err(Error::corrupt(format!(

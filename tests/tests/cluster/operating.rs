@@ -1,6 +1,10 @@
 //! Tests what an operator relies on: probes, the repair of damaged replicas, background work after a
 //! failover, and administration from another machine.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
 use nexus_tests::{Cli, Cluster, Home, Polling, WAIT_MAX, run, sh};
 
 use super::{patiently, read, write};
@@ -35,6 +39,55 @@ fn each_member_answers_probes_for_itself_also_without_a_quorum() {
     assert!(ready.status == 503 && ready.text().contains("cannot reach a leader"));
 }
 
+/// Overwrites the start of every page but the first, in place.
+fn damage(path: &Path) {
+    let Ok(file) = File::options().write(true).open(path) else {
+        // It has been replaced already.
+        return;
+    };
+    for page in (4096..file.metadata().unwrap().len()).step_by(4096) {
+        file.write_all_at(b"XXXXXXXX", page + 4).unwrap();
+    }
+}
+
+#[test]
+fn a_check_finds_damage_below_the_cache_of_a_member_that_serves_the_zone() {
+    let cluster = Cluster::of(2);
+    let cli = cluster.cli_at_any();
+    patiently(&cli, "zone create team");
+    cli.ok(["write", "/zone:team/plan", "grow"]);
+    for node in [1, 0] {
+        assert_eq!(patiently(&cluster.cli(node), "cat /zone:team/plan"), "grow");
+        let data = cluster.home(node).data();
+        let file = data.join(
+            sh(
+                &data,
+                "find zones -name metastore.redb -o -name 'state-*.redb'",
+            )
+            .trim(),
+        );
+        let has_logged = |words| cluster.process(node).log().contains(words);
+        let passes = || {
+            cluster
+                .command(node, &["check"])
+                .output()
+                .unwrap()
+                .status
+                .success()
+        };
+        // A checkpoint may replace the damaged pages before the check reads them.
+        Polling::by_process().until("the damage is found", || {
+            damage(&file);
+            _ = passes();
+            has_logged("replica is damaged")
+        });
+        Polling::by_process().until("it is rebuilt", || {
+            passes() && has_logged("rebuilt a damaged")
+        });
+    }
+    assert_eq!(patiently(&cli, "cat /zone:team/plan"), "grow");
+}
+
 #[test]
 fn damaged_replicas_are_rebuilt_from_the_other_members() {
     let mut cluster = Cluster::of(3);
@@ -46,15 +99,7 @@ fn damaged_replicas_are_rebuilt_from_the_other_members() {
     let data = cluster.home(0).data();
     let files = sh(&data, "find . -name metastore.redb -o -name 'state-*.redb'");
     assert_eq!(files.lines().count(), 2);
-    for file in files.lines().map(|name| data.join(name)) {
-        let mut bytes = std::fs::read(&file).unwrap();
-        bytes
-            .iter_mut()
-            .skip(4096 + 20)
-            .step_by(4096)
-            .for_each(|byte| *byte ^= 0xFF);
-        std::fs::write(file, bytes).unwrap();
-    }
+    files.lines().for_each(|name| damage(&data.join(name)));
     cluster.start(0);
     cli.ok(["write", "/zone:team/more", "text"]);
     let rebuilt = || {
@@ -118,6 +163,9 @@ fn an_administrators_key_manages_the_members_from_any_machine() {
     cluster.start(new);
     cluster.wait_until_up_to_date(0, new);
     assert_eq!(cli.ok(["cluster", "status"]).matches("127.").count(), 3);
+
+    let elsewhere = Cli::new("http://127.0.0.1:1", cluster.key());
+    elsewhere.ok(["cluster", "status", "-q", "--url", &cluster.url()]);
 
     let others = [
         cli.ok("zone create team".split(' ')),

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
-use clap::{Args, Parser};
+use clap::{Arg, Args, Command, Parser};
 use nexus_client::{Error, Result};
 
 use crate::app::App;
@@ -35,18 +35,10 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn run(mut self, app: &mut App) -> Result<()> {
-        // `nexus-node` has no such option, and these commands print no notes or progress.
-        self.words.retain(|word| word != "-q" && word != "--quiet");
-        let words = self.words.iter().filter(|word| *word != "--json");
-        match Remote::try_parse_from(words.clone()) {
+    pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        match Remote::try_parse_from(&self.words) {
             _ if self.data.is_some() => {}
-            Ok(remote) if !is_member() => {
-                if words.count() < self.words.len() {
-                    app.out.use_json();
-                }
-                return remote.run(app).await;
-            }
+            Ok(remote) if !is_member() => return remote.run(app).await,
             Err(usage)
                 if node_program::find().is_none()
                     && usage.kind() != ErrorKind::InvalidSubcommand =>
@@ -64,7 +56,7 @@ impl Cluster {
         if let Some(data) = self.data {
             command.arg("--data").arg(data);
         }
-        let lacks_json = app.out.is_json() && self.words == ["status"];
+        let lacks_json = app.out.is_json() && self.words[0] == "status";
         command
             .arg("cluster")
             .args(self.words)
@@ -78,4 +70,41 @@ fn is_member() -> bool {
     let asked =
         node_program::find().and_then(|mut node| node.args(["cluster", "id"]).output().ok());
     asked.is_some_and(|output| output.status.success())
+}
+
+/// Moves options such as `--url` from behind a cluster command to the front of it, because all words
+/// behind it are passed on unparsed.
+pub(crate) fn move_global_options(nexus: &mut Command, line: &mut [OsString]) {
+    let mentions_it = line.iter().any(|word| word == "cluster");
+    let matches = mentions_it
+        .then(|| nexus.try_get_matches_from_mut(&*line).ok())
+        .flatten();
+    let words = matches
+        .as_ref()
+        .and_then(|it| it.subcommand_matches("cluster")?.get_raw("words"));
+    let mut first = line.len() - words.map_or(0, Iterator::count);
+    let mut at = first;
+    while let Some(word) = line.get(at).map(|word| word.to_string_lossy()) {
+        let name = word.split('=').next().unwrap_or_default();
+        let is_named = |option: &&Arg| {
+            option
+                .get_long()
+                .is_some_and(|long| name == format!("--{long}"))
+                || option
+                    .get_short()
+                    .is_some_and(|short| name == format!("-{short}"))
+        };
+        let own = nexus
+            .find_subcommand("cluster")
+            .into_iter()
+            .flat_map(Command::get_arguments);
+        let option = own.filter(|it| it.get_id() != "help").find(is_named);
+        let length = option.map_or(0, |it| {
+            1 + usize::from(it.get_action().takes_values() && name == word)
+        });
+        if let Some(passed) = line.get_mut(first..at + length) {
+            passed.rotate_right(length);
+        }
+        (first, at) = (first + length, at + length.max(1));
+    }
 }

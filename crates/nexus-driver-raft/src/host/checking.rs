@@ -133,6 +133,10 @@ impl Host {
 }
 
 async fn checksum(rows: Arc<dyn MetastoreSnapshot>, pace: &RateLimiter) -> Result<Bytes> {
+    // The scan below may be served from a cache, and would then miss damage on the disk.
+    while let Some(bytes) = rows.verify_next().await? {
+        pace.after(bytes as usize).await;
+    }
     let (mut pages, mut hasher) = (RowPages::of(rows), blake3::Hasher::new());
     while let Some(page) = pages.next().await? {
         // Pages encode as their rows concatenated, so the hash does not depend on page boundaries.

@@ -58,7 +58,7 @@ impl nexus_host::Cluster for Raft {
             "cluster_term" = Now(own.term), "The Raft term, which increases with each election";
             "cluster_members" = Now(own.members), "Members of the cluster";
             "cluster_voters" = Now(own.voters), "Members that vote";
-            "cluster_members_unreachable" = Now(own.unreachable), "On the leader, the members that it has not heard from in the last half second";
+            "cluster_members_unreachable" = Now(own.unreachable), "On the leader, the members that it has not heard from in the last half second; 0 on other members";
             "cluster_lag_entries" = Now(own.lag), "Committed entries of the root zone that this member has not applied, or on the leader, the most that a member lacks";
             "cluster_damaged_replicas" = Now(own.damaged_zones), "Zones whose replica on this member is damaged and is being rebuilt";
         }

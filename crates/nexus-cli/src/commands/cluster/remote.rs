@@ -59,7 +59,14 @@ impl Remote {
                 };
             }
         }
-        let cluster = answer?;
+        let cluster = answer.map_err(|error| match self {
+            Self::Remove { .. } | Self::Drain { .. } if error.kind() == Kind::Unavailable => error.with(
+                "note",
+                "a member stops answering once it is removed or drained; run `nexus cluster status` \
+                 with the URL of another member",
+            ),
+            _ => error,
+        })?;
         app.out
             .show_value(&cluster, |_| cluster.to_string().trim_end().to_owned())
     }
