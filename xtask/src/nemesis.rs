@@ -10,8 +10,15 @@ pub(crate) fn run(cargo: Cargo, what: &str, arguments: &[String]) -> Result<()> 
     // Building the node takes many minutes, so skip it if the user supplies one or only wants help.
     let needs_no_node = |word: &String| word.starts_with("--program") || word == "--help";
     if !arguments.iter().any(needs_no_node) {
-        cargo
-            .run("build --release -p nexus-node -p nexus-cli --features nexus-node/driver-raft")?;
+        let mut drivers = vec!["raft"];
+        if arguments.iter().any(|word| word.starts_with("--mode")) {
+            drivers.extend(["postgres", "s3", "redis"]);
+        }
+        let features = drivers.iter().map(|it| format!("nexus-node/driver-{it}"));
+        let features = Vec::from_iter(features).join(",");
+        cargo.run(&format!(
+            "build --release -p nexus-node -p nexus-cli --features {features}"
+        ))?;
     }
     let locked = cargo.locked.then_some("--locked");
     let words = ["run", "--quiet", "-p", "nexus-nemesis"].into_iter();

@@ -67,6 +67,19 @@ pub(crate) struct Verdict {
     pub(crate) undecided: usize,
 }
 
+impl Verdict {
+    /// Adds the verdict on one zone.
+    pub(crate) fn add(&mut self, zone: &str, verdict: Self) {
+        self.linearizable += verdict.linearizable;
+        self.undecided += verdict.undecided;
+        for Violation { rule, evidence } in verdict.violations {
+            let evidence = format!("in zone {zone}, {evidence}");
+            self.violations.push(Violation { rule, evidence });
+        }
+    }
+}
+
+/// Checks the history of one zone.
 pub(crate) fn all(history: &History) -> Verdict {
     let mut verdict = Verdict::default();
     verdict.violations.extend(revisions::check(history));

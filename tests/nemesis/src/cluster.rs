@@ -1,24 +1,38 @@
 //! Starts, signals and stops the node processes of the test cluster.
 
+mod membership;
+
 use std::fs::File;
+use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
 
-use crate::shell::{output, patiently};
-use crate::{disk, enclosure, network};
+pub(crate) use self::membership::COMMAND_SECONDS;
+use crate::servers::Mode;
+use crate::shell::patiently;
+use crate::{clock, disk, enclosure, network};
+
+/// How every node of a cluster is started.
+#[derive(Default)]
+pub(crate) struct Setup {
+    pub(crate) program: PathBuf,
+    pub(crate) mode: Option<Mode>,
+    /// The environment variables.
+    pub(crate) settings: Vec<(&'static str, String)>,
+    /// The path of libfaketime, if clocks are going to jump.
+    pub(crate) faketime: Option<PathBuf>,
+}
 
 pub(crate) struct Cluster {
-    program: PathBuf,
+    setup: Setup,
     key: String,
     /// The number of the first node.
     first: usize,
-    /// The `NEXUS_` variables of every node.
-    settings: Vec<(&'static str, String)>,
     /// The process of each node, starting with the first. An entry is `None` while its node is down.
     processes: Vec<Option<Child>>,
 }
@@ -33,22 +47,17 @@ pub(crate) fn log(node: usize) -> PathBuf {
     PathBuf::from(enclosure::FOLDER).join(format!("{}.log", network::name(node)))
 }
 
-impl Cluster {
-    /// Starts a cluster of `nodes` members and waits until all of them are voters.
-    pub(crate) fn found(program: PathBuf, nodes: usize) -> Result<Self> {
-        Self::found_with(program, 1..=nodes, Vec::new())
-    }
+fn admin_key(output: &str) -> Result<String> {
+    let key = output.lines().find_map(|it| it.strip_prefix("admin key: "));
+    Ok(key.context("the node printed no admin key")?.to_owned())
+}
 
-    /// Like [`found`](Self::found), with chosen node numbers and settings.
-    pub(crate) fn found_with(
-        program: PathBuf,
-        nodes: RangeInclusive<usize>,
-        settings: Vec<(&'static str, String)>,
-    ) -> Result<Self> {
+impl Cluster {
+    /// Starts the nodes, and waits until all of them vote or, in database mode, the first serves.
+    pub(crate) fn found(setup: Setup, nodes: RangeInclusive<usize>) -> Result<Self> {
         let mut cluster = Self {
-            program,
+            setup,
             first: *nodes.start(),
-            settings,
             key: String::new(),
             processes: Vec::new(),
         };
@@ -64,18 +73,20 @@ impl Cluster {
     fn add(&mut self, node: usize) -> Result<()> {
         network::attach(node)?;
         disk::make(node)?;
-        let address = network::address(node);
-        if node == self.first {
-            let said = self.ask(node, &["init", "--address", &address])?;
-            let key = said.lines().find_map(|it| it.strip_prefix("admin key: "));
-            self.key = key.context("`cluster init` printed no key")?.to_owned();
-        } else {
-            let token = patiently(|| self.ask(self.first, &["invite"]))?;
-            self.ask(node, &["join", "--address", &address, token.trim()])?;
-        }
+        clock::shift(node, 0)?;
         self.processes.push(None);
+        if self.uses_raft() {
+            return self.add_member(node);
+        }
         self.start(node)?;
-        patiently(|| self.all_are_up_to_date())
+        if node == self.first {
+            self.key = patiently(|| admin_key(&std::fs::read_to_string(log(node))?))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn uses_raft(&self) -> bool {
+        self.setup.mode != Some(Mode::Database)
     }
 
     pub(crate) fn nodes(&self) -> RangeInclusive<usize> {
@@ -88,22 +99,23 @@ impl Cluster {
     }
 
     /// Builds a `nexus-node` command for a node, wrapped in the command line `before`.
-    fn command(&self, node: usize, before: &[&str]) -> Command {
+    fn command(&self, node: usize, before: &[String]) -> Command {
         let mut command = network::at(node);
-        // The user's own `NEXUS_` settings must not affect the test nodes.
-        let names = std::env::vars_os().map(|(name, _)| name);
-        for name in names.filter(|name| name.as_encoded_bytes().starts_with(b"NEXUS_")) {
-            command.env_remove(name);
+        // The user's own settings, credentials and proxies must not affect the test nodes.
+        for (name, _) in std::env::vars_os() {
+            let upper = name.to_string_lossy().to_uppercase();
+            let is_setting = ["NEXUS_", "AWS_", "PG"]
+                .iter()
+                .any(|it| upper.starts_with(it));
+            if is_setting || upper.ends_with("_PROXY") {
+                command.env_remove(name);
+            }
         }
-        command.envs(self.settings.iter().cloned());
-        command.args(before).arg(&self.program);
+        command.env("HOME", enclosure::FOLDER);
+        command.envs(self.setup.settings.iter().cloned());
+        command.args(before).arg(&self.setup.program);
         command.arg("--data").arg(data(node));
         command
-    }
-
-    fn ask(&self, node: usize, arguments: &[&str]) -> Result<String> {
-        let mut command = self.command(node, &["timeout", "20"]);
-        output(command.arg("cluster").args(arguments))
     }
 
     /// Starts a node unless it is already running.
@@ -111,7 +123,11 @@ impl Cluster {
         if self.processes[node - self.first].is_none() {
             let log = File::options().create(true).append(true).open(log(node))?;
             let door = network::door(node).to_string();
-            let mut command = self.command(node, &[]);
+            let mut before = vec!["env".to_owned()];
+            if let Some(library) = &self.setup.faketime {
+                before.extend(clock::variables(library, node));
+            }
+            let mut command = self.command(node, &before);
             command.args(["--allow-remote", "--listen", &door]);
             command.stdin(Stdio::null()).stdout(log.try_clone()?);
             self.processes[node - self.first] = Some(command.stderr(log).spawn()?);
@@ -142,31 +158,23 @@ impl Cluster {
         Ok(status)
     }
 
-    fn members(&self, asked: usize) -> Result<Vec<Value>> {
-        let status: Value = serde_json::from_str(&self.ask(asked, &["status", "--json"])?)?;
-        let members = status["members"].as_array();
-        members.cloned().context("the status has no members")
+    /// Returns the nodes that must serve clients: all members of a Raft cluster, or the nodes that
+    /// listen in database mode, where a standby does not.
+    pub(crate) fn serving(&self) -> Vec<usize> {
+        let timeout = Duration::from_secs(2);
+        let listens = |node| TcpStream::connect_timeout(&network::door(node), timeout).is_ok();
+        Vec::from_iter(
+            self.nodes()
+                .filter(|node| self.uses_raft() || listens(*node)),
+        )
     }
 
-    /// Returns the leader, as reported by the first node that knows of one.
+    /// Returns the Raft leader, or the active node in database mode.
     pub(crate) fn leader(&self) -> Option<usize> {
-        self.nodes().find_map(|asked| {
-            let members = self.members(asked).ok()?;
-            let leader = members.iter().find(|one| one["role"] == "leader")?;
-            let is_it = |node: &usize| leader["address"] == network::address(*node);
-            self.nodes().find(is_it)
-        })
-    }
-
-    pub(crate) fn all_are_up_to_date(&self) -> Result<()> {
-        let members = self.members(self.first)?;
-        let is_well =
-            |one: &&Value| one["role"] != "learner" && one["behind"] == 0 && one["answers"] == true;
-        ensure!(
-            members.iter().filter(is_well).count() == self.processes.len(),
-            "not all nodes vote and are up to date: {}",
-            Value::from(members)
-        );
-        Ok(())
+        if self.uses_raft() {
+            self.raft_leader()
+        } else {
+            self.serving().pop()
+        }
     }
 }

@@ -41,14 +41,13 @@ pub(crate) fn fill(node: usize) -> Result<()> {
     }
 }
 
-/// Frees the space on a node's disk, and returns whether the disk had been filled.
-pub(crate) fn make_room(node: usize) -> Result<bool> {
-    let was_full = ballast(node).exists();
-    if was_full {
+/// Frees the space on a node's disk, if the disk was filled.
+pub(crate) fn make_room(node: usize) -> Result<()> {
+    if ballast(node).exists() {
         resize(node, SIZE)?;
         std::fs::remove_file(ballast(node))?;
     }
-    Ok(was_full)
+    Ok(())
 }
 
 fn ballast(node: usize) -> PathBuf {

@@ -12,7 +12,14 @@ use crate::shell;
 /// namespaces.
 pub(crate) const FOLDER: &str = "/run/nemesis";
 
-const UNSHARE: [&str; 5] = ["--net", "--mount", "--pid", "--fork", "--kill-child"];
+const UNSHARE: [&str; 6] = [
+    "--net",
+    "--ipc",
+    "--mount",
+    "--pid",
+    "--fork",
+    "--kill-child",
+];
 
 /// The required programs, each with a harmless argument and the Debian package that provides it.
 const NEEDED: [(&str, &str, &str); 5] = [
@@ -66,6 +73,8 @@ pub(crate) fn move_in() -> Result<()> {
     }));
     // All of it, because `ip netns` keeps its names there.
     shell::run("mount -t tmpfs nemesis /run")?;
+    // PostgreSQL and libfaketime leave shared memory behind when they are killed.
+    shell::run("mount -t tmpfs nemesis /dev/shm")?;
     Ok(std::fs::create_dir(FOLDER)?)
 }
 

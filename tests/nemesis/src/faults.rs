@@ -1,68 +1,52 @@
 //! Injects faults into the cluster and heals them. The seed determines the faults, their order and
 //! their duration. It does not determine which node leads or which requests are in flight.
 
+mod exits;
+mod kinds;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
 
-use crate::cluster::Cluster;
-use crate::door::Shared;
-use crate::shell::pause;
-use crate::{disk, network};
+use self::exits::{Cause, ExpectedExits};
+pub(crate) use self::kinds::{Fault, Selection};
+use crate::cluster::{COMMAND_SECONDS, Cluster};
+use crate::servers::{Server, Servers};
+use crate::shared::Shared;
+use crate::shell::{patiently, pause};
+use crate::{clock, disk, network};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
-    /// The largest possible minority, which includes the node, is cut off from the other nodes.
-    Partition,
-    /// The link between the node and one other node is cut. The remaining nodes reach both.
-    CutLink,
-    /// Packets from other nodes to the node are dropped, but the node can still send.
-    Deaf,
-    /// Packets from the node to other nodes are dropped, but the node can still receive.
-    Mute,
-    /// Some of the packets to and from the node are lost.
-    Loss,
-    Pause,
-    Kill,
-    KillAll,
-    FullDisk,
-}
-
-const FAULTS: [Fault; 9] = [
-    Fault::Partition,
-    Fault::CutLink,
-    Fault::Deaf,
-    Fault::Mute,
-    Fault::Loss,
-    Fault::Pause,
-    Fault::Kill,
-    Fault::KillAll,
-    Fault::FullDisk,
-];
-
-/// How long after its disk is freed a node's exit is still attributed to the full disk.
-const STOPPING: Duration = Duration::from_secs(15);
+/// The time limit of a membership command while faults are active. A command that fails or is
+/// interrupted must succeed once they are healed.
+const ATTEMPT_SECONDS: u32 = 5;
 
 pub(crate) struct Nemesis<'r> {
     pub(crate) cluster: &'r mut Cluster,
     shared: &'r Shared,
+    servers: Option<Servers>,
     random: StdRng,
+    faults: Vec<Fault>,
     /// The remaining faults, drawn without replacement so that a short trial has every kind.
     deck: Vec<Fault>,
-    last_full: BTreeMap<usize, Instant>,
+    exits: ExpectedExits,
+    /// The member that is being removed, and has not been replaced yet.
+    leaving: Option<usize>,
+    /// The node at which a key rotation was attempted without success.
+    rotating: Option<usize>,
     pub(crate) tally: Tally,
 }
 
 #[derive(Default)]
 pub(crate) struct Tally {
     pub(crate) faults: BTreeMap<Fault, usize>,
-    pub(crate) stops_for_room: usize,
-    /// The longest time from healing the faults until every node has accepted a write.
+    /// The node exits that a fault explains.
+    pub(crate) exits: BTreeMap<Cause, usize>,
+    /// The longest time from healing the faults until every node and zone has accepted a write.
     pub(crate) longest_recovery: Duration,
     /// The unexpected node exits.
     pub(crate) deaths: Vec<String>,
@@ -71,13 +55,23 @@ pub(crate) struct Tally {
 }
 
 impl<'r> Nemesis<'r> {
-    pub(crate) fn new(cluster: &'r mut Cluster, shared: &'r Shared, seed: u64) -> Self {
+    pub(crate) fn new(
+        cluster: &'r mut Cluster,
+        servers: Option<Servers>,
+        shared: &'r Shared,
+        faults: Vec<Fault>,
+        seed: u64,
+    ) -> Self {
         Self {
             cluster,
             shared,
             random: StdRng::seed_from_u64(seed),
             deck: Vec::new(),
-            last_full: BTreeMap::new(),
+            servers,
+            faults,
+            exits: ExpectedExits::default(),
+            leaving: None,
+            rotating: None,
             tally: Tally::default(),
         }
     }
@@ -89,13 +83,15 @@ impl<'r> Nemesis<'r> {
         for _ in 0..1 + u8::from(self.random.random_ratio(1, 3)) {
             self.notice_ends()?;
             if self.deck.is_empty() {
-                self.deck = FAULTS.to_vec();
+                self.deck = self.faults.clone();
                 self.deck.shuffle(&mut self.random);
             }
             let fault = self.deck.pop().expect("it was filled");
             let mut nodes: Vec<usize> = self.cluster.nodes().collect();
             nodes.shuffle(&mut self.random);
-            if self.random.random() {
+            // A fault at a standby tests little, so database mode prefers the active node.
+            let at_leader = if self.cluster.uses_raft() { 0.5 } else { 0.8 };
+            if self.random.random_bool(at_leader) {
                 nodes.sort_by_key(|node| Some(*node) != leader);
             }
             let role = if Some(nodes[0]) == leader {
@@ -103,32 +99,107 @@ impl<'r> Nemesis<'r> {
             } else {
                 ""
             };
-            self.note(format!("{fault:?} at n{}{role}", nodes[0]));
+            if fault.targets_a_server() {
+                self.note(format!("{fault:?}"));
+            } else {
+                self.note(format!("{fault:?} at n{}{role}", nodes[0]));
+            }
             *self.tally.faults.entry(fault).or_default() += 1;
             self.cause(fault, &nodes)?;
-            pause(self.random.random_range(500..4500));
+            self.hold(fault)?;
         }
         self.heal()
     }
 
+    /// Lets a fault last, and meanwhile restarts the nodes that exit because they lost the database.
+    fn hold(&mut self, fault: Fault) -> Result<()> {
+        let mut tenths = self.random.random_range(5..45);
+        // Some faults must outlast the ten seconds after which PostgreSQL drops a silent node.
+        let involves_a_server = fault.targets_a_server() || !self.cluster.uses_raft();
+        if involves_a_server && self.random.random_ratio(1, 3) {
+            tenths += 110;
+        }
+        for _ in 0..tenths {
+            pause(100);
+            self.notice_ends()?;
+        }
+        Ok(())
+    }
+
     /// Injects a fault whose target is the first of `nodes`.
     fn cause(&mut self, fault: Fault, nodes: &[usize]) -> Result<()> {
-        let (node, one, others) = (nodes[0], &nodes[..1], &nodes[1..]);
-        match fault {
-            Fault::Partition => {
-                let (few, most) = nodes.split_at((nodes.len() - 1) / 2);
-                both_ways(few, most, 100)
+        let (node, one) = (nodes[0], &nodes[..1]);
+        let (few, most) = nodes.split_at((nodes.len() - 1) / 2);
+        let (others, most) = (self.with_servers(&nodes[1..]), self.with_servers(most));
+        if !self.cluster.uses_raft() {
+            let cut_off = match fault {
+                Fault::CutLink | Fault::Deaf | Fault::Mute | Fault::Loss | Fault::Pause => one,
+                Fault::Partition => few,
+                Fault::DatabaseCrash | Fault::DatabaseCut => nodes,
+                _ => &[],
+            };
+            for node in cut_off {
+                self.exits.allow(*node, Cause::LostDatabase);
             }
-            Fault::CutLink => both_ways(one, &others[..1], 100),
-            Fault::Deaf => one_way(others, one, 100),
-            Fault::Mute => one_way(one, others, 100),
-            Fault::Loss => both_ways(one, others, self.random.random_range(10..60)),
-            Fault::Pause => self.cluster.signal(node, Signal::STOP),
-            Fault::Kill => self.cluster.kill(node),
-            Fault::KillAll => nodes.iter().try_for_each(|node| self.cluster.kill(*node)),
+        }
+        match fault {
+            Fault::Partition => both_ways(few, &most, 100)?,
+            Fault::CutLink => both_ways(one, &others[..1], 100)?,
+            Fault::Deaf => one_way(&others, one, 100)?,
+            Fault::Mute => one_way(one, &others, 100)?,
+            Fault::Loss => both_ways(one, &others, self.random.random_range(10..60))?,
+            Fault::Pause => self.cluster.signal(node, Signal::STOP)?,
+            Fault::Kill => self.cluster.kill(node)?,
+            Fault::KillAll => nodes.iter().try_for_each(|node| self.cluster.kill(*node))?,
             Fault::FullDisk => {
-                self.last_full.insert(node, Instant::now());
-                disk::fill(node)
+                self.exits.allow(node, Cause::FullDisk);
+                disk::fill(node)?;
+            }
+            Fault::ClockJump => self.jump(node)?,
+            Fault::Replace => self.remove(node),
+            Fault::Rotate => {
+                if let Err(error) = self.cluster.rotate_keys(node, ATTEMPT_SECONDS) {
+                    self.note(format!("the rotation is not finished: {error:#}"));
+                    self.rotating = Some(node);
+                }
+            }
+            Fault::BucketCrash => self.crash(Server::Bucket)?,
+            Fault::BucketCut => both_ways(nodes, &[Server::Bucket.host()], 100)?,
+            Fault::DatabaseCrash => self.crash(Server::Database)?,
+            Fault::DatabaseCut => both_ways(nodes, &[Server::Database.host()], 100)?,
+        }
+        Ok(())
+    }
+
+    /// In database mode, puts the servers before `nodes`, starting with the database.
+    fn with_servers(&self, nodes: &[usize]) -> Vec<usize> {
+        if self.cluster.uses_raft() {
+            return nodes.to_vec();
+        }
+        [&Server::ALL.map(Server::host), nodes].concat()
+    }
+
+    fn crash(&mut self, server: Server) -> Result<()> {
+        self.servers.as_mut().context("no servers")?.crash(server)
+    }
+
+    fn jump(&mut self, node: usize) -> Result<()> {
+        let jumps = [-3600, -60, -2, 2, 60, 3600];
+        let seconds = jumps[self.random.random_range(0..jumps.len())];
+        self.note(format!("the clock of n{node} is off by {seconds:+} s"));
+        clock::shift(node, seconds)?;
+        // The node takes up to a second to notice.
+        pause(1000);
+        Ok(())
+    }
+
+    /// Begins to remove a member. Clients still connect to it, and must get no stale response.
+    fn remove(&mut self, node: usize) {
+        if self.leaving.is_none() {
+            self.leaving = Some(node);
+            self.exits.allow(node, Cause::Removed);
+            if let Err(error) = self.cluster.remove(node, ATTEMPT_SECONDS) {
+                self.note(format!("the removal is not finished: {error:#}"));
             }
         }
     }
@@ -136,19 +207,49 @@ impl<'r> Nemesis<'r> {
     fn heal(&mut self) -> Result<()> {
         for node in self.cluster.nodes() {
             network::heal(node)?;
-            if disk::make_room(node)? {
-                self.last_full.insert(node, Instant::now());
-            }
+            disk::make_room(node)?;
+            clock::shift(node, 0)?;
             self.cluster.signal(node, Signal::CONT)?;
         }
+        self.servers.iter_mut().try_for_each(Servers::heal)?;
+        self.exits.healed(Instant::now());
         self.note("healed".to_owned());
         self.restart()
+    }
+
+    /// Finishes the replacement and the key rotation that the last round began, if any.
+    pub(crate) fn finish_changes(&mut self) -> Result<()> {
+        if let Some(node) = self.leaving {
+            let replaced = self.until(|cluster| cluster.replace(node));
+            replaced.with_context(|| format!("healed, but n{node} cannot be replaced"))?;
+            self.leaving = None;
+            self.exits.replaced(node);
+            self.until(|cluster| cluster.votes(node))?;
+            self.note(format!("a new member votes at n{node}"));
+        }
+        if let Some(node) = self.rotating.take() {
+            let rotated = self.until(|cluster| cluster.rotate_keys(node, COMMAND_SECONDS));
+            rotated.context("healed, but the keys cannot be rotated")?;
+            self.note("the keys are rotated".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Retries `attempt` for a limited time, and keeps the nodes running meanwhile.
+    pub(crate) fn until<T>(
+        &mut self,
+        mut attempt: impl FnMut(&mut Cluster) -> Result<T>,
+    ) -> Result<T> {
+        patiently(|| {
+            self.restart()?;
+            attempt(self.cluster)
+        })
     }
 
     /// Starts the nodes that are down, as their supervisor would.
     pub(crate) fn restart(&mut self) -> Result<()> {
         self.notice_ends()?;
-        let mut nodes = self.cluster.nodes();
+        let mut nodes = self.cluster.nodes().filter(|it| Some(*it) != self.leaving);
         nodes.try_for_each(|node| self.cluster.start(node))
     }
 
@@ -157,15 +258,17 @@ impl<'r> Nemesis<'r> {
             let Some(status) = self.cluster.ended(node)? else {
                 continue;
             };
-            let event = format!("n{node} has ended by itself, with {status}");
-            let full = self.last_full.get(&node);
-            // A signal is a crash, also on a full disk.
-            if full.is_some_and(|full| full.elapsed() < STOPPING) && status.code().is_some() {
-                self.tally.stops_for_room += 1;
-            } else {
-                self.tally.deaths.push(event.clone());
+            let event = format!("n{node} exited with {status}");
+            let Some(cause) = self.exits.explain(node, status, Instant::now()) else {
+                self.note(format!("{event}, which no fault explains"));
+                self.tally.deaths.push(event);
+                continue;
+            };
+            self.note(format!("{event} ({cause:?})"));
+            *self.tally.exits.entry(cause).or_default() += 1;
+            if cause == Cause::LostDatabase {
+                self.cluster.start(node)?;
             }
-            self.note(event);
         }
         Ok(())
     }

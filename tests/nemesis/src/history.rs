@@ -24,8 +24,12 @@ impl Value {
     /// Returns the file content for this value. Some contents are too long to be stored inline with
     /// their metadata, so they are replicated as blobs.
     pub(crate) fn content(self) -> String {
-        let lines = if self.id.is_multiple_of(16) { 2500 } else { 1 };
+        let lines = if self.is_blob() { 2500 } else { 1 };
         format!("{} {}\n", self.id, self.count).repeat(lines)
+    }
+
+    pub(crate) fn is_blob(self) -> bool {
+        self.id.is_multiple_of(16)
     }
 
     pub(crate) fn of_content(content: &[u8]) -> Self {

@@ -10,15 +10,20 @@
 
 mod check;
 mod clients;
+mod clock;
 mod cluster;
 mod disk;
 mod door;
 mod enclosure;
 mod faults;
+mod grpc;
 mod history;
 mod http;
+mod install;
 mod network;
 mod report;
+mod servers;
+mod shared;
 mod shell;
 mod sites;
 mod trial;
@@ -26,10 +31,13 @@ mod trial;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Setup};
+use crate::faults::Fault;
+use crate::install::Programs;
+use crate::servers::{Mode, Server, Servers};
 
 /// Run a cluster of real nodes, each in its own network namespace. Needs root.
 ///
@@ -39,9 +47,17 @@ struct Arguments {
     #[command(subcommand)]
     command: Command,
     /// The number of nodes.
-    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
+    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
     nodes: u8,
-    /// The path of a nexus-node that was built with the driver-raft feature.
+    /// Also start PostgreSQL, MinIO and Redis, and run the nodes in this production mode. By default,
+    /// the nodes use Raft and keep everything on their own disks.
+    #[arg(long, global = true)]
+    mode: Option<Mode>,
+    /// The path of the MinIO server. By default, micromamba installs it into .tools/minio.
+    #[arg(long, global = true, value_name = "PROGRAM")]
+    minio: Option<PathBuf>,
+    /// The path of a nexus-node that was built with the feature driver-raft, and for --mode also with
+    /// driver-postgres, driver-s3 and driver-redis.
     #[arg(long, global = true, default_value = "target/release/nexus-node")]
     program: PathBuf,
     /// Set by the program itself when it restarts inside its namespaces.
@@ -73,20 +89,67 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
     let program = arguments.program.canonicalize();
     let program =
         program.with_context(|| format!("could not find {}", arguments.program.display()))?;
+    let mode = arguments.mode;
+    let faults = match &arguments.command {
+        Command::Nemesis(options) => options.selection.faults(mode)?,
+        Command::Cluster { sites } => {
+            ensure!(
+                *sites == 1 || mode.is_none(),
+                "--mode supports only one site; omit --mode or --sites"
+            );
+            Vec::new()
+        }
+    };
+    let faketime = faults.contains(&Fault::ClockJump).then(clock::library);
+    let setup = Setup {
+        program,
+        mode,
+        settings: mode.map(servers::settings).unwrap_or_default(),
+        faketime: faketime.transpose()?,
+    };
+    let programs = mode.map(|_| Programs::find(arguments.minio.as_deref()));
+    let programs = programs.transpose()?;
     if !arguments.enclosed {
         return enclosure::start_again_inside();
     }
     enclosure::move_in()?;
     network::make_bridge()?;
     let nodes = arguments.nodes.into();
+    let servers = programs.map(Servers::create).transpose()?;
     match &arguments.command {
-        Command::Cluster { sites: 1 } => show(&Cluster::found(program, nodes)?),
-        Command::Cluster { sites } => sites::start(&program, usize::from(*sites), nodes)?,
+        Command::Cluster { sites: 1 } => {
+            let mut cluster = Cluster::found(setup, 1..=nodes)?;
+            mode.into_iter().for_each(show_servers);
+            show(&cluster);
+            show_access()?;
+            if !cluster.uses_raft() {
+                return supervise(&mut cluster);
+            }
+        }
+        Command::Cluster { sites } => {
+            sites::start(&setup.program, usize::from(*sites), nodes)?;
+            show_access()?;
+        }
         Command::Nemesis(options) => {
-            return trial::run(&mut Cluster::found(program, nodes)?, options);
+            let mut cluster = Cluster::found(setup, 1..=nodes)?;
+            return trial::run(&mut cluster, servers, faults, options);
         }
     }
-    wait()
+    loop {
+        std::thread::park();
+    }
+}
+
+fn show_servers(mode: Mode) {
+    for server in Server::ALL {
+        let (host, name) = (network::name(server.host()), server.name());
+        let (address, log) = (server.address(), server.log());
+        println!("{host}  {name}  {address}  log {}", log.display());
+    }
+    println!("Every node has these variables:");
+    for (name, value) in servers::settings(mode) {
+        println!("  {name}='{value}'");
+    }
 }
 
 fn show(cluster: &Cluster) {
@@ -102,13 +165,25 @@ fn show(cluster: &Cluster) {
     println!("admin key: {}", cluster.key());
 }
 
-fn wait() -> Result<ExitCode> {
+fn show_access() -> Result<()> {
     println!("These addresses and paths are visible only to a shell or command started with");
     let process = enclosure::process_from_outside()?;
     println!("  nsenter --target {process} --net --mount --wd");
     println!("In that shell, `ip netns exec n1 nft ...` changes a node's packet filter.");
     println!("Ctrl-C stops the cluster and deletes its data.");
+    Ok(())
+}
+
+/// Restarts the nodes that exit, as an active node does when it loses the database.
+fn supervise(cluster: &mut Cluster) -> Result<ExitCode> {
+    println!("Only the active node listens. A node that exits is restarted.");
     loop {
-        std::thread::park();
+        shell::pause(1000);
+        for node in cluster.nodes() {
+            if let Some(status) = cluster.ended(node)? {
+                println!("n{node} exited with {status}, and is restarted");
+                cluster.start(node)?;
+            }
+        }
     }
 }

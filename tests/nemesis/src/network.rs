@@ -14,7 +14,7 @@ pub(crate) fn name(node: usize) -> String {
     format!("n{node}")
 }
 
-fn host(node: usize) -> Ipv4Addr {
+pub(crate) fn host(node: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, node as u8)
 }
 

@@ -6,31 +6,41 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::check::{Rule, Verdict};
-use crate::door::Record;
+use crate::enclosure;
 use crate::faults::Tally;
-use crate::history::{Call, History, Operation, Outcome};
-use crate::{cluster, network};
+use crate::history::{Call, History, Outcome};
+use crate::shared::{Entry, Protocol, Zone};
 
 /// The maximum number of violations that are printed for each rule.
 const SHOWN: usize = 3;
 
-pub(crate) fn print(history: &History, record: &Record, tally: &Tally, verdict: &Verdict) {
+pub(crate) fn print(zones: &[Zone], tally: &Tally, verdict: &Verdict) {
+    let (mut entries, mut errors) = (Vec::new(), BTreeMap::<String, usize>::new());
+    for record in zones.iter().map(Zone::record) {
+        entries.extend_from_slice(&record.entries);
+        for (error, times) in &record.errors {
+            *errors.entry(error.clone()).or_default() += times;
+        }
+    }
     println!(
         "\n{:<8}{:>11}  acknowledged  mismatch  refused  unknown",
         "", "operations"
     );
-    let all = || history.operations.iter();
+    let all = || entries.iter();
     for name in ["read", "write", "swap", "lock", "add", "unlock"] {
-        row(name, all().filter(|one| kind(one.call) == name));
+        row(name, all().filter(|one| kind(one.operation.call) == name));
+    }
+    for (name, protocol) in [("REST", Protocol::Rest), ("gRPC", Protocol::Grpc)] {
+        row(name, all().filter(|one| one.protocol == protocol));
     }
     row("all", all());
     println!();
-    for (error, times) in &record.errors {
+    for (error, times) in errors {
         println!("{times:>7} times {error}");
     }
     let faults: usize = tally.faults.values().sum();
     println!("\n{faults} faults: {:?}", tally.faults);
-    println!("node exits caused by a full disk: {}", tally.stops_for_room);
+    println!("node exits caused by faults: {:?}", tally.exits);
     println!("longest recovery: {:.1?}", tally.longest_recovery);
     println!(
         "registers that are linearizable: {}; too long to search: {}",
@@ -61,10 +71,10 @@ fn kind(call: Call) -> &'static str {
     }
 }
 
-fn row<'h>(name: &str, operations: impl Iterator<Item = &'h Operation>) {
+fn row<'h>(name: &str, entries: impl Iterator<Item = &'h Entry>) {
     let [mut done, mut mismatch, mut refused, mut unknown] = [0; 4];
-    for operation in operations {
-        *match operation.outcome {
+    for entry in entries {
+        *match entry.operation.outcome {
             Outcome::Committed(_) | Outcome::Saw(_) | Outcome::Released => &mut done,
             Outcome::Mismatch => &mut mismatch,
             Outcome::Refused => &mut refused,
@@ -78,27 +88,34 @@ fn row<'h>(name: &str, operations: impl Iterator<Item = &'h Operation>) {
 /// Writes all that it takes to understand a violation. An earlier run with this seed is replaced.
 pub(crate) fn keep(
     folder: &Path,
-    nodes: impl Iterator<Item = usize>,
-    history: &History,
-    record: &Record,
+    zones: &[Zone],
+    histories: &[History],
     tally: &Tally,
     verdict: &Verdict,
 ) -> Result<()> {
     std::fs::create_dir_all(folder).with_context(|| format!("no {}", folder.display()))?;
-    let operations = record.operations.iter();
-    let operations = operations.map(|(node, one)| (one.begin, format!("n{node} {one:?}")));
-    let mut events: Vec<_> = operations.chain(tally.events.iter().cloned()).collect();
+    let (mut events, mut stored) = (tally.events.clone(), String::new());
+    for (zone, history) in zones.iter().zip(histories) {
+        let name = &zone.name;
+        for entry in &zone.record().entries {
+            let (node, protocol, one) = (entry.node, entry.protocol, entry.operation);
+            events.push((one.begin, format!("n{node} {protocol:?} {name} {one:?}")));
+        }
+        for (key, versions) in &history.stored {
+            stored.extend(versions.iter().map(|it| format!("{name} k{key} {it:?}\n")));
+        }
+    }
     events.sort();
     let events = events.iter().map(|(at, what)| format!("{at} {what}\n"));
     std::fs::write(folder.join("history.txt"), events.collect::<String>())?;
-    let stored = history.stored.iter();
-    let stored = stored.flat_map(|(key, all)| all.iter().map(move |it| format!("k{key} {it:?}\n")));
-    std::fs::write(folder.join("stored.txt"), stored.collect::<String>())?;
+    std::fs::write(folder.join("stored.txt"), stored)?;
     let broken = verdict.violations.iter().map(|one| format!("{one}\n"));
     std::fs::write(folder.join("violations.txt"), broken.collect::<String>())?;
-    for node in nodes {
-        let name = format!("{}.log", network::name(node));
-        std::fs::copy(cluster::log(node), folder.join(name))?;
+    for file in std::fs::read_dir(enclosure::FOLDER)? {
+        let file = file?;
+        if file.path().extension().is_some_and(|it| it == "log") {
+            std::fs::copy(file.path(), folder.join(file.file_name()))?;
+        }
     }
     println!("the history and the logs are in {}", folder.display());
     Ok(())

@@ -1,5 +1,6 @@
 //! Helpers that run other programs, sleep and retry.
 
+use std::ffi::OsStr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -8,10 +9,12 @@ use anyhow::{Context, Result, ensure};
 /// Runs a program and returns its standard output. Fails if the program fails.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
     let ended = command.stdin(Stdio::null()).output();
-    let ended = ended.with_context(|| format!("could not start {command:?}"))?;
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let line = Vec::from_iter(words.map(OsStr::to_string_lossy)).join(" ");
+    let ended = ended.with_context(|| format!("could not start `{line}`"))?;
     let said = String::from_utf8_lossy(&ended.stderr);
     let status = ended.status;
-    ensure!(status.success(), "{command:?}: {status}: {}", said.trim());
+    ensure!(status.success(), "`{line}`: {status}: {}", said.trim());
     Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
 }
 

@@ -7,7 +7,7 @@ use anyhow::Result;
 use rcgen::generate_simple_self_signed;
 use sha2::{Digest, Sha256};
 
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, Cluster, Setup};
 use crate::{enclosure, network};
 
 /// Starts the clusters, and prints how to use them. The nodes run until this process ends.
@@ -35,7 +35,12 @@ pub(crate) fn start(program: &Path, sites: usize, nodes: usize) -> Result<()> {
                 file("key", made.signing_key.serialize_pem())?,
             ),
         ];
-        let cluster = Cluster::found_with(program.to_owned(), numbers.clone(), settings)?;
+        let setup = Setup {
+            program: program.to_owned(),
+            settings,
+            ..Setup::default()
+        };
+        let cluster = Cluster::found(setup, numbers.clone())?;
         let fingerprint = Sha256::digest(made.cert.der());
         let fingerprint =
             Vec::from_iter(fingerprint.iter().map(|byte| format!("{byte:02x}"))).concat();

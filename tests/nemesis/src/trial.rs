@@ -10,16 +10,20 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use rand::Rng;
 
-use crate::check::{self, Rule, Violation};
-use crate::clients::{CLIENTS, Client, register};
+use crate::check::{self, Rule, Verdict, Violation};
+use crate::clients::{self, Client, register};
 use crate::cluster::Cluster;
-use crate::door::{Door, Locking, Shared};
-use crate::faults::Nemesis;
-use crate::history::{Call, History, Outcome};
+use crate::door::Door;
+use crate::faults::{Fault, Nemesis, Selection};
+use crate::history::{Call, History, Outcome, Value};
 use crate::report;
-use crate::shell::patiently;
+use crate::servers::Servers;
+use crate::shared::{Locking, Protocol, Shared, Zone};
 
 const PATIENCE_MS: u64 = 10_000;
+
+/// The number of zones whose recovery is checked concurrently.
+const ZONES_AT_ONCE: usize = 25;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -34,6 +38,12 @@ pub(crate) struct Options {
     /// Create a zone, and work in it instead of the root zone.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "nemesis")]
     zone: Option<String>,
+    /// The number of zones to work in. Nine clients contend in one zone, which changes after each
+    /// round of faults, and three more use all zones.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    zones: u64,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
     /// The folder in which a failed trial saves its history and the nodes' logs.
     #[arg(long, value_name = "FOLDER", default_value = "target/nemesis")]
     keep: PathBuf,
@@ -43,18 +53,27 @@ fn minutes(text: &str) -> Result<Duration> {
     Ok(Duration::try_from_secs_f64(text.parse::<f64>()? * 60.0)?)
 }
 
-pub(crate) fn run(cluster: &mut Cluster, options: &Options) -> Result<ExitCode> {
+pub(crate) fn run(
+    cluster: &mut Cluster,
+    servers: Option<Servers>,
+    faults: Vec<Fault>,
+    options: &Options,
+) -> Result<ExitCode> {
     let seed = options.seed;
     let seed = seed.unwrap_or_else(|| rand::rng().random_range(0..1_000_000));
     let nodes = cluster.nodes();
-    println!("seed {seed}, {} nodes, {CLIENTS} clients", nodes.end());
-    let shared = Shared::new(&key(cluster, options)?, options.locking);
-    let mut nemesis = Nemesis::new(cluster, &shared, seed);
-    let mut history = History::default();
+    let shared = Shared::new(zones(cluster, options)?, options.locking);
+    let (clients, zones) = (clients::count(&shared), options.zones);
+    println!(
+        "seed {seed}, nodes: {}, zones: {zones}, clients: {clients}",
+        nodes.end()
+    );
+    let mut nemesis = Nemesis::new(cluster, servers, &shared, faults, seed);
+    let mut histories = Vec::from_iter(shared.zones.iter().map(|_| History::default()));
 
     let stop = AtomicBool::new(false);
     let rounds = std::thread::scope(|scope| {
-        for number in 0..CLIENTS {
+        for number in 0..clients {
             let client = Client::new(&shared, *nodes.end(), seed, number);
             scope.spawn(|| client.work(&stop));
         }
@@ -63,21 +82,23 @@ pub(crate) fn run(cluster: &mut Cluster, options: &Options) -> Result<ExitCode> 
         rounds
     });
     let liveness = match rounds? {
-        Ok(()) => last_look(&mut nemesis, &shared, &mut history),
+        Ok(()) => last_look(&mut nemesis, &shared, &mut histories),
         Err(error) => Err(error),
     };
 
-    let record = shared.record();
-    history.operations = record.operations.iter().map(|(_, one)| *one).collect();
-    let mut verdict = check::all(&history);
+    let mut verdict = Verdict::default();
+    for (zone, history) in shared.zones.iter().zip(&mut histories) {
+        history.operations = zone.record().operations().collect();
+        verdict.add(&zone.name, check::all(history));
+    }
     let troubles = liveness.err().map(|error| format!("{error:#}"));
     let troubles = troubles.iter().chain(&nemesis.tally.deaths);
     let troubles = troubles.map(|trouble| Violation::new(Rule::Liveness, trouble));
     verdict.violations.extend(troubles);
-    report::print(&history, &record, &nemesis.tally, &verdict);
+    report::print(&shared.zones, &nemesis.tally, &verdict);
     if !verdict.violations.is_empty() {
         let (folder, tally) = (options.keep.join(format!("seed-{seed}")), &nemesis.tally);
-        report::keep(&folder, nodes, &history, &record, tally, &verdict)?;
+        report::keep(&folder, &shared.zones, &histories, tally, &verdict)?;
     }
     if options.locking.no_fence {
         let is_lost = |violation: &Violation| violation.rule == Rule::LostUpdate;
@@ -88,14 +109,22 @@ pub(crate) fn run(cluster: &mut Cluster, options: &Options) -> Result<ExitCode> 
     Ok(ExitCode::from(u8::from(!verdict.violations.is_empty())))
 }
 
-/// The key for the zone to work in.
-fn key(cluster: &Cluster, options: &Options) -> Result<String> {
-    let Some(zone) = &options.zone else {
-        return Ok(cluster.key().to_owned());
+/// Returns the zones to work in, and creates all of them except the root zone.
+fn zones(cluster: &Cluster, options: &Options) -> Result<Vec<Zone>> {
+    let root = || Zone::new(0, "root", cluster.key());
+    let setup = Shared::new(vec![root()], options.locking);
+    let mut door = Door::new(&setup, setup.busy_zone(), 1, PATIENCE_MS);
+    let zone = |number| {
+        let name = match (number, options.zone.as_deref()) {
+            (0, None) => return Ok(root()),
+            (0, Some(name)) => name.to_owned(),
+            (_, name) => format!("{}-{number}", name.unwrap_or("nemesis")),
+        };
+        let key = door.create_zone(&name);
+        let key = key.with_context(|| format!("could not create the zone {name}"))?;
+        Ok(Zone::new(number, &name, &key))
     };
-    let root = Shared::new(cluster.key(), options.locking);
-    let key = Door::new(&root, 1, PATIENCE_MS).create_zone(zone);
-    key.with_context(|| format!("could not create the zone {zone}"))
+    (0..options.zones).map(zone).collect()
 }
 
 /// The outer error is this program's, the inner one that of a cluster that does not recover.
@@ -104,48 +133,88 @@ fn rounds(nemesis: &mut Nemesis<'_>, shared: &Shared, time: Duration) -> Result<
     while begin.elapsed() < time {
         nemesis.round()?;
         let healed = Instant::now();
-        if let Err(error) = every_node_serves(nemesis, shared) {
+        if let Err(error) = recover(nemesis, shared) {
             return Ok(Err(error));
         }
         let longest = &mut nemesis.tally.longest_recovery;
         *longest = healed.elapsed().max(*longest);
+        shared.make_next_zone_busy();
     }
     Ok(Ok(()))
 }
 
-fn every_node_serves(nemesis: &mut Nemesis<'_>, shared: &Shared) -> Result<()> {
-    nemesis.cluster.nodes().try_for_each(|node| {
-        patiently(|| {
-            nemesis.restart()?;
-            let write = Call::Write(shared.new_value(0));
-            match Door::new(shared, node, 2000).call(register(shared, 0), write) {
-                Outcome::Committed(_) => Ok(()),
-                outcome => bail!("healed, but n{node} takes no write: {outcome:?}"),
+/// Requires that every serving node accepts a write in both protocols, and then every zone.
+fn recover(nemesis: &mut Nemesis<'_>, shared: &Shared) -> Result<()> {
+    nemesis.finish_changes()?;
+    for turn in nemesis.cluster.nodes() {
+        nemesis.until(|cluster| {
+            let (zone, node) = (shared.busy_zone(), serving_node(cluster, turn)?);
+            let mut door = Door::new(shared, zone, node, 2000);
+            for protocol in [Protocol::Rest, Protocol::Grpc] {
+                door.move_to(node, protocol);
+                let written = write(&mut door, zone.new_value(0));
+                written
+                    .with_context(|| format!("healed, but n{node} takes no {protocol:?} write"))?;
             }
-        })
-    })
+            Ok(())
+        })?;
+    }
+    for (turn, zones) in shared.zones.chunks(ZONES_AT_ONCE).enumerate() {
+        nemesis.until(|cluster| write_blobs(shared, zones, serving_node(cluster, turn)?))?;
+    }
+    Ok(())
 }
 
-/// Demands that all nodes catch up, and reads every file with all its versions.
-fn last_look(nemesis: &mut Nemesis<'_>, shared: &Shared, history: &mut History) -> Result<()> {
-    patiently(|| {
-        nemesis.restart()?;
-        nemesis.cluster.all_are_up_to_date()
-    })?;
-    let (keys, contents) = {
-        let record = shared.record();
-        let keys = record.operations.iter().map(|(_, one)| one.key);
-        (keys.collect::<BTreeSet<u64>>(), record.contents())
-    };
-    for (key, node) in keys.into_iter().zip(nemesis.cluster.nodes().cycle()) {
-        let versions = patiently(|| {
-            let mut door = Door::new(shared, node, PATIENCE_MS);
-            let outcome = door.call(key, Call::Read);
-            ensure!(matches!(outcome, Outcome::Saw(_)), "{outcome:?}");
-            door.versions(key, &contents)
-        });
-        let versions = versions.with_context(|| format!("n{node} does not read k{key}"))?;
-        history.stored.insert(key, versions);
+/// Writes a blob in each zone, which shows that the zone can also use its object store.
+fn write_blobs(shared: &Shared, zones: &[Zone], node: usize) -> Result<()> {
+    let written = std::thread::scope(|scope| {
+        let writes = Vec::from_iter(zones.iter().map(|zone| {
+            let mut door = Door::new(shared, zone, node, PATIENCE_MS);
+            scope.spawn(move || write(&mut door, zone.new_blob()))
+        }));
+        let mut writes = writes.into_iter();
+        writes.try_for_each(|write| write.join().expect("a panic ends the program"))
+    });
+    written.with_context(|| format!("healed, but n{node} takes no blob"))
+}
+
+fn write(door: &mut Door<'_>, value: Value) -> Result<()> {
+    match door.call(register(door.zone, 0), Call::Write(value)) {
+        Outcome::Committed(_) => Ok(()),
+        outcome => bail!("{outcome:?} in zone {}", door.zone.name),
+    }
+}
+
+/// Chooses among the serving nodes in rotation.
+fn serving_node(cluster: &Cluster, turn: usize) -> Result<usize> {
+    let node = cluster.serving().into_iter().cycle().nth(turn);
+    node.context("healed, but no node listens")
+}
+
+/// Requires that all nodes catch up, and reads every file with all its versions.
+fn last_look(nemesis: &mut Nemesis<'_>, shared: &Shared, histories: &mut [History]) -> Result<()> {
+    if nemesis.cluster.uses_raft() {
+        nemesis.until(|cluster| cluster.all_are_up_to_date())?;
+    }
+    let mut turns = 0..;
+    for (zone, history) in shared.zones.iter().zip(histories) {
+        let keys = BTreeSet::from_iter(zone.record().operations().map(|one| one.key));
+        let contents = zone.record().contents();
+        for (key, turn) in keys.into_iter().zip(&mut turns) {
+            let versions = nemesis.until(|cluster| {
+                let node = serving_node(cluster, turn)?;
+                let failed = || format!("n{node} does not read k{key} in {}", zone.name);
+                let mut door = Door::new(shared, zone, node, PATIENCE_MS);
+                let outcome = door.call(key, Call::Read);
+                ensure!(
+                    matches!(outcome, Outcome::Saw(_)),
+                    "{}: {outcome:?}",
+                    failed()
+                );
+                door.versions(key, &contents).with_context(failed)
+            })?;
+            history.stored.insert(key, versions);
+        }
     }
     nemesis.restart()
 }

@@ -1,0 +1,78 @@
+//! Decides whether an injected fault explains the exit of a node.
+
+use std::collections::BTreeMap;
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+/// How long after a fault is healed a node's exit is still attributed to that fault.
+const STOPPING: Duration = Duration::from_secs(15);
+
+/// The exit code of a Rust program that panicked.
+const PANIC: i32 = 101;
+
+/// A documented reason for a node to exit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    Removed,
+    FullDisk,
+    LostDatabase,
+}
+
+/// The causes that affect each node, with the time at which they were healed.
+#[derive(Default)]
+pub(crate) struct ExpectedExits(BTreeMap<(usize, Cause), Option<Instant>>);
+
+impl ExpectedExits {
+    pub(crate) fn allow(&mut self, node: usize, cause: Cause) {
+        self.0.insert((node, cause), None);
+    }
+
+    /// Ends all causes except a removal, which lasts until the node is replaced.
+    pub(crate) fn healed(&mut self, now: Instant) {
+        for ((_, cause), healed) in &mut self.0 {
+            if *cause != Cause::Removed {
+                healed.get_or_insert(now);
+            }
+        }
+    }
+
+    pub(crate) fn replaced(&mut self, node: usize) {
+        self.0.retain(|(affected, _), _| *affected != node);
+    }
+
+    /// Returns the cause of an exit, or `None` if the exit is a violation.
+    pub(crate) fn explain(&self, node: usize, status: ExitStatus, now: Instant) -> Option<Cause> {
+        // No fault excuses a signal or a panic.
+        status.code().filter(|code| *code != PANIC)?;
+        self.0.iter().find_map(|((affected, cause), healed)| {
+            let is_recent = healed.is_none_or(|healed| now - healed < STOPPING);
+            (*affected == node && is_recent).then_some(*cause)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    #[test]
+    fn a_fault_explains_only_a_prompt_and_orderly_exit_of_its_own_node() {
+        let [error, panic, signal] = [1 << 8, PANIC << 8, 6].map(ExitStatus::from_raw);
+        let (mut exits, now) = (ExpectedExits::default(), Instant::now());
+        exits.allow(1, Cause::LostDatabase);
+        exits.allow(2, Cause::Removed);
+        exits.healed(now);
+        assert_eq!(exits.explain(1, error, now), Some(Cause::LostDatabase));
+        assert_eq!(exits.explain(1, panic, now), None);
+        assert_eq!(exits.explain(1, signal, now), None);
+        assert_eq!(exits.explain(3, error, now), None);
+        let later = now + STOPPING;
+        exits.healed(later);
+        assert_eq!(exits.explain(1, error, later), None);
+        assert_eq!(exits.explain(2, error, later), Some(Cause::Removed));
+        exits.replaced(2);
+        assert_eq!(exits.explain(2, error, later), None);
+    }
+}
