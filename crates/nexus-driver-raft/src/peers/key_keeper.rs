@@ -20,6 +20,8 @@ use crate::wire::joining_service_client::JoiningServiceClient;
 use crate::wire::{Member, Membership, Nothing};
 
 const ROUND: Duration = Duration::from_millis(500);
+/// Asking for news takes a TLS handshake with every member, which must not slow down an election.
+const ROUNDS_BEFORE_NEWS: u32 = 4;
 
 pub(crate) struct KeyKeeper {
     pub(crate) root: Replica,
@@ -41,10 +43,18 @@ impl KeyKeeper {
             }
         };
         let keeping = async {
-            let mut said = String::new();
+            let (mut said, mut leaderless) = (String::new(), 0);
             loop {
                 sleep(ROUND).await;
-                self.ask_for_news().await?;
+                leaderless = if self.root.health.borrow().has_leader {
+                    0
+                } else {
+                    leaderless + 1
+                };
+                if leaderless == ROUNDS_BEFORE_NEWS {
+                    self.ask_for_news().await?;
+                    leaderless = 0;
+                }
                 if let Err(error) = self.step().await
                     && error.message() != said
                 {
@@ -62,9 +72,6 @@ impl KeyKeeper {
     /// Without a leader, asks the other members for their membership. The leader may have joined
     /// while this member was away.
     async fn ask_for_news(&self) -> Result<()> {
-        if self.root.health.borrow().has_leader {
-            return Ok(());
-        }
         for theirs in self.memberships().await {
             match theirs {
                 Ok(membership) => self.dialer.trust.learn(membership),
