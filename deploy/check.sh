@@ -18,9 +18,15 @@ refused() {
 values=image=nexus:check,tlsSecret=tls,envSecret=env,env.NEXUS_LOG_LEVEL=info,podMonitor.enabled=true
 for mode in raft database; do
   helm lint --strict helm/nexus --kube-version 1.27.0 --set "$values,mode=$mode"
-  helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,mode=$mode" >/dev/null
+  helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,mode=$mode,replicas=12" >$mode.out
+  grep -q readinessProbe $mode.out
+  grep -q spec.nodeName $mode.out
 done
-for wrong in mode=other replicas=10 image= tlsSecret= mode=database,envSecret=; do
+grep -q volumeClaimTemplates raft.out
+refused grep volumeClaimTemplates database.out
+grep -q 'name: NEXUS_CLUSTER_ADDRESS' database.out
+refused grep 'name: NEXUS_CLUSTER_ADDRESS' raft.out
+for wrong in mode=other cluster.replicas=0 cluster.domain=a image= tlsSecret= mode=database,envSecret=; do
   refused helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,$wrong"
 done
 

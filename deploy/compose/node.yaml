@@ -24,6 +24,7 @@ services:
       NEXUS_OBJECT_STORE: s3://nexus/contents?endpoint=http://s3:8333&region=us-east-1&path_style=true
       NEXUS_RECORD_STORE: postgresql://nexus:${DB_OWNER_PASSWORD}@postgres:5432/records
       NEXUS_RECORD_READER: postgresql://nexus_reader:${DB_READER_PASSWORD}@postgres:5432/records
+      NEXUS_RECORD_ZONES: all
       NEXUS_CACHE_STORE: redis://default:${CACHE_PASSWORD}@valkey:6379
       AWS_ACCESS_KEY_ID: ${BUCKET_KEY}
       AWS_SECRET_ACCESS_KEY: ${BUCKET_SECRET}

@@ -43,7 +43,7 @@ configs:
     content: |
       \getenv owner DB_OWNER_PASSWORD
       \getenv reader DB_READER_PASSWORD
-      CREATE ROLE nexus LOGIN PASSWORD :'owner';
+      CREATE ROLE nexus LOGIN CREATEROLE PASSWORD :'owner';
       CREATE ROLE nexus_reader LOGIN PASSWORD :'reader';
       CREATE DATABASE records OWNER nexus;
       CREATE DATABASE zones OWNER nexus;

@@ -7,10 +7,10 @@ tests:
   - name: a standby is not down, but a database needs an active node
     interval: 1m
     input_series:
-      - {series: 'up{cluster="a", instance="a1", job="nexus", mode="database"}', values: 1x9 0x9}
-      - {series: 'up{cluster="a", instance="a2", job="nexus", mode="database"}', values: 0x19}
-      - {series: 'up{cluster="b", instance="b1", job="nexus", mode="database"}', values: 1x19}
-      - {series: 'up{cluster="b", instance="b2", job="nexus", mode="database"}', values: 0x19}
+      - {series: 'up{cluster="a", instance="a1", job="nexus", mode="standby"}', values: 1x9 0x9}
+      - {series: 'up{cluster="a", instance="a2", job="nexus", mode="standby"}', values: 0x19}
+      - {series: 'up{cluster="b", instance="b1", job="nexus", mode="standby"}', values: 1x19}
+      - {series: 'up{cluster="b", instance="b2", job="nexus", mode="standby"}', values: 0x19}
     promql_expr_test:
       - expr: &firing 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
         eval_time: 9m
@@ -171,3 +171,93 @@ tests:
         eval_time: 1590m
         exp_samples:
           - {labels: '{alertname="NexusBackupIsOld", cluster="a"}', value: 1}
+
+  - name: in database mode every node must be up
+    interval: 1m
+    input_series:
+      - {series: 'up{cluster="a", instance="a1", job="nexus", mode="database"}', values: 1x5}
+      - {series: 'up{cluster="a", instance="a2", job="nexus", mode="database"}', values: 0x5}
+      - {series: 'up{cluster="b", instance="b1", job="nexus", mode="database"}', values: 1x5}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="NexusDown", cluster="a"}', value: 1}
+
+  - name: a zone without a leader alerts, but a failover does not
+    interval: 1m
+    input_series:
+      - {series: 'nexus_cluster_zones_without_leader{cluster="a", instance="a1"}', values: 0 1x4}
+      - {series: 'nexus_cluster_zones_without_leader{cluster="b", instance="b1"}', values: 0 0 9 0 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="NexusZoneHasNoLeader", cluster="a"}', value: 1}
+
+  - name: missing replicas alert across a change of coordinator, unless they are replaced
+    interval: 1m
+    input_series:
+      - {series: 'nexus_cluster_zones_lacking_replicas{cluster="a", instance="a1"}', values: 4x15 stale}
+      - {series: 'nexus_cluster_zones_lacking_replicas{cluster="a", instance="a2"}', values: _x16 4x20}
+      - {series: 'nexus_cluster_zones_lacking_replicas{cluster="b", instance="b1"}', values: 4x20 0x15}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 31m
+        exp_samples:
+          - {labels: '{alertname="NexusZoneLacksReplicas", cluster="a"}', value: 1}
+
+  - name: a stuck move alerts, but rebalancing does not
+    interval: 1m
+    input_series:
+      - {series: 'nexus_cluster_zones_moving{cluster="a", instance="a1"}', values: 1x125}
+      - {series: 'nexus_cluster_zones_moving{cluster="b", instance="b1"}', values: 4x60 0x65}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 59m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 121m
+        exp_samples:
+          - {labels: '{alertname="NexusZonesKeepMoving", cluster="a"}', value: 1}
+
+  - name: members that differ alert, but a rolling upgrade does not
+    interval: 1m
+    input_series:
+      - {series: 'nexus_cluster_members_differing{cluster="a", instance="a1"}', values: 1x65}
+      - {series: 'nexus_cluster_members_differing{cluster="b", instance="b1"}', values: 2x30 0x35}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 29m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="NexusMembersDiffer", cluster="a"}', value: 1}
+
+  - name: uneven leaders alert, unless there are few zones
+    interval: 1m
+    input_series:
+      - {series: 'nexus_cluster_zones_led{cluster="a", instance="a1"}', values: 50x65}
+      - {series: 'nexus_cluster_zones_led{cluster="a", instance="a2"}', values: 5x65}
+      - {series: 'nexus_cluster_zones_led{cluster="a", instance="a3"}', values: 5x65}
+      - {series: 'nexus_cluster_zones_led{cluster="b", instance="b1"}', values: 4x65}
+      - {series: 'nexus_cluster_zones_led{cluster="b", instance="b2"}', values: 0x65}
+      - {series: 'nexus_cluster_zones_led{cluster="b", instance="b3"}', values: 0x65}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 59m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="NexusLeadersAreUneven", cluster="a"}', value: 1}

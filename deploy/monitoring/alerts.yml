@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: NexusDown
         expr: >-
-          up{job="nexus", mode!="database"} == 0
+          up{job="nexus", mode!="standby"} == 0
         for: 2m
         labels:
           severity: critical
@@ -163,7 +163,7 @@ groups:
     rules:
       - alert: NexusNoActiveNode
         expr: >-
-          max by (cluster) (up{job="nexus", mode="database"}) == 0
+          max by (cluster) (up{job="nexus", mode=~"database|standby"}) == 0
         for: 1m
         labels:
           severity: critical
@@ -232,3 +232,48 @@ groups:
         annotations:
           summary: "A member found a damaged replica ({{ $labels.instance }})"
           description: "Check the member's disk. `nexus cluster status` shows whether the rebuild has finished."
+      - alert: NexusZoneHasNoLeader
+        expr: >-
+          max by (cluster) (nexus_cluster_zones_without_leader) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A zone has no leader ({{ $labels.cluster }})"
+          description: "Find the zone with `nexus zones placement`, and restart its nodes."
+      - alert: NexusZoneLacksReplicas
+        expr: >-
+          max by (cluster) (nexus_cluster_zones_lacking_replicas) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Zones have lacked replicas for 30 minutes ({{ $labels.cluster }})"
+          description: "Read the warnings of `nexus zones placement`. Add a node, or free disk space."
+      - alert: NexusZonesKeepMoving
+        expr: >-
+          max by (cluster) (nexus_cluster_zones_moving) > 0
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Zones have been moving for two hours ({{ $labels.cluster }})"
+          description: "Find the moves with `nexus zones placement`, and check the disks and network of their nodes."
+      - alert: NexusMembersDiffer
+        expr: >-
+          max by (cluster) (nexus_cluster_members_differing) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The members' versions or settings have differed for an hour ({{ $labels.cluster }})"
+          description: "Read the warnings of `nexus zones placement`. Finish the upgrade, or correct the settings."
+      - alert: NexusLeadersAreUneven
+        expr: >-
+          max by (cluster) (nexus_cluster_zones_led) > 1.75 * avg by (cluster) (nexus_cluster_zones_led) + 5
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "One node leads far more zones than the average ({{ $labels.cluster }})"
+          description: "Look for pinned zones, and for drained or full nodes, in `nexus zones placement`."

@@ -11,7 +11,8 @@ scrape_configs:
   - job_name: nexus
     static_configs:
       - targets: ["127.0.0.1:2026"]
-      # For a cluster, list every node. The alerts use both labels; the mode is raft or database.
+      # For a cluster, list every node. The alerts use both labels; the mode is raft or database,
+      # or standby for nodes that share a database without `cluster.address`.
       # - targets: ["one:2026", "two:2026", "three:2026"]
       #   labels: {cluster: main, mode: raft}
     # With TLS:

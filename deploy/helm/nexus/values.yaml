@@ -1,10 +1,16 @@
 # See docs/operations/kubernetes.md.
 
-# raft: the members replicate all zones. database: PostgreSQL holds all zones, and one node is active.
+# raft: the members store and replicate the zones. database: PostgreSQL stores them.
 # The mode cannot be changed after installation.
 mode: raft
-# At most 9 in Raft mode. Run `nexus cluster remove` for the last members before you lower this number.
+# The number of pods. In Raft mode, run `nexus cluster remove` for the last members before you lower this number.
 replicas: 3
+
+cluster:
+  # In Raft mode, the number of pods that store each zone.
+  replicas: 3
+  # The pod field that names the failure domain (the setting cluster.domain), or "" for none.
+  domainFrom: spec.nodeName
 
 # Required: an image built from deploy/Containerfile, with its tag or digest.
 image: ""
@@ -20,11 +26,12 @@ env: {}
 #  NEXUS_OBJECT_STORE: s3://my-bucket/nexus?region=eu-central-1
 
 # The volume of each node. With a bucket, it also holds a cache of up to 10 GiB by default.
+# In database mode it is an emptyDir with this size limit, and has no class.
 storage:
   size: 50Gi
   className: ""
 
-# How long a Raft member may take to start. A member that rebuilds its root zone answers no probe meanwhile.
+# How long a node may take to start. A Raft member that rebuilds its root zone answers no probe meanwhile.
 startupMinutes: 360
 
 # Whether to create a PodMonitor for the Prometheus Operator. `tlsSecret` must then have the key ca.crt.

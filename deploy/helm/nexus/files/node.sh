@@ -1,6 +1,7 @@
 #!/bin/sh
 # Starts and bootstraps a node in a container, for the Helm chart and the compose files.
 # NEXUS_DATA is a folder inside the node's volume. In Raft mode, MEMBER_ADDRESS is the HOST:PORT for other members.
+# In database mode, the setting NEXUS_CLUSTER_ADDRESS has that purpose.
 set -eu
 umask 077
 volume=$(dirname "$NEXUS_DATA")
@@ -35,7 +36,7 @@ case ${1:-} in
     cluster join --address "$MEMBER_ADDRESS" "$@" -
     ;;
   database)
-    # The first active node prints the admin key on standard output. The log goes to standard error.
+    # The first node prints the admin key on standard output. The log goes to standard error.
     export NEXUS_OBJECT_STORE="${NEXUS_OBJECT_STORE:-postgresql:}"
     exec nexus-node >>"$greeting"
     ;;

@@ -4,10 +4,6 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "nexus.labels" . | nindent 4 }}
 spec:
-  {{- if eq .Values.mode "database" }}
-  # Standbys refuse connections, so clients get the addresses of all nodes and try each.
-  clusterIP: None
-  {{- end }}
   selector: {{- include "nexus.labels" . | nindent 4 }}
   ports:
     - {name: https, port: 2026}
@@ -24,6 +20,4 @@ spec:
   selector: {{- include "nexus.labels" . | nindent 4 }}
   ports:
     - {name: https, port: 2026}
-    {{- if eq .Values.mode "raft" }}
     - {name: members, port: 2027}
-    {{- end }}

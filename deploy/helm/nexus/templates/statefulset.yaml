@@ -7,7 +7,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.replicas }}
-  # No member is ready until a majority runs. Upgrades still replace one pod at a time.
+  # No Raft member is ready until a majority runs. Upgrades still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 20
   selector:
@@ -65,12 +65,18 @@ spec:
             - {name: NEXUS_LISTEN, value: "0.0.0.0:2026"}
             - {name: NEXUS_TLS_CERTIFICATE, value: /etc/nexus/tls/tls.crt}
             - {name: NEXUS_TLS_KEY, value: /etc/nexus/tls/tls.key}
-            {{- if $raft }}
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: MEMBER_ADDRESS
+            - name: {{ ternary "MEMBER_ADDRESS" "NEXUS_CLUSTER_ADDRESS" $raft }}
               value: $(POD_NAME).{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc:2027
+            {{- with .Values.cluster.domainFrom }}
+            - name: NEXUS_CLUSTER_DOMAIN
+              valueFrom:
+                fieldRef: {fieldPath: {{ quote . }}}
+            {{- end }}
+            {{- if $raft }}
+            - {name: NEXUS_CLUSTER_REPLICAS, value: {{ quote .Values.cluster.replicas }}}
             {{- else }}
             # Naming the key keeps the pod from starting if the Secret lacks it.
             - name: NEXUS_METASTORE
@@ -82,7 +88,6 @@ spec:
             {{- end }}
           ports:
             - {name: https, containerPort: 2026}
-          {{- if $raft }}
             - {name: members, containerPort: 2027}
           startupProbe:
             httpGet: {scheme: HTTPS, port: https, path: /health}
@@ -97,9 +102,6 @@ spec:
             httpGet: {scheme: HTTPS, port: https, path: /ready}
             periodSeconds: 3
             timeoutSeconds: 3
-          {{- else }}
-          # No probes: a standby does not listen, and an active node that loses the database exits.
-          {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/nexus}
             - {name: tls, mountPath: /etc/nexus/tls, readOnly: true}
@@ -112,6 +114,10 @@ spec:
           configMap: {name: {{ .Release.Name }}-script, defaultMode: 0555}
         - name: tmp
           emptyDir: {}
+  {{- if not $raft }}
+        - name: data
+          emptyDir: {sizeLimit: {{ .Values.storage.size | quote }}}
+  {{- else }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -122,3 +128,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size | quote }}}
+  {{- end }}
