@@ -2,18 +2,21 @@
 
 use anyhow::Result;
 
-use crate::rivals;
 use crate::shell::{Cargo, run as command};
+use crate::{nemesis, rivals};
 
 /// Builds the programs and the benchmark in release mode, and runs the benchmark. The first
 /// argument may name a single group: `bench mount` means `bench --only mount`. With no other
 /// arguments, `bench permissions` also benchmarks the permission engine against other engines.
-/// `bench peers` runs the program in `tests/peers` instead.
+/// `bench peers` runs the program in `tests/peers` instead, and `bench scaling` the one in
+/// `tests/nemesis`. With no other arguments, `bench cluster` ends with `bench scaling`.
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
-    if let [first, options @ ..] = arguments
-        && first == "peers"
-    {
-        return peers(cargo, options);
+    match arguments {
+        [first, options @ ..] if first == "peers" => return peers(cargo, options),
+        [first, options @ ..] if first == "scaling" => {
+            return nemesis::run(cargo, "scale", options);
+        }
+        _ => {}
     }
     cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
     let group = arguments.first().filter(|first| !first.starts_with('-'));
@@ -24,6 +27,9 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
     command("target/release/nexus-bench", only.iter().chain(arguments))?;
     if arguments == ["permissions"] {
         rivals::measure(cargo)?;
+    }
+    if arguments == ["cluster"] {
+        nemesis::run(cargo, "scale", &[])?;
     }
     Ok(())
 }

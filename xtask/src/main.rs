@@ -63,6 +63,7 @@ enum Command {
     /// Run the benchmarks of docs/PERFORMANCE.md in release builds. They take a few minutes after the build.
     Bench {
         /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
+        /// `scaling` measures how a cluster grows, which is also the last step of `cluster`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -111,6 +112,20 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Check that a cluster spreads busy zones evenly, and takes a new node without a client error.
+    #[command(disable_help_flag = true)]
+    Balance {
+        /// Options such as `--mode database`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
+    /// Upgrade a cluster of an earlier release under load, and check that no request fails.
+    #[command(disable_help_flag = true)]
+    Upgrade {
+        /// Options such as `--from OLD_NODE`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Install what the tests need into `.tools/`. This is quick if everything is already installed.
     Setup,
 }
@@ -138,6 +153,8 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Plugins => ci::plugins(cargo),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
+        Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),
+        Command::Upgrade { arguments } => nemesis::run(cargo, "upgrade", &arguments),
         Command::Tidy => tidy::check(),
         Command::Docs => docs::write(cargo),
         Command::Promises { words } => promises::list(&words),

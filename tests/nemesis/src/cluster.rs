@@ -3,18 +3,17 @@
 mod membership;
 
 use std::fs::File;
-use std::net::TcpStream;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) use self::membership::COMMAND_SECONDS;
+use crate::api::{Api, Placement};
 use crate::servers::Mode;
-use crate::shell::patiently;
+use crate::shell::{patiently, pause, within};
 use crate::{clock, disk, enclosure, network};
 
 /// How every node of a cluster is started.
@@ -26,6 +25,10 @@ pub(crate) struct Setup {
     pub(crate) settings: Vec<(&'static str, String)>,
     /// The path of libfaketime, if clocks are going to jump.
     pub(crate) faketime: Option<PathBuf>,
+    /// Whether this is a single node without any cluster settings.
+    pub(crate) standalone: bool,
+    /// Whether the nodes get plain folders instead of in-memory disks of their own.
+    pub(crate) on_disk: bool,
 }
 
 pub(crate) struct Cluster {
@@ -35,6 +38,8 @@ pub(crate) struct Cluster {
     first: usize,
     /// The process of each node, starting with the first. An entry is `None` while its node is down.
     processes: Vec<Option<Child>>,
+    /// The program of each node. They differ during an upgrade.
+    programs: Vec<PathBuf>,
 }
 
 pub(crate) fn data(node: usize) -> PathBuf {
@@ -53,28 +58,36 @@ fn admin_key(output: &str) -> Result<String> {
 }
 
 impl Cluster {
-    /// Starts the nodes, and waits until all of them vote or, in database mode, the first serves.
+    /// Starts the nodes, and waits until all of them vote or, without Raft, are ready.
     pub(crate) fn found(setup: Setup, nodes: RangeInclusive<usize>) -> Result<Self> {
         let mut cluster = Self {
             setup,
             first: *nodes.start(),
             key: String::new(),
             processes: Vec::new(),
+            programs: Vec::new(),
         };
-        for node in nodes {
-            cluster.add(node).with_context(|| {
-                let log = std::fs::read_to_string(log(node)).unwrap_or_default();
-                format!("{log}node {node} did not become a member")
-            })?;
+        for _ in nodes {
+            cluster.grow()?;
         }
         Ok(cluster)
     }
 
+    /// Adds a node with the next number.
+    pub(crate) fn grow(&mut self) -> Result<()> {
+        let node = self.first + self.processes.len();
+        self.add(node).with_context(|| {
+            let log = std::fs::read_to_string(log(node)).unwrap_or_default();
+            format!("{log}node {node} did not become a member")
+        })
+    }
+
     fn add(&mut self, node: usize) -> Result<()> {
         network::attach(node)?;
-        disk::make(node)?;
+        disk::make(node, self.setup.on_disk)?;
         clock::shift(node, 0)?;
         self.processes.push(None);
+        self.programs.push(self.setup.program.clone());
         if self.uses_raft() {
             return self.add_member(node);
         }
@@ -82,11 +95,15 @@ impl Cluster {
         if node == self.first {
             self.key = patiently(|| admin_key(&std::fs::read_to_string(log(node))?))?;
         }
-        Ok(())
+        patiently(|| self.is_ready(node))
     }
 
     pub(crate) fn uses_raft(&self) -> bool {
-        self.setup.mode != Some(Mode::Database)
+        !self.setup.standalone && self.setup.mode != Some(Mode::Database)
+    }
+
+    pub(crate) fn first(&self) -> usize {
+        self.first
     }
 
     pub(crate) fn nodes(&self) -> RangeInclusive<usize> {
@@ -113,7 +130,10 @@ impl Cluster {
         }
         command.env("HOME", enclosure::FOLDER);
         command.envs(self.setup.settings.iter().cloned());
-        command.args(before).arg(&self.setup.program);
+        if !self.uses_raft() && !self.setup.standalone {
+            command.env("NEXUS_CLUSTER_ADDRESS", network::address(node));
+        }
+        command.args(before).arg(&self.programs[node - self.first]);
         command.arg("--data").arg(data(node));
         command
     }
@@ -158,23 +178,78 @@ impl Cluster {
         Ok(status)
     }
 
-    /// Returns the nodes that must serve clients: all members of a Raft cluster, or the nodes that
-    /// listen in database mode, where a standby does not.
-    pub(crate) fn serving(&self) -> Vec<usize> {
-        let timeout = Duration::from_secs(2);
-        let listens = |node| TcpStream::connect_timeout(&network::door(node), timeout).is_ok();
-        Vec::from_iter(
-            self.nodes()
-                .filter(|node| self.uses_raft() || listens(*node)),
-        )
+    /// Sends SIGTERM to a node, and fails unless it then exits successfully.
+    pub(crate) fn stop(&mut self, node: usize) -> Result<()> {
+        self.signal(node, Signal::TERM)?;
+        let status = patiently(|| {
+            self.ended(node)?
+                .with_context(|| format!("n{node} does not stop"))
+        })?;
+        ensure!(status.success(), "n{node} stopped with {status}");
+        Ok(())
     }
 
-    /// Returns the Raft leader, or the active node in database mode.
-    pub(crate) fn leader(&self) -> Option<usize> {
-        if self.uses_raft() {
-            self.raft_leader()
-        } else {
-            self.serving().pop()
+    /// Restarts a node as a cluster member with another program, which later nodes also use.
+    pub(crate) fn upgrade(&mut self, node: usize, program: &Path) -> Result<()> {
+        self.stop(node)?;
+        (self.setup.program, self.setup.standalone) = (program.to_owned(), false);
+        self.programs[node - self.first] = program.to_owned();
+        self.start(node)?;
+        patiently(|| self.has_caught_up(node))
+    }
+
+    /// Kills a node and deletes its data folder.
+    fn wipe(&mut self, node: usize) -> Result<()> {
+        self.kill(node)?;
+        if data(node).exists() {
+            std::fs::remove_dir_all(data(node))?;
         }
+        Ok(())
+    }
+
+    pub(crate) fn destroy(mut self) -> Result<()> {
+        self.nodes().try_for_each(|node| self.wipe(node))
+    }
+
+    pub(crate) fn process_id(&self, node: usize) -> Result<u32> {
+        let process = self.processes[node - self.first].as_ref();
+        process
+            .map(Child::id)
+            .with_context(|| format!("n{node} is not running"))
+    }
+
+    /// Returns a client with the admin key of the root zone.
+    pub(crate) fn api(&self) -> Api {
+        Api::new(&self.key, COMMAND_SECONDS)
+    }
+
+    pub(crate) fn is_ready(&self, node: usize) -> Result<()> {
+        self.api().call(node, "GET /ready", &[], b"").map(drop)
+    }
+
+    pub(crate) fn placement(&self) -> Result<Placement> {
+        self.api().placement(self.first)
+    }
+
+    /// Waits until every node is up and has about its share, and no zone has moved for three seconds.
+    pub(crate) fn wait_until_spread(&self) -> Result<()> {
+        within(300, &mut || {
+            for _ in 0..6 {
+                pause(500);
+                let placement = self.placement()?;
+                self.nodes()
+                    .try_for_each(|node| placement.node(node).map(drop))?;
+                placement.is_spread()?;
+            }
+            Ok(())
+        })
+        .context("the zones have not spread")
+    }
+
+    pub(crate) fn leader(&self, zone: &str) -> Option<usize> {
+        if zone == "root" && self.uses_raft() {
+            return self.raft_leader();
+        }
+        self.placement().ok()?.leader(zone)
     }
 }

@@ -20,8 +20,11 @@ pub(crate) fn folder(node: usize) -> PathBuf {
     PathBuf::from(enclosure::FOLDER).join(network::name(node))
 }
 
-pub(crate) fn make(node: usize) -> Result<()> {
+pub(crate) fn make(node: usize, on_disk: bool) -> Result<()> {
     std::fs::create_dir(folder(node))?;
+    if on_disk {
+        return Ok(());
+    }
     let at = folder(node).display().to_string();
     run(&format!("mount -t tmpfs -o size={SIZE} disk {at}"))
 }

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::history::{Call, Operation, Outcome, Value, Version};
-use crate::http::{Answer, Connection};
+use crate::http::{Answer, Connection, JSON};
 use crate::shared::{Contents, Entry, LEASE_MS, LOCK, Protocol, Request, Response, Shared, Zone};
 use crate::{grpc, network};
-
-const JSON: &str = "Content-Type: application/json";
 
 /// One client's connection to one node. The connection stays open, because only an open connection
 /// can reach a node that wrongly believes that it leads.
@@ -99,13 +97,6 @@ impl<'s> Door<'s> {
         })
     }
 
-    /// Answers the key of the new zone's administrator, which opens that zone and no other.
-    pub(crate) fn create_zone(&mut self, name: &str) -> Result<String> {
-        let body = json!({"name": name}).to_string();
-        let answer = success(self.ask("POST /api/v2/zones", Some(JSON), &body)?)?.json();
-        Ok(answer["secret"].as_str().context("no key")?.to_owned())
-    }
-
     /// Returns all versions of a file, the oldest first. It reads the contents that no client has
     /// seen, and all blobs, because a blob can be lost while its metadata remains.
     pub(crate) fn versions(&mut self, key: u64, seen: &Contents) -> Result<Vec<Version>> {
@@ -116,7 +107,7 @@ impl<'s> Door<'s> {
                 Some(value) if !value.is_blob() => *value,
                 _ => {
                     let request = format!("GET /api/v2/files/k{key}?at={revision}");
-                    Value::of_content(&success(self.ask(&request, None, "")?)?.body)
+                    Value::of_content(&self.ask(&request, None, "")?.success()?.body)
                 }
             };
             versions.push(Version { revision, value });
@@ -133,7 +124,7 @@ impl<'s> Door<'s> {
             if is_absent(&answer) {
                 return Ok(all);
             }
-            let page = success(answer)?.json();
+            let page = answer.success()?.json();
             let page = page.as_array().context("no list of versions")?;
             let Some(last) = page.last() else {
                 return Ok(all);
@@ -155,7 +146,7 @@ impl<'s> Door<'s> {
         let authorization = format!("Authorization: {}", self.zone.authorization);
         let mut headers = vec![&*authorization];
         headers.extend(header);
-        let answer = self.connect()?.ask(request, &headers, body);
+        let answer = self.connect()?.ask(request, &headers, body.as_bytes());
         // A late answer must not be taken for that to the next request.
         self.connection.take_if(|_| answer.is_err());
         answer
@@ -190,12 +181,6 @@ fn rest_request(request: &Request<'_>) -> (String, Option<String>, String) {
         ),
         Call::Unlock { token } => post("locks/release", json!({"resource": LOCK, "token": token})),
     }
-}
-
-fn success(answer: Answer) -> Result<Answer> {
-    let status = answer.status;
-    ensure!(status / 100 == 2, "answered {status}: {}", answer.json());
-    Ok(answer)
 }
 
 fn is_absent(answer: &Answer) -> bool {

@@ -8,9 +8,14 @@ use anyhow::{Context, Result, ensure};
 
 use crate::shell;
 
-/// The folder for the nodes' disks and logs. It is in memory and is visible only inside the
-/// namespaces.
+/// The folder for the nodes' disks and logs. It is visible only inside the namespaces, and is in
+/// memory unless [`use_real_disk`] was called.
 pub(crate) const FOLDER: &str = "/run/nemesis";
+
+/// The equivalent of `/proc` for the process IDs inside the namespaces.
+pub(crate) const PROC: &str = "/run/proc";
+
+const REAL_DISK: &str = "target/nemesis-disk";
 
 const UNSHARE: [&str; 6] = [
     "--net",
@@ -75,7 +80,23 @@ pub(crate) fn move_in() -> Result<()> {
     shell::run("mount -t tmpfs nemesis /run")?;
     // PostgreSQL and libfaketime leave shared memory behind when they are killed.
     shell::run("mount -t tmpfs nemesis /dev/shm")?;
+    std::fs::create_dir(PROC)?;
+    shell::run(&format!("mount -t proc proc {PROC}"))?;
     Ok(std::fs::create_dir(FOLDER)?)
+}
+
+/// Puts [`FOLDER`] on the machine's disk, where flushes take time and space is plentiful.
+pub(crate) fn use_real_disk() -> Result<()> {
+    clear_real_disk()?;
+    std::fs::create_dir_all(REAL_DISK)?;
+    shell::run(&format!("mount --bind {REAL_DISK} {FOLDER}"))
+}
+
+pub(crate) fn clear_real_disk() -> Result<()> {
+    if std::fs::exists(REAL_DISK)? {
+        std::fs::remove_dir_all(REAL_DISK)?;
+    }
+    Ok(())
 }
 
 /// The id that the machine knows this process by; `/proc` is still the machine's.

@@ -5,9 +5,10 @@ mod exits;
 mod kinds;
 
 use std::collections::BTreeMap;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -38,7 +39,17 @@ pub(crate) struct Nemesis<'r> {
     leaving: Option<usize>,
     /// The node at which a key rotation was attempted without success.
     rotating: Option<usize>,
+    /// The nodes that could not be drained during the last round.
+    draining: Vec<usize>,
+    moves: Vec<Move>,
     pub(crate) tally: Tally,
+}
+
+/// A move that runs in the background, so that another fault can interrupt it.
+struct Move {
+    zone: String,
+    to: Option<usize>,
+    attempt: JoinHandle<Result<()>>,
 }
 
 #[derive(Default)]
@@ -72,6 +83,8 @@ impl<'r> Nemesis<'r> {
             exits: ExpectedExits::default(),
             leaving: None,
             rotating: None,
+            draining: Vec::new(),
+            moves: Vec::new(),
             tally: Tally::default(),
         }
     }
@@ -79,8 +92,17 @@ impl<'r> Nemesis<'r> {
     /// Pauses, injects one or two overlapping faults, and then heals them.
     pub(crate) fn round(&mut self) -> Result<()> {
         pause(self.random.random_range(500..2500));
-        let leader = self.cluster.leader();
-        for _ in 0..1 + u8::from(self.random.random_ratio(1, 3)) {
+        let zone = if self.random.random() {
+            "root"
+        } else {
+            &self.shared.busy_zone().name
+        };
+        let leader = self.cluster.leader(zone);
+        let mut overlap = self.random.random_ratio(1, 3);
+        for is_first in [true, false] {
+            if !is_first && !overlap {
+                break;
+            }
             self.notice_ends()?;
             if self.deck.is_empty() {
                 self.deck = self.faults.clone();
@@ -89,13 +111,11 @@ impl<'r> Nemesis<'r> {
             let fault = self.deck.pop().expect("it was filled");
             let mut nodes: Vec<usize> = self.cluster.nodes().collect();
             nodes.shuffle(&mut self.random);
-            // A fault at a standby tests little, so database mode prefers the active node.
-            let at_leader = if self.cluster.uses_raft() { 0.5 } else { 0.8 };
-            if self.random.random_bool(at_leader) {
+            if self.random.random() && fault != Fault::Move {
                 nodes.sort_by_key(|node| Some(*node) != leader);
             }
             let role = if Some(nodes[0]) == leader {
-                ", which led"
+                &format!(", which led {zone}")
             } else {
                 ""
             };
@@ -106,12 +126,18 @@ impl<'r> Nemesis<'r> {
             }
             *self.tally.faults.entry(fault).or_default() += 1;
             self.cause(fault, &nodes)?;
-            self.hold(fault)?;
+            if is_first && fault == Fault::Move && self.random.random() {
+                // The second fault strikes in the middle of the move.
+                overlap = true;
+                pause(self.random.random_range(0..700));
+            } else {
+                self.hold(fault)?;
+            }
         }
         self.heal()
     }
 
-    /// Lets a fault last, and meanwhile restarts the nodes that exit because they lost the database.
+    /// Lets a fault last, and meanwhile records the nodes that exit.
     fn hold(&mut self, fault: Fault) -> Result<()> {
         let mut tenths = self.random.random_range(5..45);
         // Some faults must outlast the ten seconds after which PostgreSQL drops a silent node.
@@ -130,18 +156,12 @@ impl<'r> Nemesis<'r> {
     fn cause(&mut self, fault: Fault, nodes: &[usize]) -> Result<()> {
         let (node, one) = (nodes[0], &nodes[..1]);
         let (few, most) = nodes.split_at((nodes.len() - 1) / 2);
-        let (others, most) = (self.with_servers(&nodes[1..]), self.with_servers(most));
-        if !self.cluster.uses_raft() {
-            let cut_off = match fault {
-                Fault::CutLink | Fault::Deaf | Fault::Mute | Fault::Loss | Fault::Pause => one,
-                Fault::Partition => few,
-                Fault::DatabaseCrash | Fault::DatabaseCut => nodes,
-                _ => &[],
-            };
-            for node in cut_off {
-                self.exits.allow(*node, Cause::LostDatabase);
-            }
+        let mut servers = Vec::new();
+        if !self.cluster.uses_raft() && self.random.random() {
+            // The database comes first, so a cut link is the one to the database.
+            servers.extend(Server::ALL.map(Server::host));
         }
+        let [others, most] = [&nodes[1..], most].map(|nodes| [&servers, nodes].concat());
         match fault {
             Fault::Partition => both_ways(few, &most, 100)?,
             Fault::CutLink => both_ways(one, &others[..1], 100)?,
@@ -149,14 +169,16 @@ impl<'r> Nemesis<'r> {
             Fault::Mute => one_way(one, &others, 100)?,
             Fault::Loss => both_ways(one, &others, self.random.random_range(10..60))?,
             Fault::Pause => self.cluster.signal(node, Signal::STOP)?,
-            Fault::Kill => self.cluster.kill(node)?,
-            Fault::KillAll => nodes.iter().try_for_each(|node| self.cluster.kill(*node))?,
+            Fault::Kill => self.kill(node)?,
+            Fault::KillAll => nodes.iter().try_for_each(|node| self.kill(*node))?,
             Fault::FullDisk => {
                 self.exits.allow(node, Cause::FullDisk);
                 disk::fill(node)?;
             }
             Fault::ClockJump => self.jump(node)?,
-            Fault::Replace => self.remove(node),
+            Fault::Replace => self.remove(node)?,
+            Fault::Move => self.move_zone(node, nodes[1]),
+            Fault::Drain => self.drain(node)?,
             Fault::Rotate => {
                 if let Err(error) = self.cluster.rotate_keys(node, ATTEMPT_SECONDS) {
                     self.note(format!("the rotation is not finished: {error:#}"));
@@ -171,12 +193,34 @@ impl<'r> Nemesis<'r> {
         Ok(())
     }
 
-    /// In database mode, puts the servers before `nodes`, starting with the database.
-    fn with_servers(&self, nodes: &[usize]) -> Vec<usize> {
-        if self.cluster.uses_raft() {
-            return nodes.to_vec();
+    fn kill(&mut self, node: usize) -> Result<()> {
+        self.exits.exited(node);
+        self.cluster.kill(node)
+    }
+
+    /// Begins to move the busy zone, or the next one if that is the root zone.
+    fn move_zone(&mut self, node: usize, asked: usize) {
+        let zone = match &*self.shared.busy_zone().name {
+            "root" => self.shared.zones[1].name.clone(),
+            name => name.to_owned(),
+        };
+        let to = self.random.random_ratio(3, 4).then_some(node);
+        let target = to.map_or("the balancer".to_owned(), network::name);
+        self.note(format!("{zone} goes to {target}"));
+        let (mut api, name) = (self.cluster.api(), zone.clone());
+        let attempt = std::thread::spawn(move || api.move_zone(asked, &name, to));
+        self.moves.push(Move { zone, to, attempt });
+    }
+
+    fn drain(&mut self, node: usize) -> Result<()> {
+        if let Err(error) = self.cluster.drain(node, ATTEMPT_SECONDS) {
+            self.note(format!("the drain is not finished: {error:#}"));
+            self.draining.push(node);
+        } else if self.cluster.process_id(node).is_ok() && !self.exits.is_stopping(node) {
+            self.exits.allow(node, Cause::Stopped);
+            self.cluster.signal(node, Signal::TERM)?;
         }
-        [&Server::ALL.map(Server::host), nodes].concat()
+        Ok(())
     }
 
     fn crash(&mut self, server: Server) -> Result<()> {
@@ -194,14 +238,18 @@ impl<'r> Nemesis<'r> {
     }
 
     /// Begins to remove a member. Clients still connect to it, and must get no stale response.
-    fn remove(&mut self, node: usize) {
+    fn remove(&mut self, node: usize) -> Result<()> {
         if self.leaving.is_none() {
             self.leaving = Some(node);
+            if !self.cluster.uses_raft() {
+                return self.kill(node);
+            }
             self.exits.allow(node, Cause::Removed);
             if let Err(error) = self.cluster.remove(node, ATTEMPT_SECONDS) {
                 self.note(format!("the removal is not finished: {error:#}"));
             }
         }
+        Ok(())
     }
 
     fn heal(&mut self) -> Result<()> {
@@ -217,15 +265,40 @@ impl<'r> Nemesis<'r> {
         self.restart()
     }
 
-    /// Finishes the replacement and the key rotation that the last round began, if any.
+    /// Finishes the restarts, replacement, drains, moves and key rotation that the last round began.
     pub(crate) fn finish_changes(&mut self) -> Result<()> {
+        for node in self.cluster.nodes() {
+            patiently(|| {
+                self.restart()?;
+                ensure!(
+                    !self.exits.is_stopping(node),
+                    "healed, but n{node} does not stop"
+                );
+                Ok(())
+            })?;
+        }
         if let Some(node) = self.leaving {
             let replaced = self.until(|cluster| cluster.replace(node));
             replaced.with_context(|| format!("healed, but n{node} cannot be replaced"))?;
             self.leaving = None;
             self.exits.replaced(node);
-            self.until(|cluster| cluster.votes(node))?;
-            self.note(format!("a new member votes at n{node}"));
+            self.until(|cluster| cluster.has_joined(node))?;
+            self.note(format!("a new member has joined at n{node}"));
+        }
+        for node in std::mem::take(&mut self.draining) {
+            // A node that is still starting does not handle SIGTERM yet.
+            self.until(|cluster| cluster.api().call(node, "GET /health", &[], b""))?;
+            let drained = self.until(|cluster| cluster.drain(node, COMMAND_SECONDS));
+            drained.with_context(|| format!("healed, but n{node} cannot be drained"))?;
+            self.cluster.stop(node)?;
+            self.note(format!("n{node} is drained and restarts"));
+        }
+        for Move { zone, to, attempt } in std::mem::take(&mut self.moves) {
+            if let Err(error) = attempt.join().expect("a panic ends the program") {
+                self.note(format!("the move is repeated: {error:#}"));
+                let moved = self.until(|cluster| cluster.api().move_zone(1, &zone, to));
+                moved.with_context(|| format!("healed, but {zone} cannot be moved"))?;
+            }
         }
         if let Some(node) = self.rotating.take() {
             let rotated = self.until(|cluster| cluster.rotate_keys(node, COMMAND_SECONDS));
@@ -259,16 +332,15 @@ impl<'r> Nemesis<'r> {
                 continue;
             };
             let event = format!("n{node} exited with {status}");
-            let Some(cause) = self.exits.explain(node, status, Instant::now()) else {
+            let cause = self.exits.explain(node, status, Instant::now());
+            self.exits.exited(node);
+            let Some(cause) = cause else {
                 self.note(format!("{event}, which no fault explains"));
                 self.tally.deaths.push(event);
                 continue;
             };
             self.note(format!("{event} ({cause:?})"));
             *self.tally.exits.entry(cause).or_default() += 1;
-            if cause == Cause::LostDatabase {
-                self.cluster.start(node)?;
-            }
         }
         Ok(())
     }

@@ -9,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+pub(crate) const JSON: &str = "Content-Type: application/json";
+
 pub(crate) struct Connection(BufReader<TcpStream>);
 
 pub(crate) struct Answer {
@@ -19,6 +21,16 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    pub(crate) fn success(self) -> Result<Self> {
+        let status = self.status;
+        ensure!(
+            status / 100 == 2,
+            "answered {status}: {}",
+            String::from_utf8_lossy(&self.body)
+        );
+        Ok(self)
+    }
+
     /// Parses the body as JSON. Returns null if the body is not JSON.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
@@ -36,12 +48,17 @@ impl Connection {
 
     /// Sends a request and reads the response. `request` is a method and a path, and each element
     /// of `headers` is one header line.
-    pub(crate) fn ask(&mut self, request: &str, headers: &[&str], body: &str) -> Result<Answer> {
+    pub(crate) fn ask(&mut self, request: &str, headers: &[&str], body: &[u8]) -> Result<Answer> {
         let (host, length) = (self.0.get_ref().peer_addr()?, body.len());
         let mut text = format!("{request} HTTP/1.1\r\nHost: {host}\r\n");
         text.extend(headers.iter().flat_map(|header| [header, "\r\n"]));
-        text += &format!("Content-Length: {length}\r\n\r\n{body}");
-        self.0.get_mut().write_all(text.as_bytes())?;
+        text += &format!("Content-Length: {length}\r\n\r\n");
+        // A small request goes out in one piece, and a large body is not copied.
+        let (start, rest) = body.split_at(length.min(1 << 16));
+        self.0
+            .get_mut()
+            .write_all(&[text.as_bytes(), start].concat())?;
+        self.0.get_mut().write_all(rest)?;
         self.answer()
     }
 

@@ -1,6 +1,7 @@
 //! Runs a cluster of real nodes, each in its own network namespace. The cluster is either left
 //! running for manual testing, or tested with clients and injected faults, after which the clients'
-//! responses are checked for consistency.
+//! responses are checked for consistency. Other commands test balancing and upgrades, and measure
+//! how the cluster scales.
 
 #![expect(
     clippy::print_stdout,
@@ -8,6 +9,8 @@
     reason = "a command line tool reports on its output"
 )]
 
+mod api;
+mod balance;
 mod check;
 mod clients;
 mod clock;
@@ -20,15 +23,19 @@ mod grpc;
 mod history;
 mod http;
 mod install;
+mod load;
 mod network;
 mod report;
+mod scale;
 mod servers;
 mod shared;
 mod shell;
 mod sites;
 mod trial;
+mod upgrade;
+mod usage;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
@@ -46,9 +53,9 @@ use crate::servers::{Mode, Server, Servers};
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// The number of nodes.
-    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
-    nodes: u8,
+    /// The number of nodes. The default is 3, or 6 for balance.
+    #[arg(long, global = true, value_parser = clap::value_parser!(u8).range(3..=50))]
+    nodes: Option<u8>,
     /// Also start PostgreSQL, MinIO and Redis, and run the nodes in this production mode. By default,
     /// the nodes use Raft and keep everything on their own disks.
     #[arg(long, global = true)]
@@ -76,6 +83,34 @@ enum Command {
     },
     /// Run clients against a cluster while injecting faults, and check the responses.
     Nemesis(trial::Options),
+    /// Check that busy zones are spread evenly, also after a node is added under load.
+    Balance(balance::Options),
+    /// Upgrade a cluster of an earlier release under load, or with --mode database open its PostgreSQL store.
+    Upgrade(upgrade::Options),
+    /// Measure how capacity grows with nodes and zones.
+    Scale(scale::Options),
+}
+
+impl Arguments {
+    /// Refuses the common options that the command cannot honour.
+    fn check(&self) -> Result<()> {
+        match self.command {
+            Command::Cluster { sites: 2.. } => ensure!(
+                self.mode.is_none(),
+                "--mode supports only one site; omit --mode or --sites"
+            ),
+            Command::Upgrade(_) => ensure!(
+                self.mode != Some(Mode::Raft),
+                "a Raft cluster is upgraded with local contents; omit --mode"
+            ),
+            Command::Scale(_) => ensure!(
+                self.mode.is_none() && self.nodes.is_none(),
+                "each part chooses its own cluster; omit --mode and --nodes"
+            ),
+            _ => {}
+        }
+        Ok(())
+    }
 }
 
 fn main() -> ExitCode {
@@ -90,15 +125,11 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
     let program =
         program.with_context(|| format!("could not find {}", arguments.program.display()))?;
     let mode = arguments.mode;
-    let faults = match &arguments.command {
-        Command::Nemesis(options) => options.selection.faults(mode)?,
-        Command::Cluster { sites } => {
-            ensure!(
-                *sites == 1 || mode.is_none(),
-                "--mode supports only one site; omit --mode or --sites"
-            );
-            Vec::new()
-        }
+    arguments.check()?;
+    let (faults, needs_servers) = match &arguments.command {
+        Command::Nemesis(options) => (options.faults(mode)?, mode.is_some()),
+        Command::Scale(options) => (Vec::new(), options.needs_servers()),
+        _ => (Vec::new(), mode.is_some()),
     };
     let faketime = faults.contains(&Fault::ClockJump).then(clock::library);
     let setup = Setup {
@@ -106,25 +137,27 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
         mode,
         settings: mode.map(servers::settings).unwrap_or_default(),
         faketime: faketime.transpose()?,
+        ..Setup::default()
     };
-    let programs = mode.map(|_| Programs::find(arguments.minio.as_deref()));
+    let programs = needs_servers.then(|| Programs::find(arguments.minio.as_deref()));
     let programs = programs.transpose()?;
+    let on_disk = matches!(arguments.command, Command::Scale(_));
     if !arguments.enclosed {
-        return enclosure::start_again_inside();
+        let code = enclosure::start_again_inside();
+        on_disk.then(enclosure::clear_real_disk).transpose()?;
+        return code;
     }
     enclosure::move_in()?;
+    on_disk.then(enclosure::use_real_disk).transpose()?;
     network::make_bridge()?;
-    let nodes = arguments.nodes.into();
+    let nodes = arguments.nodes.map_or(3, usize::from);
     let servers = programs.map(Servers::create).transpose()?;
     match &arguments.command {
         Command::Cluster { sites: 1 } => {
-            let mut cluster = Cluster::found(setup, 1..=nodes)?;
+            let cluster = Cluster::found(setup, 1..=nodes)?;
             mode.into_iter().for_each(show_servers);
             show(&cluster);
             show_access()?;
-            if !cluster.uses_raft() {
-                return supervise(&mut cluster);
-            }
         }
         Command::Cluster { sites } => {
             sites::start(&setup.program, usize::from(*sites), nodes)?;
@@ -133,6 +166,18 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
         Command::Nemesis(options) => {
             let mut cluster = Cluster::found(setup, 1..=nodes)?;
             return trial::run(&mut cluster, servers, faults, options);
+        }
+        Command::Balance(options) => {
+            let nodes = arguments.nodes.map_or(6, usize::from);
+            return conclude("balance", balance::run(setup, nodes, options));
+        }
+        Command::Upgrade(options) => {
+            let passed = upgrade::run(setup, servers.as_ref(), nodes, options);
+            return conclude("upgrade", passed);
+        }
+        Command::Scale(options) => {
+            let measured = scale::run(&setup.program, servers.as_ref(), options);
+            return conclude("scale", measured.map(|()| true));
         }
     }
     loop {
@@ -174,16 +219,10 @@ fn show_access() -> Result<()> {
     Ok(())
 }
 
-/// Restarts the nodes that exit, as an active node does when it loses the database.
-fn supervise(cluster: &mut Cluster) -> Result<ExitCode> {
-    println!("Only the active node listens. A node that exits is restarted.");
-    loop {
-        shell::pause(1000);
-        for node in cluster.nodes() {
-            if let Some(status) = cluster.ended(node)? {
-                println!("n{node} exited with {status}, and is restarted");
-                cluster.start(node)?;
-            }
-        }
+/// Saves the logs unless the command has passed.
+fn conclude(command: &str, passed: Result<bool>) -> Result<ExitCode> {
+    if !matches!(passed, Ok(true)) {
+        report::keep_logs(&Path::new("target/nemesis").join(command))?;
     }
+    Ok(ExitCode::from(u8::from(!passed?)))
 }

@@ -2,7 +2,7 @@
 //! between nodes. Clients connect from the bridge, so they can reach a node even when it is cut off
 //! from the others.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::process::Command;
 
 use anyhow::Result;
@@ -26,6 +26,11 @@ pub(crate) fn door(node: usize) -> SocketAddr {
 /// Returns the address at which the other nodes reach a node.
 pub(crate) fn address(node: usize) -> String {
     format!("{}:2027", host(node))
+}
+
+/// The inverse of [`address`].
+pub(crate) fn node_at(address: &str) -> Option<usize> {
+    Some(address.parse::<SocketAddrV4>().ok()?.ip().octets()[3].into())
 }
 
 pub(crate) fn make_bridge() -> Result<()> {

@@ -111,12 +111,17 @@ pub(crate) fn keep(
     std::fs::write(folder.join("stored.txt"), stored)?;
     let broken = verdict.violations.iter().map(|one| format!("{one}\n"));
     std::fs::write(folder.join("violations.txt"), broken.collect::<String>())?;
+    keep_logs(folder)
+}
+
+pub(crate) fn keep_logs(folder: &Path) -> Result<()> {
+    std::fs::create_dir_all(folder)?;
     for file in std::fs::read_dir(enclosure::FOLDER)? {
         let file = file?;
         if file.path().extension().is_some_and(|it| it == "log") {
             std::fs::copy(file.path(), folder.join(file.file_name()))?;
         }
     }
-    println!("the history and the logs are in {}", folder.display());
+    println!("the logs are in {}", folder.display());
     Ok(())
 }

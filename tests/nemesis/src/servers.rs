@@ -81,21 +81,28 @@ impl Server {
     }
 }
 
-/// Returns the variables that make a node use the servers.
-pub(crate) fn settings(mode: Mode) -> Vec<(&'static str, String)> {
-    let (s3, redis) = (Server::Bucket.address(), Server::Cache.address());
+/// Returns the variables that make a node keep its contents below a prefix in the bucket.
+pub(crate) fn bucket(prefix: &str) -> Vec<(&'static str, String)> {
+    let s3 = Server::Bucket.address();
     let options = format!("endpoint=http://{s3}&region=us-east-1&path_style=true");
-    let mut settings = vec![
+    vec![
         (
             "NEXUS_OBJECT_STORE",
-            format!("s3://{BUCKET}/contents?{options}"),
+            format!("s3://{BUCKET}/{prefix}?{options}"),
         ),
         ("AWS_ACCESS_KEY_ID", BUCKET_USER.to_owned()),
         ("AWS_SECRET_ACCESS_KEY", BUCKET_PASSWORD.to_owned()),
+    ]
+}
+
+/// Returns the variables that make a node use all servers.
+pub(crate) fn settings(mode: Mode) -> Vec<(&'static str, String)> {
+    let (mut settings, redis) = (bucket("contents"), Server::Cache.address());
+    settings.extend([
         ("NEXUS_RECORD_STORE", database_url("nexus", "records")),
         ("NEXUS_RECORD_READER", database_url("reader", "records")),
         ("NEXUS_CACHE_STORE", format!("redis://{redis}")),
-    ];
+    ]);
     if mode == Mode::Database {
         settings.push(("NEXUS_METASTORE", database_url("nexus", "zones")));
     }
@@ -138,6 +145,15 @@ impl Servers {
         Ok(servers)
     }
 
+    /// Creates a database, and returns the variables that keep metadata and contents in it.
+    pub(crate) fn new_database(&self, name: &str) -> Result<Vec<(&'static str, String)>> {
+        self.sql(&format!("CREATE DATABASE {name} OWNER nexus"))?;
+        Ok(vec![
+            ("NEXUS_METASTORE", database_url("nexus", name)),
+            ("NEXUS_OBJECT_STORE", "postgresql:".to_owned()),
+        ])
+    }
+
     /// Stops a server without a clean shutdown.
     pub(crate) fn crash(&mut self, server: Server) -> Result<()> {
         if let Some(mut process) = self.running.remove(&server) {
@@ -171,7 +187,7 @@ impl Servers {
         let mut command = match server {
             Server::Database => {
                 let mut postgres = self.postgres("postgres");
-                postgres.args(["-D", "data", "-h", "0.0.0.0", "-k", ""]);
+                postgres.args(["-D", "data", "-h", "0.0.0.0", "-k", "", "-N", "500"]);
                 postgres
             }
             Server::Bucket => {
@@ -207,7 +223,9 @@ impl Servers {
             Server::Database => self.sql("SELECT 1")?,
             Server::Bucket => {
                 let mut connection = Connection::open(address, timeout)?;
-                let status = connection.ask("GET /minio/health/cluster", &[], "")?.status;
+                let status = connection
+                    .ask("GET /minio/health/cluster", &[], b"")?
+                    .status;
                 ensure!(status == 200, "the health check returned {status}");
             }
             Server::Cache => drop(TcpStream::connect_timeout(&address, timeout)?),

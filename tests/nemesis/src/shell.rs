@@ -36,12 +36,29 @@ pub(crate) fn pause(milliseconds: u64) {
 /// Retries `attempt` until it succeeds, for as long as a healthy cluster on a busy machine could
 /// need.
 pub(crate) fn patiently<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    const SECONDS: u64 = 30;
+    within(30, &mut attempt)
+}
+
+pub(crate) fn within<T>(seconds: u64, attempt: &mut dyn FnMut() -> Result<T>) -> Result<T> {
     let begin = Instant::now();
     loop {
         match attempt() {
-            Err(_) if begin.elapsed().as_secs() < SECONDS => pause(200),
-            last => return last.with_context(|| format!("after {SECONDS} s")),
+            Err(_) if begin.elapsed().as_secs() < seconds => pause(200),
+            last => return last.with_context(|| format!("after {seconds} s")),
         }
     }
+}
+
+/// Runs `measure` for each number below `count`, each on its own thread.
+pub(crate) fn concurrently(
+    count: usize,
+    measure: &(dyn Fn(usize) -> Result<f64> + Sync),
+) -> Result<Vec<f64>> {
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter((0..count).map(|it| scope.spawn(move || measure(it))));
+        threads
+            .into_iter()
+            .map(|it| it.join().expect("a panic ends the program"))
+            .collect()
+    })
 }

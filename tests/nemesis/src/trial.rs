@@ -17,7 +17,7 @@ use crate::door::Door;
 use crate::faults::{Fault, Nemesis, Selection};
 use crate::history::{Call, History, Outcome, Value};
 use crate::report;
-use crate::servers::Servers;
+use crate::servers::{Mode, Servers};
 use crate::shared::{Locking, Protocol, Shared, Zone};
 
 const PATIENCE_MS: u64 = 10_000;
@@ -43,10 +43,17 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     zones: u64,
     #[command(flatten)]
-    pub(crate) selection: Selection,
+    selection: Selection,
     /// The folder in which a failed trial saves its history and the nodes' logs.
     #[arg(long, value_name = "FOLDER", default_value = "target/nemesis")]
     keep: PathBuf,
+}
+
+impl Options {
+    pub(crate) fn faults(&self, mode: Option<Mode>) -> Result<Vec<Fault>> {
+        self.selection
+            .faults(mode, self.zones > 1 || self.zone.is_some())
+    }
 }
 
 fn minutes(text: &str) -> Result<Duration> {
@@ -111,16 +118,14 @@ pub(crate) fn run(
 
 /// Returns the zones to work in, and creates all of them except the root zone.
 fn zones(cluster: &Cluster, options: &Options) -> Result<Vec<Zone>> {
-    let root = || Zone::new(0, "root", cluster.key());
-    let setup = Shared::new(vec![root()], options.locking);
-    let mut door = Door::new(&setup, setup.busy_zone(), 1, PATIENCE_MS);
+    let mut api = cluster.api();
     let zone = |number| {
         let name = match (number, options.zone.as_deref()) {
-            (0, None) => return Ok(root()),
+            (0, None) => return Ok(Zone::new(0, "root", cluster.key())),
             (0, Some(name)) => name.to_owned(),
             (_, name) => format!("{}-{number}", name.unwrap_or("nemesis")),
         };
-        let key = door.create_zone(&name);
+        let key = api.create_zone(1, &name);
         let key = key.with_context(|| format!("could not create the zone {name}"))?;
         Ok(Zone::new(number, &name, &key))
     };
@@ -143,12 +148,12 @@ fn rounds(nemesis: &mut Nemesis<'_>, shared: &Shared, time: Duration) -> Result<
     Ok(Ok(()))
 }
 
-/// Requires that every serving node accepts a write in both protocols, and then every zone.
+/// Requires that every node accepts a write in both protocols, and then every zone.
 fn recover(nemesis: &mut Nemesis<'_>, shared: &Shared) -> Result<()> {
     nemesis.finish_changes()?;
-    for turn in nemesis.cluster.nodes() {
-        nemesis.until(|cluster| {
-            let (zone, node) = (shared.busy_zone(), serving_node(cluster, turn)?);
+    for node in nemesis.cluster.nodes() {
+        nemesis.until(|_| {
+            let zone = shared.busy_zone();
             let mut door = Door::new(shared, zone, node, 2000);
             for protocol in [Protocol::Rest, Protocol::Grpc] {
                 door.move_to(node, protocol);
@@ -160,7 +165,7 @@ fn recover(nemesis: &mut Nemesis<'_>, shared: &Shared) -> Result<()> {
         })?;
     }
     for (turn, zones) in shared.zones.chunks(ZONES_AT_ONCE).enumerate() {
-        nemesis.until(|cluster| write_blobs(shared, zones, serving_node(cluster, turn)?))?;
+        nemesis.until(|cluster| write_blobs(shared, zones, node_in_turn(cluster, turn)))?;
     }
     Ok(())
 }
@@ -185,10 +190,8 @@ fn write(door: &mut Door<'_>, value: Value) -> Result<()> {
     }
 }
 
-/// Chooses among the serving nodes in rotation.
-fn serving_node(cluster: &Cluster, turn: usize) -> Result<usize> {
-    let node = cluster.serving().into_iter().cycle().nth(turn);
-    node.context("healed, but no node listens")
+fn node_in_turn(cluster: &Cluster, turn: usize) -> usize {
+    cluster.first() + turn % cluster.nodes().count()
 }
 
 /// Requires that all nodes catch up, and reads every file with all its versions.
@@ -202,7 +205,7 @@ fn last_look(nemesis: &mut Nemesis<'_>, shared: &Shared, histories: &mut [Histor
         let contents = zone.record().contents();
         for (key, turn) in keys.into_iter().zip(&mut turns) {
             let versions = nemesis.until(|cluster| {
-                let node = serving_node(cluster, turn)?;
+                let node = node_in_turn(cluster, turn);
                 let failed = || format!("n{node} does not read k{key} in {}", zone.name);
                 let mut door = Door::new(shared, zone, node, PATIENCE_MS);
                 let outcome = door.call(key, Call::Read);

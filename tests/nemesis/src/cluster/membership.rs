@@ -1,17 +1,21 @@
-//! Inspects and changes the membership of a Raft cluster with the `nexus-node cluster` commands.
+//! Inspects and changes the membership of a cluster. With Raft, it uses the `nexus-node cluster` commands.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{Cluster, admin_key, data};
+use super::{Cluster, admin_key};
+use crate::api::Api;
 use crate::network;
 use crate::shell::{output, patiently};
 
 /// The time limit of a command in a healthy cluster.
 pub(crate) const COMMAND_SECONDS: u32 = 20;
 
+/// The time limit of a removal, which waits until the member's zones have moved.
+const REMOVAL_SECONDS: u32 = 180;
+
 impl Cluster {
-    /// Starts one of the initial members, and waits until it votes.
+    /// Starts a new member, and waits until it votes.
     pub(super) fn add_member(&mut self, node: usize) -> Result<()> {
         if node == self.first {
             let address = network::address(node);
@@ -20,7 +24,7 @@ impl Cluster {
             self.join(node)?;
         }
         self.start(node)?;
-        patiently(|| self.all_are_up_to_date())
+        patiently(|| self.has_caught_up(node))
     }
 
     fn join(&self, node: usize) -> Result<()> {
@@ -39,23 +43,53 @@ impl Cluster {
 
     /// Removes a member unless it has already left, and starts a new member at its address.
     pub(crate) fn replace(&mut self, node: usize) -> Result<()> {
-        if self.member(node)?.is_some() {
-            self.remove(node, COMMAND_SECONDS)?;
+        if self.uses_raft() && self.member(node)?.is_some() {
+            self.remove(node, REMOVAL_SECONDS)?;
         }
-        self.kill(node)?;
-        if data(node).exists() {
-            std::fs::remove_dir_all(data(node))?;
+        self.wipe(node)?;
+        if self.uses_raft() {
+            self.join(node)?;
         }
-        self.join(node)?;
         self.start(node)
+    }
+
+    pub(crate) fn drain(&self, node: usize, seconds: u32) -> Result<()> {
+        let (asked, address) = (self.other_than(node), network::address(node));
+        if self.uses_raft() {
+            return self
+                .ask_within(seconds, asked, &["drain", &address])
+                .map(drop);
+        }
+        Api::new(&self.key, seconds)
+            .post(asked, "cluster/drain", &json!({"node": address}))
+            .map(drop)
     }
 
     pub(crate) fn rotate_keys(&self, asked: usize, seconds: u32) -> Result<()> {
         self.ask_within(seconds, asked, &["rotate"]).map(drop)
     }
 
-    /// Fails unless a node is a voting member.
-    pub(crate) fn votes(&self, node: usize) -> Result<()> {
+    /// Fails unless a node is a voter that is up to date or, without Raft, is ready.
+    pub(crate) fn has_caught_up(&self, node: usize) -> Result<()> {
+        if !self.uses_raft() {
+            return self.is_ready(node);
+        }
+        // Only the node itself can show that it is running again.
+        let members = self.members(node)?;
+        let is_it = |one: &Value| one["address"] == network::address(node) && is_well(one);
+        ensure!(
+            members.iter().any(is_it),
+            "n{node} has not caught up: {}",
+            Value::from(members)
+        );
+        Ok(())
+    }
+
+    /// Fails unless a node is a voting member or, without Raft, is up.
+    pub(crate) fn has_joined(&self, node: usize) -> Result<()> {
+        if !self.uses_raft() {
+            return self.api().placement(node)?.node(node).map(drop);
+        }
         let member = self.member(node)?.unwrap_or_default();
         ensure!(is_voter(&member), "n{node} does not vote: {member}");
         Ok(())
@@ -73,10 +107,6 @@ impl Cluster {
 
     pub(crate) fn all_are_up_to_date(&self) -> Result<()> {
         let members = self.members(self.first)?;
-        let is_well = |one: &Value| {
-            let is_intact = one["damaged_zones"][0].is_null();
-            is_voter(one) && is_intact && one["behind"] == 0 && one["answers"] == true
-        };
         ensure!(
             members.len() == self.processes.len() && members.iter().all(is_well),
             "not all nodes vote and are up to date: {}",
@@ -85,7 +115,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn other_than(&self, node: usize) -> usize {
+    pub(crate) fn other_than(&self, node: usize) -> usize {
         self.first + usize::from(node == self.first)
     }
 
@@ -112,4 +142,9 @@ impl Cluster {
 
 fn is_voter(member: &Value) -> bool {
     member["role"] == "voter" || member["role"] == "leader"
+}
+
+fn is_well(member: &Value) -> bool {
+    let is_intact = member["damaged_zones"][0].is_null();
+    is_voter(member) && is_intact && member["behind"] == 0 && member["answers"] == true
 }

@@ -15,7 +15,7 @@ const PANIC: i32 = 101;
 pub(crate) enum Cause {
     Removed,
     FullDisk,
-    LostDatabase,
+    Stopped,
 }
 
 /// The causes that affect each node, with the time at which they were healed.
@@ -27,13 +27,22 @@ impl ExpectedExits {
         self.0.insert((node, cause), None);
     }
 
-    /// Ends all causes except a removal, which lasts until the node is replaced.
+    /// Ends the full disks. The other causes last until the node exits or is replaced.
     pub(crate) fn healed(&mut self, now: Instant) {
         for ((_, cause), healed) in &mut self.0 {
-            if *cause != Cause::Removed {
+            if *cause == Cause::FullDisk {
                 healed.get_or_insert(now);
             }
         }
+    }
+
+    /// Returns whether a node was asked to stop, and has not exited yet.
+    pub(crate) fn is_stopping(&self, node: usize) -> bool {
+        self.0.contains_key(&(node, Cause::Stopped))
+    }
+
+    pub(crate) fn exited(&mut self, node: usize) {
+        self.0.remove(&(node, Cause::Stopped));
     }
 
     pub(crate) fn replaced(&mut self, node: usize) {
@@ -61,10 +70,10 @@ mod tests {
     fn a_fault_explains_only_a_prompt_and_orderly_exit_of_its_own_node() {
         let [error, panic, signal] = [1 << 8, PANIC << 8, 6].map(ExitStatus::from_raw);
         let (mut exits, now) = (ExpectedExits::default(), Instant::now());
-        exits.allow(1, Cause::LostDatabase);
+        exits.allow(1, Cause::FullDisk);
         exits.allow(2, Cause::Removed);
         exits.healed(now);
-        assert_eq!(exits.explain(1, error, now), Some(Cause::LostDatabase));
+        assert_eq!(exits.explain(1, error, now), Some(Cause::FullDisk));
         assert_eq!(exits.explain(1, panic, now), None);
         assert_eq!(exits.explain(1, signal, now), None);
         assert_eq!(exits.explain(3, error, now), None);

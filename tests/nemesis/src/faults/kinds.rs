@@ -5,7 +5,7 @@ use clap::ValueEnum;
 
 use crate::servers::Mode;
 
-/// A fault. In database mode, the network faults treat the servers as other nodes.
+/// A fault. In database mode, half of the network faults treat the servers as other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Fault {
     /// The largest possible minority, which includes the node, is cut off from the other nodes.
@@ -28,8 +28,12 @@ pub(crate) enum Fault {
     FullDisk,
     /// The node's wall clock jumps by up to an hour in either direction, and later jumps back.
     ClockJump,
-    /// The member is removed, and a new member later joins with an empty folder. Needs Raft.
+    /// The node is removed, or killed in database mode, and a new one joins with an empty folder.
     Replace,
+    /// A zone is moved to the node, or returned to the balancer. Needs --zone or --zones.
+    Move,
+    /// The node is drained, stopped with SIGTERM and restarted.
+    Drain,
     /// The members' keys are rotated. Needs Raft.
     Rotate,
     /// The S3 server is killed. Needs --mode.
@@ -50,9 +54,10 @@ impl Fault {
         )
     }
 
-    fn applies_to(self, mode: Option<Mode>) -> bool {
+    fn applies_to(self, mode: Option<Mode>, has_zones: bool) -> bool {
         match self {
-            Self::Replace | Self::Rotate => mode != Some(Mode::Database),
+            Self::Move => has_zones,
+            Self::Rotate => mode != Some(Mode::Database),
             _ => mode.is_some() || !self.targets_a_server(),
         }
     }
@@ -74,16 +79,17 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    pub(crate) fn faults(&self, mode: Option<Mode>) -> Result<Vec<Fault>> {
+    /// `has_zones` says whether there is a zone other than the root zone, which cannot move.
+    pub(crate) fn faults(&self, mode: Option<Mode>, has_zones: bool) -> Result<Vec<Fault>> {
         for fault in &self.only {
             ensure!(
-                fault.applies_to(mode),
-                "the fault {fault:?} needs another --mode; see --help"
+                fault.applies_to(mode, has_zones),
+                "the fault {fault:?} needs other options; see --help"
             );
         }
         let mut faults = Fault::value_variants().to_vec();
         faults.retain(|fault| self.only.is_empty() || self.only.contains(fault));
-        faults.retain(|fault| fault.applies_to(mode) && !self.without.contains(fault));
+        faults.retain(|fault| fault.applies_to(mode, has_zones) && !self.without.contains(fault));
         ensure!(!faults.is_empty(), "--without leaves no fault to inject");
         Ok(faults)
     }
