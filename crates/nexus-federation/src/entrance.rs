@@ -12,6 +12,7 @@ use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Guest;
 
+use crate::idempotency;
 use crate::mapping::{Mapping, Side};
 use crate::rules::rule_of;
 use crate::site::Site;
@@ -34,10 +35,11 @@ impl Site {
             guest.directory,
             self.state.mounted_directory(guest.directory).await?,
         );
-        let home = Some(guest.from.clone());
-        let mut answer = self
-            .enter(top.clone(), home, caller.clone(), request)
-            .await?;
+        let (home, mut caller) = (Some(guest.from.clone()), caller.clone());
+        if !names::is_peer(&guest.from) {
+            idempotency::unpack(&mut caller);
+        }
+        let mut answer = self.enter(top.clone(), home, caller, request).await?;
         if let Some(feed) = answer.get_mut::<Box<dyn Feed>>() {
             let state = Arc::clone(&self.state);
             feeds::guard(feed, move || {

@@ -14,8 +14,10 @@ use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
 use crate::invitation::{Ticket, is_share_id};
+use crate::managing::Action;
 use crate::mounting::Place;
 use crate::records::{PeerRecord, Target};
+use crate::sent::Proto;
 use crate::site::{ROOT_ADMINISTRATOR_SUFFIX, Site};
 
 /// The maximum length of the name that a cluster suggests for itself.
@@ -36,34 +38,9 @@ impl Site {
     pub async fn join(self, who: Context, request: JoinZone) -> Result<ZoneMount> {
         run_to_completion(async move {
             self.state.shares.check_operator(&who.principal)?;
-            let ticket = Ticket::parse(&request.invitation)?;
-            let place = self.free_place(&who, &request.path).await?;
-            let (state, name) = (&place.site.state, request.peer.trim_start_matches(PEER));
-            let _composing = state.composing.lock().await;
-            let is_new = place.site.add_peer(&place.who, name, &ticket).await?;
-            let attach = AttachShareRequest {
-                share: ticket.share,
-                invitation_secret: ticket.secret,
-                known_as: request.known_as.unwrap_or_default(),
-                ..AttachShareRequest::default()
-            };
-            let joined = place
-                .mount_share(name, attach, ticket.path, request.read_only)
-                .await;
-            let is_unused = !state
-                .mounts
-                .all()
-                .values()
-                .any(|it| it.target == Target::Peer(name.to_owned()));
-            if is_new
-                && is_unused
-                && joined
-                    .as_ref()
-                    .is_err_and(|it| it.outcome() == Outcome::NotApplied)
-            {
-                state.peers.remove(&place.who, name).await?;
-            }
-            joined
+            Ticket::parse(&request.invitation)?;
+            let path = request.path.clone();
+            self.manage(&who, &path, Action::Join(Proto(request))).await
         })
         .await
     }
@@ -83,7 +60,7 @@ impl Site {
                 .with("peer", name)
                 .with("url", &theirs.url));
         }
-        if name == ROOT_ZONE || self.node.zone_names().iter().any(|zone| zone == name) {
+        if self.has_zone(name).await? {
             return Err(Error::already_exists(
                 "a zone has this name; choose another name for the peer",
             )
@@ -143,6 +120,37 @@ impl Site {
 
 #[compile_once]
 impl Place {
+    pub(crate) async fn join(&self, request: JoinZone) -> Result<ZoneMount> {
+        let ticket = Ticket::parse(&request.invitation)?;
+        let _busy = self.site.state.mark_busy();
+        let (state, name) = (&self.site.state, request.peer.trim_start_matches(PEER));
+        let _composing = state.composing.lock().await;
+        let is_new = self.site.add_peer(&self.who, name, &ticket).await?;
+        let attach = AttachShareRequest {
+            share: ticket.share,
+            invitation_secret: ticket.secret,
+            known_as: request.known_as.unwrap_or_default(),
+            ..AttachShareRequest::default()
+        };
+        let joined = self
+            .mount_share(name, attach, ticket.path, request.read_only)
+            .await;
+        let is_unused = !state
+            .mounts
+            .all()
+            .values()
+            .any(|it| it.target == Target::Peer(name.to_owned()));
+        if is_new
+            && is_unused
+            && joined
+                .as_ref()
+                .is_err_and(|it| it.outcome() == Outcome::NotApplied)
+        {
+            state.peers.remove(&self.who, name).await?;
+        }
+        joined
+    }
+
     /// Mounts a directory that a known peer has offered.
     pub(crate) async fn mount_offer(
         &self,
@@ -202,6 +210,7 @@ impl Place {
             .await?;
         mount.reference.clone_from(&attach.share);
         let peer = self.site.peer(name)?;
-        self.establish(mount, peer.attach(attach).boxed()).await
+        self.establish(mount, peer.attach(attach).boxed(), None)
+            .await
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A zone stays what it is: one writer, one revision counter and one commit for each operation.
 //! This crate is a layer above the zones. A [`Site`] is the dispatcher of one zone. It serves a
-//! request in that zone, or sends it through a mount to another `Site`, on this node or on a peer.
+//! request in that zone, or sends it through a mount to another `Site`, in this cluster or on a peer.
 //!
 //! | modules | purpose |
 //! | --- | --- |
@@ -12,18 +12,25 @@
 //! | `rules`, `mapping`, `answers`, `names`, `globs`, `feeds` | What is rewritten at a mount |
 //! | `claim`, `entrance` | How a caller becomes a guest, and what a guest may ask |
 //! | `mounting`, `reconciling`, `splitting`, `trash` | The life cycle of mounts |
+//! | `calls`, `managing`, `topology`, `lease` | What zones ask of each other to manage mounts |
+//! | `member`, `sent`, `idempotency` | Mounts of zones that another node of the cluster serves |
 //! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 #![deny(missing_docs)]
 
 mod answers;
+mod calls;
 mod claim;
 mod entrance;
 mod feeds;
 mod globs;
+mod idempotency;
 mod invitation;
 mod joining;
+mod lease;
+mod managing;
 mod mapping;
+mod member;
 #[cfg(test)]
 mod model;
 mod mounting;
@@ -34,19 +41,23 @@ mod records;
 mod root_space;
 mod router;
 mod rules;
+mod sent;
 mod serving;
 mod sharing;
 mod site;
 mod space;
 mod splitting;
 mod state;
+mod topology;
 mod trash;
 mod tree_watch;
 mod zone_space;
 
 pub use claim::GUEST_HEADER;
 pub use invitation::is_peer_credential;
+pub use member::{MEMBER_CALLER_HEADER, member_caller};
 pub use router::upload_state;
-pub use site::{Node, ROOT_ADMINISTRATOR_SUFFIX, Site, is_root_administrator};
+pub use sent::SentPrincipal;
+pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, is_root_administrator};
 pub use state::{Federation, NewRouter, keep_revocations, session};
 pub use tree_watch::watch_tree;

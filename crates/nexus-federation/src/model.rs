@@ -14,6 +14,8 @@ use crate::records::Target;
 
 use node::{Disk, ModelNode};
 
+mod members;
+mod network;
 mod node;
 
 #[derive(Clone, Copy, Debug)]

@@ -15,16 +15,19 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use nexus_api::path::{join, shown};
-use nexus_api::{MOUNT_DEPTH_MAX, MountZone, ROOT_ZONE, Role, UnmountZone, ZoneMount};
+use nexus_api::{MountZone, ROOT_ZONE, Role, UnmountZone, ZoneMount};
 use nexus_fs::{At, Ino, normalize};
 use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::guest::{ADMINS, PEER, mount_ended, qualify};
+use nexus_service_api::guest::{ADMINS, PEER, qualify};
 use nexus_service_api::{Context, Revocation};
 use nexus_services::task::run_to_completion;
 
-use crate::mapping::rebase;
+use crate::calls::{Call, RoleChange};
+use crate::lease::TopologyLease;
+use crate::managing::{Action, NewMount};
 use crate::records::{MountRecord, Reference, ReferenceKind, RootEntry, Target};
+use crate::sent::SentContext;
 use crate::site::Site;
 
 mod roots;
@@ -78,11 +81,11 @@ impl Place {
     }
 
     /// Performs the three steps of a mount. `attach` creates the reference.
-    #[compile_once]
     pub(crate) async fn establish(
         &self,
         mount: MountRecord,
         attach: BoxFuture<'_, Result<()>>,
+        topology: Option<&TopologyLease<'_>>,
     ) -> Result<ZoneMount> {
         let (state, who) = (&self.site.state, &self.who);
         let _in_progress = state.begin(mount.ino);
@@ -94,6 +97,11 @@ impl Place {
                 return Err(error);
             }
             Err(error) => return Err(self.site.abandon(who, &mount, error).await),
+        }
+        if let Some(topology) = topology
+            && let Err(error) = topology.confirm().await
+        {
+            return Err(self.site.abandon(who, &mount, error).await);
         }
         let made = match &mount.root {
             Some(entry) => self.site.add_to_root(who, mount.ino, entry).await,
@@ -112,7 +120,76 @@ impl Place {
         }
     }
 
-    /// Mounts a directory of another zone of this node, and gives the administrators a role in it.
+    #[compile_once]
+    pub(crate) async fn mount(&self, new: NewMount) -> Result<ZoneMount> {
+        let _busy = self.site.state.mark_busy();
+        let (directory, read_only) = (&new.directory, new.read_only);
+        match &new.target {
+  Target::Here => self.mount_own_directory(directory, read_only).await,
+  Target::Zone(name) => self.mount_zone(name, directory, read_only, new.role).await,
+  Target::Peer(name) if self.site.state.peers.get(name).is_some() => self.mount_offer(name, directory, read_only).await,
+  Target::Peer(name) => Err(Error::not_found(
+                "there is no zone or peer with this name; see `nexus zones list` and `nexus zones peers`",
+            )
+            .with("name", shown(name))),
+ }
+    }
+
+    pub(crate) async fn unmount(&self) -> Result<ZoneMount> {
+        let (site, state) = (&self.site, &self.site.state);
+        let stat = state.files(&self.who).lstat(&self.path, At::Latest).await?;
+        if !stat.mount {
+            return Err(
+                Error::invalid("this is not a mount point; see `nexus zones mounts`")
+                    .with("path", self.written.clone()),
+            );
+        }
+        let mount = state.mount(stat.ino.0);
+        let has_joined = |mount: &Arc<MountRecord>| {
+            matches!(mount.target, Target::Peer(_))
+                && mount.created_by == self.who.principal.actor()
+        };
+        match site.check_administrator(&self.who).await {
+            Err(refusal) if !mount.iter().all(has_joined) => return Err(refusal),
+            _ => state.shares.check_operator(&self.who.principal)?,
+        }
+        let Some(mount) = mount else {
+            state.zone.remove_mount_point(&self.who, stat.ino).await?;
+            return Ok(ZoneMount {
+                path: self.written.clone(),
+                ..ZoneMount::default()
+            });
+        };
+        let problem = site.end_mount(&self.who, &mount).await?;
+        Ok(ZoneMount {
+            problem,
+            ..self.describe(&mount)
+        })
+    }
+
+    /// Adds the reference for a new mount to the zone `target`.
+    pub(crate) async fn attach_to(
+        &self,
+        target: &str,
+        mount: &MountRecord,
+        directory: u64,
+    ) -> Result<()> {
+        let reference = Box::new(Reference {
+            id: mount.reference.clone(),
+            directory,
+            holder: Some(self.site.state.name.clone()),
+            read_only: mount.read_only,
+            created_by: mount.created_by.clone(),
+            kind: ReferenceKind::Local,
+            revocation: Revocation::default(),
+        });
+        let who = SentContext(self.who.clone());
+        self.site
+            .call(target, Call::Attach { who, reference })
+            .await
+    }
+
+    /// Mounts a directory of another zone, and gives the administrators a role in it.
     #[compile_once]
     async fn mount_zone(
         &self,
@@ -123,15 +200,10 @@ impl Place {
     ) -> Result<ZoneMount> {
         let (site, state) = (&self.site, &self.site.state);
         site.check_root_administrator(&self.who).await?;
-        let _topology = site.lock_topology().await?;
-        let target = site.other(name).await?;
-        let visitor = target.as_root_administrator(&self.who);
-        let ino = target
-            .state
-            .shares
-            .owned_directory(&visitor, directory)
-            .await?;
-        site.check_no_cycle(&target, self.root_of.is_none()).await?;
+        let topology = site.lock_topology().await?;
+        let (who, path) = (SentContext(self.who.clone()), directory.to_owned());
+        let ino = site.call(name, Call::FindDirectory { who, path }).await?;
+        site.check_no_cycle(name, self.root_of.is_none()).await?;
         let mount = self
             .new_mount(
                 Target::Zone(name.to_owned()),
@@ -139,8 +211,10 @@ impl Place {
                 read_only,
             )
             .await?;
-        let attach = target.attach(&visitor, &state.name, &mount, ino);
-        let described = self.establish(mount.clone(), Box::pin(attach)).await?;
+        let attach = Box::pin(self.attach_to(name, &mount, ino));
+        let described = self
+            .establish(mount.clone(), attach, Some(&topology))
+            .await?;
         let admins = |zone| format!("group:{}", qualify(zone, ADMINS));
         let subjects = match &self.root_of {
             Some(actor) => vec![crate::names::of_actor(actor, |id| qualify(&state.name, id))],
@@ -148,10 +222,14 @@ impl Place {
             None => vec![admins(&state.name), admins(ROOT_ZONE)],
         };
         for subject in subjects {
-            let granted = target
-                .state
-                .shares
-                .set_role(&visitor, (ino, &subject, role), true);
+            let change = RoleChange {
+                who: SentContext(self.who.clone()),
+                reference: mount.reference.clone(),
+                subject,
+                role,
+                is_granted: true,
+            };
+            let granted = site.call::<()>(name, Call::SetRole(change));
             granted.await.map_err(Error::outcome_unknown)?;
         }
         Ok(described)
@@ -160,66 +238,6 @@ impl Place {
 
 #[compile_once]
 impl Site {
-    /// Finds the zone that a path is in. Only a root administrator can manage a mounted zone from
-    /// the tree above it.
-    pub(crate) async fn place(&self, who: &Context, path: &str, enters: bool) -> Result<Place> {
-        let written = normalize(path)?.to_owned();
-        let mut place = Place {
-            site: self.clone(),
-            who: who.clone(),
-            path: written.clone(),
-            written,
-            via: Vec::new(),
-            root_of: None,
-        };
-        loop {
-            let files = place.site.state.files(&place.who);
-            let Some((point, rest)) = files.mount_on(&place.path, At::Latest, enters).await? else {
-                return Ok(place);
-            };
-            let mount = place
-                .site
-                .state
-                .mount(point.ino.0)
-                .ok_or_else(mount_ended)?;
-            let may_follow = place.via.len() < MOUNT_DEPTH_MAX
-                && self.check_root_administrator(who).await.is_ok();
-            let (Target::Zone(name), true) = (&mount.target, may_follow) else {
-                return Err(Error::unsupported(
-                    "the path is in a mounted zone, and this must be done in that zone; choose a \
-                     path outside the mount",
-                )
-                .with("path", place.written));
-            };
-            place.site = self.other(name).await?;
-            let state = &place.site.state;
-            let reference = state
-                .references
-                .get(&mount.reference)
-                .ok_or_else(mount_ended)?;
-            place.path = rest;
-            rebase(
-                &mut place.path,
-                "/",
-                &state.mounted_directory(reference.directory).await?,
-            );
-            place.who = place.site.as_root_administrator(who);
-            place.via.push(mount.ino);
-        }
-    }
-
-    /// Like [`place`](Self::place), and checks that a mount point can be created there.
-    pub(crate) async fn free_place(&self, who: &Context, path: &str) -> Result<Place> {
-        let place = self.place(who, path, false).await?;
-        place
-            .site
-            .state
-            .files(&place.who)
-            .check_mount_point(&place.path)
-            .await?;
-        Ok(place)
-    }
-
     /// Checks that the caller could mount a new zone at `path`.
     ///
     /// # Errors
@@ -227,7 +245,10 @@ impl Site {
     /// As [`mount`](Self::mount).
     pub async fn check_mount_point(&self, who: &Context, path: &str) -> Result<()> {
         self.check_root_administrator(who).await?;
-        self.free_place(who, path).await.map(drop)
+        self.place(who, path)?
+            .follow(Action::CheckMountPoint)
+            .await
+            .map(drop)
     }
 
     /// Mounts a zone that was just created. The administrators of the tree become its owners.
@@ -236,8 +257,13 @@ impl Site {
     ///
     /// As [`mount`](Self::mount).
     pub async fn mount_new_zone(&self, who: &Context, name: &str, path: &str) -> Result<ZoneMount> {
-        let place = self.free_place(who, path).await?;
-        place.mount_zone(name, "/", false, Role::Owner).await
+        let new = NewMount {
+            target: Target::Zone(name.to_owned()),
+            directory: "/".to_owned(),
+            read_only: false,
+            role: Role::Owner,
+        };
+        self.manage(who, path, Action::Mount(new)).await
     }
 
     /// Mounts a directory of another zone or of a peer.
@@ -248,90 +274,99 @@ impl Site {
     /// for an unknown source, and `InvalidArgument` if the mount would close a cycle.
     pub async fn mount(self, who: Context, request: MountZone) -> Result<ZoneMount> {
         run_to_completion(async move {
-            let (name, directory) = request.source.split_once(':').unwrap_or((&request.source, "/"));
-            let directory = join("/", directory.trim_start_matches('/'));
-            let directory = normalize(&directory)?;
-            let is_zone = name == ROOT_ZONE || self.node.zone_names().iter().any(|zone| zone == name);
-            match self.check_administrator(&who).await {
-                Err(refusal) if is_zone || request.root_of.is_some() => return Err(refusal),
-                _ => self.state.shares.check_operator(&who.principal)?,
-            }
-            let place = match &request.root_of {
-                Some(actor) => self.free_place_in_root(&who, actor, &request.path).await?,
-                None => self.free_place(&who, &request.path).await?,
-            };
-            let peer = name.strip_prefix(PEER).unwrap_or(name);
-            if request.source.starts_with('/') {
-                place.mount_own_directory(&request.source, request.read_only).await
-            } else if name == self.state.name && place.root_of.is_some() {
-                place.mount_own_directory(directory, request.read_only).await
-            } else if is_zone {
-                let role = match (request.read_only, &place.root_of) {
-                    (true, _) => Role::Viewer,
-                    (false, Some(_)) => Role::Editor,
-                    (false, None) => Role::Owner,
-                };
-                place.mount_zone(name, directory, request.read_only, role).await
-            } else if place.site.state.peers.get(peer).is_some() {
-                place.mount_offer(peer, directory, request.read_only).await
-            } else {
-                Err(Error::not_found(
-                    "there is no zone or peer with this name; see `nexus zones list` and `nexus zones peers`",
-                )
-                .with("name", shown(name)))
+            let new = self.resolve_source(&who, &request).await?;
+            match &request.root_of {
+                Some(actor) => {
+                    let place = self.free_place_in_root(&who, actor, &request.path).await?;
+                    place.mount(new).await
+                }
+                None => self.manage(&who, &request.path, Action::Mount(new)).await,
             }
         })
         .await
     }
 
+    /// Finds out what a request wants to mount, and checks that the caller has the privilege for it.
+    async fn resolve_source(&self, who: &Context, request: &MountZone) -> Result<NewMount> {
+        let (source, is_in_root) = (&request.source, request.root_of.is_some());
+        let (name, directory) = source.split_once(':').unwrap_or((source, "/"));
+        let directory = join("/", directory.trim_start_matches('/'));
+        let directory = normalize(&directory)?;
+        let is_operator = self.state.shares.check_operator(&who.principal);
+        // A caller without any privilege must not open zones. The list only selects its error.
+        let is_zone = match is_operator {
+            Ok(()) => !source.starts_with('/') && self.has_zone(name).await?,
+            Err(_) => name == ROOT_ZONE || self.node.zone_names().iter().any(|zone| zone == name),
+        };
+        match self.check_administrator(who).await {
+            Err(refusal) if is_zone || is_in_root => return Err(refusal),
+            _ => is_operator?,
+        }
+        let (target, directory) = if source.starts_with('/') {
+            (Target::Here, source.as_str())
+        } else if name == self.state.name && is_in_root {
+            (Target::Here, directory)
+        } else if is_zone {
+            (Target::Zone(name.to_owned()), directory)
+        } else {
+            let peer = name.strip_prefix(PEER).unwrap_or(name);
+            (Target::Peer(peer.to_owned()), directory)
+        };
+        Ok(NewMount {
+            target,
+            directory: directory.to_owned(),
+            read_only: request.read_only,
+            role: match (request.read_only, is_in_root) {
+                (true, _) => Role::Viewer,
+                (false, true) => Role::Editor,
+                (false, false) => Role::Owner,
+            },
+        })
+    }
+
     /// Refuses a mount of this zone, and one through which this zone would contain itself.
-    async fn check_no_cycle(&self, target: &Self, is_in_tree: bool) -> Result<()> {
-        let (mut seen, mut ahead) = (HashSet::new(), vec![target.clone()]);
+    pub(crate) async fn check_no_cycle(&self, target: &str, is_in_tree: bool) -> Result<()> {
+        let (mut seen, mut ahead) = (HashSet::new(), vec![target.to_owned()]);
         while let Some(zone) = ahead.pop() {
-            if zone.state.name == self.state.name {
+            if zone == self.state.name {
                 return Err(Error::invalid(
                     "a zone cannot be mounted inside itself, directly or through other zones; \
                      mount it elsewhere, or use a symbolic link",
                 )
                 .with("zone", &self.state.name));
             }
-            let mounts = zone.state.mounts.all();
-            for mount in mounts
-                .values()
-                .filter(|it| is_in_tree && it.root.is_none() && !it.is_ended)
-            {
-                if let Target::Zone(name) = &mount.target
-                    && seen.insert(name.clone())
-                {
-                    ahead.extend(self.node.site(name).await?);
-                }
+            if is_in_tree && seen.insert(zone.clone()) {
+                let call = Call::MountedZones {
+                    also_in_roots: false,
+                };
+                let mounted = self.try_call::<Vec<String>>(&zone, call).await?;
+                ahead.extend(mounted.unwrap_or_default());
             }
         }
         Ok(())
     }
 
-    /// Adds the reference for a mount that the zone `holder` is making.
-    pub(crate) async fn attach(
-        &self,
-        who: &Context,
-        holder: &str,
-        mount: &MountRecord,
-        directory: u64,
-    ) -> Result<()> {
-        let reference = Reference {
-            id: mount.reference.clone(),
-            directory,
-            holder: Some(holder.to_owned()),
-            read_only: mount.read_only,
-            created_by: who.principal.actor(),
-            kind: ReferenceKind::Local,
-            revocation: Revocation::default(),
+    /// Adds the reference for a mount that a root administrator is making in another zone.
+    pub(crate) async fn attach(&self, who: Context, mut reference: Reference) -> Result<()> {
+        let (who, id) = (self.as_root_administrator(&who), reference.id.clone());
+        reference.created_by = who.principal.actor();
+        let references = &self.state.references;
+        // A repeated call keeps the revocation flag, which guests may already hold.
+        let stored = || Ok(references.get(&id).map_or(reference, Arc::unwrap_or_clone));
+        references.put(&who, &id, stored).await.map(drop)
+    }
+
+    /// Changes a role that comes with a mount, unless the mount has ended.
+    pub(crate) async fn change_role(&self, change: RoleChange) -> Result<()> {
+        let Some(reference) = self.state.references.get(&change.reference) else {
+            return Ok(());
         };
-        let stored = self
-            .state
-            .references
-            .put(who, &mount.reference, || Ok(reference));
-        stored.await.map(drop)
+        let who = self.as_root_administrator(&change.who.0);
+        let grant = (reference.directory, &*change.subject, change.role);
+        self.state
+            .shares
+            .set_role(&who, grant, change.is_granted)
+            .await
     }
 
     /// Removes a mount point. It succeeds even if the target cannot be told yet.
@@ -341,43 +376,11 @@ impl Site {
     /// `PermissionDenied` without the privilege, and `InvalidArgument` if nothing is mounted there.
     pub async fn unmount(self, who: Context, request: UnmountZone) -> Result<ZoneMount> {
         run_to_completion(async move {
-            let is_administrator = self.check_administrator(&who).await;
             if let Some(actor) = &request.root_of {
-                is_administrator?;
+                self.check_administrator(&who).await?;
                 return self.remove_from_root(&who, actor, &request.path).await;
             }
-            let place = self.place(&who, &request.path, false).await?;
-            let (site, state) = (&place.site, &place.site.state);
-            let stat = state
-                .files(&place.who)
-                .lstat(&place.path, At::Latest)
-                .await?;
-            if !stat.mount {
-                return Err(
-                    Error::invalid("this is not a mount point; see `nexus zones mounts`")
-                        .with("path", place.written),
-                );
-            }
-            let mount = state.mount(stat.ino.0);
-            let has_joined = |mount: &Arc<MountRecord>| {
-                matches!(mount.target, Target::Peer(_)) && mount.created_by == who.principal.actor()
-            };
-            match is_administrator {
-                Err(refusal) if !mount.iter().all(has_joined) => return Err(refusal),
-                _ => self.state.shares.check_operator(&who.principal)?,
-            }
-            let Some(mount) = mount else {
-                state.zone.remove_mount_point(&place.who, stat.ino).await?;
-                return Ok(ZoneMount {
-                    path: place.written,
-                    ..ZoneMount::default()
-                });
-            };
-            let problem = site.end_mount(&place.who, &mount).await?;
-            Ok(ZoneMount {
-                problem,
-                ..place.describe(&mount)
-            })
+            self.manage(&who, &request.path, Action::Unmount).await
         })
         .await
     }
@@ -403,23 +406,23 @@ impl Site {
     }
 
     /// Removes a mount's reference from its target.
-    pub(crate) async fn release(&self, mount: &MountRecord) -> Result<()> {
+    async fn release(&self, mount: &MountRecord) -> Result<()> {
+        // The mount may still exist for a node that has taken this zone over.
+        self.node.confirm_leadership().await?;
         match &mount.target {
-            Target::Zone(name) => match self.node.site(name).await? {
-                Some(target) => {
-                    target
-                        .state
-                        .remove_reference(&Context::system(), &mount.reference)
-                        .await
-                }
-                None => Ok(()),
-            },
+            Target::Zone(name) => self.release_in(name, mount.reference.clone()).await,
             Target::Peer(name) => match self.peer(name) {
                 Ok(peer) => peer.release(&mount.reference).await,
                 Err(_) => Ok(()),
             },
             Target::Here => Ok(()),
         }
+    }
+
+    pub(crate) async fn release_in(&self, zone: &str, reference: String) -> Result<()> {
+        self.try_call::<()>(zone, Call::Release { reference })
+            .await
+            .map(drop)
     }
 
     /// Removes what a failed mount has left, and returns its error.

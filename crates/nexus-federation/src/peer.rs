@@ -44,6 +44,8 @@ pub(crate) struct PeerClient {
     state: Arc<Federation>,
     name: String,
     record: Arc<PeerRecord>,
+    /// Whether the record is a row of `state`, and not that of a destroyed zone.
+    is_stored: bool,
 }
 
 impl Site {
@@ -52,7 +54,18 @@ impl Site {
             record: self.state.peers.get(name).ok_or_else(mount_ended)?,
             state: Arc::clone(&self.state),
             name: name.to_owned(),
+            is_stored: true,
         })
+    }
+
+    /// Returns the client for a peer of a zone that was destroyed.
+    pub(crate) fn former_peer(&self, name: String, record: PeerRecord) -> PeerClient {
+        PeerClient {
+            state: Arc::clone(&self.state),
+            name,
+            record: Arc::new(record),
+            is_stored: false,
+        }
     }
 }
 
@@ -146,7 +159,7 @@ impl PeerClient {
     async fn explained(&self, error: Error) -> Error {
         let is_transport = std::error::Error::source(&error).is_some();
         let explained = match error.kind() {
-            Kind::Conflict if error.fact(MOVED_TO).is_some() => self.follow(&error).await,
+            Kind::Conflict if self.is_stored && error.fact(MOVED_TO).is_some() => self.follow(&error).await,
             Kind::Unauthenticated => Error::denied("the peer does not accept this share; it may run a version without federation, or have lost the zone")
                 .with("peer", &self.name),
             Kind::Unsupported if is_transport => Error::unsupported("the peer runs a version of Nexus that does not support this; ask its operator to upgrade")
@@ -194,7 +207,11 @@ impl PeerClient {
 
     /// Returns the client for the peer's new address, if it has changed since this one was made.
     fn moved(&self) -> Option<Self> {
-        let record = self.state.peers.get(&self.name)?;
+        let record = self
+            .state
+            .peers
+            .get(&self.name)
+            .filter(|_| self.is_stored)?;
         (record.address != self.record.address).then(|| Self {
             record,
             ..self.clone()

@@ -4,21 +4,47 @@
 use std::sync::atomic::Ordering;
 
 use nexus_api::{ROOT_ZONE, Reconciled};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
+use nexus_services::vault::StoredSecret;
+use serde::{Deserialize, Serialize};
 
-use crate::records::{MountRecord, Reference, ReferenceKind, Target};
+use crate::calls::{Call, RootCall};
+use crate::records::{MountRecord, PeerRecord, Reference, ReferenceKind, Target};
+use crate::sent::Proto;
 use crate::site::Site;
+
+/// The fact that names what keeps a zone from being destroyed.
+const HELD_BY: &str = "held_by";
+
+/// A reference that a zone holds, with all that is needed to release it once that zone is destroyed.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Held {
+    InZone {
+        name: String,
+        reference: String,
+    },
+    /// The record's secret is not encrypted.
+    AtPeer {
+        name: String,
+        record: PeerRecord,
+        reference: String,
+    },
+}
 
 #[compile_once]
 impl Site {
-    /// Does the periodic work. The references are checked only once, because that opens other zones.
+    /// Does the periodic work. The references are checked only until that succeeds once, because
+    /// it opens other zones.
     pub async fn sweep(&self) {
         self.release_removed_mounts().await;
         if !self.state.has_reconciled.swap(true, Ordering::AcqRel) {
             let mut report = Reconciled::default();
             self.reconcile_references(&mut report).await;
+            self.state
+                .has_reconciled
+                .store(report.problems.is_empty(), Ordering::Release);
             self.log(&report);
         }
     }
@@ -79,15 +105,18 @@ impl Site {
         match (&reference.kind, &reference.holder) {
             (ReferenceKind::Invited(invited), _) => Ok(invited.expires > self.state.clock.now().0),
             (ReferenceKind::Local, Some(holder)) => {
-                let Some(holder) = self.node.site(holder).await? else {
-                    return Ok(false);
-                };
-                match holder.state.mount_with(&reference.id) {
-                    Some(mount) => Ok(!holder.reconcile_mount(&mount).await?),
-                    None => Ok(false),
-                }
+                let reference = reference.id.clone();
+                Ok(self.try_call(holder, Call::Needs { reference }).await? == Some(true))
             }
             _ => Ok(true),
+        }
+    }
+
+    /// Returns whether a mount of this zone still needs a reference.
+    pub(crate) async fn needs(&self, reference: &str) -> Result<bool> {
+        match self.state.mount_with(reference) {
+            Some(mount) => Ok(!self.reconcile_mount(&mount).await?),
+            None => Ok(false),
         }
     }
 
@@ -120,28 +149,40 @@ impl Site {
     }
 
     /// Reconciles the references of every zone, and with `also_mounts` their mounts and peers too.
-    pub(crate) async fn reconcile_all(&self, also_mounts: bool) -> Reconciled {
+    pub(crate) async fn reconcile_all(&self, also_mounts: bool) -> Result<Reconciled> {
         let mut report = Reconciled::default();
-        for name in [ROOT_ZONE.to_owned()]
-            .into_iter()
-            .chain(self.node.zone_names())
-        {
-            let site = match self.node.site(&name).await {
-                Ok(Some(site)) => site,
-                Ok(None) => continue,
-                Err(error) => {
-                    report.problems.push(format!("{name}: {}", error.message()));
-                    continue;
+        for name in self.all_zones().await? {
+            match self
+                .try_call::<Proto<Reconciled>>(&name, Call::Reconcile { also_mounts })
+                .await
+            {
+                Ok(Some(Proto(part))) => {
+                    report.removed += part.removed;
+                    report.orphans.extend(part.orphans);
+                    report.problems.extend(part.problems);
                 }
-            };
-            if also_mounts {
-                site.reconcile_mounts(&mut report).await;
-                site.reconcile_peers(&mut report).await;
+                Ok(None) => {}
+                Err(error) => report.problems.push(format!("{name}: {}", error.message())),
             }
-            site.reconcile_references(&mut report).await;
-            if name != ROOT_ZONE && site.state.references.all().is_empty() {
-                report.orphans.push(name);
-            }
+        }
+        Ok(report)
+    }
+
+    async fn all_zones(&self) -> Result<Vec<String>> {
+        let mut names: Vec<String> = self.call_root(RootCall::ZoneNames).await?;
+        names.insert(0, ROOT_ZONE.to_owned());
+        Ok(names)
+    }
+
+    pub(crate) async fn reconcile_zone(&self, also_mounts: bool) -> Reconciled {
+        let mut report = Reconciled::default();
+        if also_mounts {
+            self.reconcile_mounts(&mut report).await;
+            self.reconcile_peers(&mut report).await;
+        }
+        self.reconcile_references(&mut report).await;
+        if self.state.name != ROOT_ZONE && self.state.references.all().is_empty() {
+            report.orphans.push(self.state.name.clone());
         }
         report
     }
@@ -153,6 +194,8 @@ impl Site {
             let released = async {
                 let peer = self.peer(name)?;
                 let attached = peer.describe().await?.attached;
+                // A node that has taken this zone over may have mounted more.
+                self.node.confirm_leadership().await?;
                 for id in attached
                     .iter()
                     .filter(|id| self.state.mount_with(id).is_none())
@@ -170,59 +213,91 @@ impl Site {
         }
     }
 
-    /// Reconciles all zones of the node now, and reports the zones that nothing refers to.
+    /// Reconciles all zones now, and reports the zones that nothing refers to.
     ///
     /// # Errors
     ///
     /// `PermissionDenied` unless the caller administers the root zone.
     pub async fn reconcile(&self, who: &Context) -> Result<Reconciled> {
         self.check_root_administrator(who).await?;
-        Ok(self.reconcile_all(true).await)
+        self.reconcile_all(true).await
     }
 
-    /// Checks that nothing refers to the zone `name`. Returns the zone if it can be opened.
-    async fn check_unreferenced(&self, name: &str) -> Result<Option<Self>> {
-        let Ok(site) = self.node.site(name).await else {
-            // A damaged zone must remain destroyable, so ask the zones that could mount it.
-            for other in [ROOT_ZONE.to_owned()]
-                .into_iter()
-                .chain(self.node.zone_names())
-            {
-                let holder = self.node.site(&other).await.ok().flatten();
-                let mounts = holder
-                    .map(|holder| holder.state.mounts.all())
-                    .unwrap_or_default();
-                if mounts
-                    .values()
-                    .any(|it| !it.is_ended && it.target == Target::Zone(name.to_owned()))
-                {
+    /// Checks that nothing refers to this zone, and returns the references that it holds.
+    pub(crate) async fn prepare_destroy(&self) -> Result<Vec<Held>> {
+        self.reconcile_references(&mut Reconciled::default()).await;
+        if let Some(reference) = self.state.references.all().values().next() {
+            let holder = reference.holder.as_deref().unwrap_or("an invitation");
+            return Err(still_mounted(&self.state.name, holder));
+        }
+        let mounts = self.state.mounts.all();
+        Ok(mounts.values().filter_map(|it| self.held_by(it)).collect())
+    }
+
+    fn held_by(&self, mount: &MountRecord) -> Option<Held> {
+        let reference = mount.reference.clone();
+        match mount.target.clone() {
+            Target::Zone(name) => Some(Held::InZone { name, reference }),
+            Target::Peer(name) => {
+                let mut record = PeerRecord::clone(&*self.state.peers.get(&name)?);
+                let secret = self.state.secret_of(&record);
+                let secret = secret.inspect_err(|error| warn_unreleased(&self.state.name, error));
+                record.secret = StoredSecret::Plain(secret.ok()?);
+                Some(Held::AtPeer {
+                    name,
+                    record,
+                    reference,
+                })
+            }
+            Target::Here => None,
+        }
+    }
+
+    /// Returns whether a failed call means that the zone is damaged. A zone whose node is only out of
+    /// reach may have shares and mounts that nobody else knows of.
+    fn is_damage(&self, error: &Error) -> bool {
+        match error.kind() {
+            Kind::Corrupt => true,
+            _ => error.fact(HELD_BY).is_none() && !self.has_members(),
+        }
+    }
+
+    /// Checks that nothing refers to the zone `name`, and returns the references that it holds.
+    async fn check_unreferenced(&self, name: &str) -> Result<Vec<Held>> {
+        match self.try_call(name, Call::PrepareDestroy).await {
+            Err(error) if self.is_damage(&error) => {}
+            held => return held.map(Option::unwrap_or_default),
+        }
+        // A damaged zone must remain destroyable, so ask the zones that could mount it.
+        for other in self.all_zones().await? {
+            let call = Call::MountedZones {
+                also_in_roots: true,
+            };
+            match self.try_call::<Vec<String>>(&other, call).await {
+                Ok(Some(mounted)) if mounted.iter().any(|zone| zone == name) => {
                     return Err(still_mounted(name, &other));
                 }
-            }
-            return Ok(None);
-        };
-        if let Some(site) = &site {
-            site.reconcile_references(&mut Reconciled::default()).await;
-            if let Some(reference) = site.state.references.all().values().next() {
-                return Err(still_mounted(
-                    name,
-                    reference.holder.as_deref().unwrap_or("an invitation"),
-                ));
+                Err(error) if other != name && !self.is_damage(&error) => return Err(error),
+                _ => {}
             }
         }
-        Ok(site)
+        Ok(Vec::new())
     }
 
-    /// Releases the references that this zone held, after it was destroyed. A local reference that
-    /// remains is removed by its zone's reconciler, and a peer's operator can end a remote one.
-    async fn release_all(&self) {
-        for mount in self.state.mounts.all().values() {
-            if let Err(error) = self.release(mount).await {
-                tracing::warn!(
-                    ?error,
-                    zone = self.state.name,
-                    "cannot release a mount of a destroyed zone"
-                );
+    /// Releases the references that a destroyed zone held. A local reference that remains is removed
+    /// by its zone's reconciler, and a peer's operator can end a remote one.
+    async fn release_all(&self, zone: &str, held: Vec<Held>) {
+        for held in held {
+            let released = match held {
+                Held::InZone { name, reference } => self.release_in(&name, reference).await,
+                Held::AtPeer {
+                    name,
+                    record,
+                    reference,
+                } => self.former_peer(name, record).release(&reference).await,
+            };
+            if let Err(error) = released {
+                warn_unreleased(zone, &error);
             }
         }
     }
@@ -230,7 +305,7 @@ impl Site {
 
 impl Site {
     /// Runs `destroy` if nothing refers to the zone `name`, and then releases the references that
-    /// the zone held.
+    /// the zone held. Call this on the root zone.
     ///
     /// # Errors
     ///
@@ -240,15 +315,17 @@ impl Site {
         name: &str,
         destroy: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let topology = self.lock_topology().await?;
-        let doomed = self.check_unreferenced(name).await?;
+        let topology = self.state.topology.lock().await;
+        let held = self.check_unreferenced(name).await?;
         let destroyed = destroy.await?;
         drop(topology);
-        if let Some(doomed) = doomed {
-            doomed.release_all().await;
-        }
+        self.release_all(name, held).await;
         Ok(destroyed)
     }
+}
+
+fn warn_unreleased(zone: &str, error: &Error) {
+    tracing::warn!(?error, zone, "cannot release a mount of a destroyed zone");
 }
 
 fn still_mounted(zone: &str, holder: &str) -> Error {
@@ -256,5 +333,5 @@ fn still_mounted(zone: &str, holder: &str) -> Error {
         "the zone is still mounted or shared; unmount it first, and see `nexus --zone {zone} zones shares`"
     ))
     .with("zone", zone)
-    .with("held_by", holder)
+    .with(HELD_BY, holder)
 }

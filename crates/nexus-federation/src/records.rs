@@ -1,7 +1,7 @@
 //! The service rows in which a zone keeps its mounts, the references to it, and its peers.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use nexus_api::{Role, ZoneMount};
 use nexus_client::Client;
@@ -65,6 +65,8 @@ pub(crate) struct SplitRecord {
 pub(crate) struct RelaxedWrites {
     pub made: AtomicU64,
     pub synced: AtomicU64,
+    /// Whether changes from before this zone was opened here may be missing from the count.
+    pub is_incomplete: AtomicBool,
 }
 
 impl MountRecord {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nexus_api::{ErasePath, EraseReport, TRASH_DIRECTORY};
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
+use nexus_kernel::Error;
 
 use crate::root_space::RootSpace;
 use crate::router::Router;
@@ -44,10 +45,9 @@ impl Site {
             let router = Router::new(Arc::new(self.clone()));
             let mut answer = router.route(caller, request).await?;
             if let Some(report) = answer.get_mut::<EraseReport>() {
-                for (parent, _) in self.split_from().await? {
+                for (parent, _) in self.split_from().await.map_err(Error::outcome_unknown)? {
                     report.out_of_reach.push(format!(
-                        "The history from before this zone was split off is in the zone {}; erase the path that the files had there.",
-                        parent.state.name
+                        "The history from before this zone was split off is in the zone {parent}; erase the path that the files had there."
                     ));
                 }
             }

@@ -13,7 +13,10 @@ use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
 use crate::invitation::{Ticket, hash};
+use crate::managing::Action;
+use crate::mounting::Place;
 use crate::records::{Address, Invited, Reference, ReferenceKind, Target};
+use crate::sent::Proto;
 use crate::site::Site;
 
 mod accepting;
@@ -55,42 +58,13 @@ impl Site {
                 "a peer can be invited as viewer or editor, and only as viewer to a read-only share",
             ));
         }
-        let place = self.place(who, &request.path, true).await?;
-        let (state, who) = (&place.site.state, &place.who);
-        let secret = [state.random(), state.random()].concat();
-        let reference = Reference {
-            id: state.random(),
-            directory: state.shares.owned_directory(who, &place.path).await?,
-            holder: request.peer.as_deref().map(label_of).transpose()?,
-            read_only: request.read_only,
-            created_by: who.principal.actor(),
-            kind: ReferenceKind::Invited(Invited {
-                secret_hash: hash(&secret),
-                expires: expires.0,
-                role: request.role,
-                everyone: request.everyone,
-                key_id: who.principal.key_id.clone(),
-                by_admin: who.principal.rights == Rights::Admin,
-            }),
-            revocation: Revocation::default(),
-        };
-        let id = reference.id.clone();
-        let stored = state.references.put(who, &id, || Ok(reference)).await?;
-        let mut share = place.site.describe_share(&stored).await?;
-        share.path = Some(place.written);
-        let url = address.url.clone();
-        let ticket = Ticket {
+        let path = request.path.clone();
+        let share = Action::Share {
+            request: Proto(request),
             address,
-            zone: state.name.clone(),
-            share: id,
-            secret,
-            path: place.path,
+            expires: expires.0,
         };
-        Ok(Invitation {
-            invitation: ticket.to_text(),
-            url,
-            share,
-        })
+        self.manage(who, &path, share).await
     }
 
     fn address(&self, request: &ShareZone) -> Result<Address> {
@@ -163,30 +137,9 @@ impl Site {
         run_to_completion(async move {
             self.state.shares.check_operator(&who.principal)?;
             let is_path = request.share.starts_with('/');
-            let place = self
-                .place(&who, if is_path { &request.share } else { "/" }, true)
-                .await?;
-            let peer = request.peer.as_deref().map(label_of).transpose()?;
-            let mut shares = place.site.list_shares(&place.who).await?;
-            shares.retain(|share| {
-                let is_with_peer = share.holder.as_ref().is_none_or(|it| it.starts_with(PEER));
-                let is_meant = match is_path {
-                    true => is_with_peer && share.path.as_ref() == Some(&place.path),
-                    false => share.id == request.share,
-                };
-                is_meant && (peer.is_none() || share.holder == peer)
-            });
-            if shares.is_empty() {
-                return Err(
-                    Error::not_found("there is no such share; see `nexus zones shares`")
-                        .with("share", shown(&request.share)),
-                );
-            }
-            let _sharing = place.site.state.sharing.lock().await;
-            for share in &shares {
-                place.site.end_share(&place.who, &share.id).await?;
-            }
-            Ok(shares)
+            let path = if is_path { &request.share } else { "/" }.to_owned();
+            self.manage(&who, &path, Action::Unshare(Proto(request)))
+                .await
         })
         .await
     }
@@ -291,5 +244,75 @@ impl Site {
             }
         }
         Ok(ZoneLocation { url, fingerprint })
+    }
+}
+
+impl Place {
+    pub(crate) async fn share(
+        &self,
+        request: ShareZone,
+        address: Address,
+        expires: Timestamp,
+    ) -> Result<Invitation> {
+        let (state, who) = (&self.site.state, &self.who);
+        let secret = [state.random(), state.random()].concat();
+        let reference = Reference {
+            id: state.random(),
+            directory: state.shares.owned_directory(who, &self.path).await?,
+            holder: request.peer.as_deref().map(label_of).transpose()?,
+            read_only: request.read_only,
+            created_by: who.principal.actor(),
+            kind: ReferenceKind::Invited(Invited {
+                secret_hash: hash(&secret),
+                expires: expires.0,
+                role: request.role,
+                everyone: request.everyone,
+                key_id: who.principal.key_id.clone(),
+                by_admin: who.principal.rights == Rights::Admin,
+            }),
+            revocation: Revocation::default(),
+        };
+        let id = reference.id.clone();
+        let stored = state.references.put(who, &id, || Ok(reference)).await?;
+        let mut share = self.site.describe_share(&stored).await?;
+        share.path = Some(self.written.clone());
+        let url = address.url.clone();
+        let ticket = Ticket {
+            address,
+            zone: state.name.clone(),
+            share: id,
+            secret,
+            path: self.path.clone(),
+        };
+        Ok(Invitation {
+            invitation: ticket.to_text(),
+            url,
+            share,
+        })
+    }
+
+    pub(crate) async fn unshare(&self, request: UnshareZone) -> Result<Vec<ZoneShare>> {
+        let is_path = request.share.starts_with('/');
+        let peer = request.peer.as_deref().map(label_of).transpose()?;
+        let mut shares = self.site.list_shares(&self.who).await?;
+        shares.retain(|share| {
+            let is_with_peer = share.holder.as_ref().is_none_or(|it| it.starts_with(PEER));
+            let is_meant = match is_path {
+                true => is_with_peer && share.path.as_ref() == Some(&self.path),
+                false => share.id == request.share,
+            };
+            is_meant && (peer.is_none() || share.holder == peer)
+        });
+        if shares.is_empty() {
+            return Err(
+                Error::not_found("there is no such share; see `nexus zones shares`")
+                    .with("share", shown(&request.share)),
+            );
+        }
+        let _sharing = self.site.state.sharing.lock().await;
+        for share in &shares {
+            self.site.end_share(&self.who, &share.id).await?;
+        }
+        Ok(shares)
     }
 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use nexus_api::{NewKey, ROOT_ZONE};
+use nexus_client::Client;
 use nexus_dispatch::Dispatcher;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
-use tokio::sync::OwnedMutexGuard;
 
 use crate::state::Federation;
 
@@ -22,22 +23,69 @@ pub fn is_root_administrator(who: &Principal) -> bool {
     who.id.ends_with(ROOT_ADMINISTRATOR_SUFFIX) && who.guest().is_none()
 }
 
+/// Where a zone is served at present.
+pub enum Located {
+    /// On this node. Holding the `Site` delays a move of the zone.
+    Here(Site),
+    /// On another member of the cluster.
+    Elsewhere,
+    /// There is no such zone. This must never come from a stale list, because the references that a
+    /// missing zone held are removed.
+    Missing,
+}
+
+pub(crate) fn no_such_zone(name: &str) -> Error {
+    Error::not_found("there is no such zone; see `nexus zones list`")
+        .with("zone", nexus_api::path::shown(name))
+}
+
+fn no_members(zone: &str) -> Error {
+    Error::unsupported("this node has no other members to call; run it in a cluster")
+        .with("zone", zone)
+}
+
 /// The node that serves a zone. Its methods check no permissions.
 #[async_trait]
 pub trait Node: Send + Sync + 'static {
-    /// Opens a zone of this node. Returns `None` if there is no such zone.
+    /// Moves a zone to this node if necessary, and opens it. Returns `None` if there is no such zone.
     async fn site(&self, name: &str) -> Result<Option<Site>>;
 
-    /// Returns the names of all zones but the root zone.
+    /// Finds a zone, and opens it if this node serves it.
+    async fn locate(&self, name: &str) -> Result<Located> {
+        Ok(self
+            .site(name)
+            .await?
+            .map_or(Located::Missing, Located::Here))
+    }
+
+    /// Delivers a message at most once to [`Site::answer`], on the node that serves `zone`. If the
+    /// response is lost, the error is `Unavailable` and its outcome is unknown.
+    async fn call(&self, zone: &str, _message: Bytes) -> Result<Bytes> {
+        Err(no_members(zone))
+    }
+
+    /// Returns a client without a key, whose calls reach the node that serves `zone` over the channel
+    /// between members. Fails with `Unsupported` if all zones are always served by one node.
+    fn client(&self, zone: &str) -> Result<Client> {
+        Err(no_members(zone))
+    }
+
+    /// Checks that no other node has taken over the zone that this value was created for. This is the
+    /// barrier of a linearizable read.
+    async fn confirm_leadership(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns the names of all zones but the root zone. Only the root zone's list is never stale.
     fn zone_names(&self) -> Vec<String>;
 
-    /// Creates a zone, and returns the key of its first administrator.
+    /// Creates a zone, and returns the key of its first administrator. Only the root zone calls this.
     async fn create_zone(&self, name: &str) -> Result<NewKey>;
 
-    /// Raises the revision of a zone by at least a billion. The zone is reopened.
+    /// Raises the revision of a zone by at least a billion. The zone is reopened. Only the root zone calls this.
     async fn skip_revisions(&self, name: &str) -> Result<()>;
 
-    /// Destroys a zone.
+    /// Destroys a zone. Only the root zone calls this.
     async fn destroy_zone(&self, name: &str) -> Result<()>;
 
     /// Counts a request against the rate limit of the zone that this value was created for.
@@ -67,17 +115,16 @@ impl Site {
         Self { state, own, node }
     }
 
-    pub(crate) async fn other(&self, name: &str) -> Result<Self> {
-        self.node.site(name).await?.ok_or_else(|| {
-            Error::not_found("there is no such zone; see `nexus zones list`")
-                .with("zone", nexus_api::path::shown(name))
-        })
+    pub(crate) async fn has_zone(&self, name: &str) -> Result<bool> {
+        Ok(!matches!(self.node.locate(name).await?, Located::Missing))
     }
 
-    /// Keeps mounts between this node's zones from being added until the guard is dropped.
-    pub(crate) async fn lock_topology(&self) -> Result<OwnedMutexGuard<()>> {
-        let root = self.other(ROOT_ZONE).await?;
-        Ok(Arc::clone(&root.state.topology).lock_owned().await)
+    /// Returns whether zones may be on different nodes, and may therefore fail separately.
+    pub(crate) fn has_members(&self) -> bool {
+        !self
+            .node
+            .client(ROOT_ZONE)
+            .is_err_and(|error| error.kind() == Kind::Unsupported)
     }
 
     /// Checks that the caller administers this zone, and is not an agent.

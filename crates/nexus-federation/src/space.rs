@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use nexus_api::{At, ExplainAccess, Right, ZONE_MOUNT};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Request};
 use nexus_fs::Session;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Fence};
 
@@ -60,6 +60,9 @@ pub(crate) trait Passage: Send + Sync + 'static {
 
     /// Returns the groups that the caller takes through a mount.
     fn groups(&self, who: &Context) -> Result<Vec<String>>;
+
+    /// Returns whether the mounted files may be on another node of this cluster, now or later.
+    fn may_leave_node(&self, mount: &MountRecord) -> bool;
 }
 
 /// A mount point.
@@ -139,7 +142,8 @@ impl Point {
             .for_each(|name| mapping.inward_name(name));
         let is_relaxed = parts.is_relaxed;
         let answer = self.passage.send(self, caller, request).await;
-        if is_relaxed && answer.is_ok() {
+        let is_refused = |error: &Error| error.outcome() == Outcome::NotApplied;
+        if is_relaxed && !answer.as_ref().is_err_and(is_refused) {
             self.mount
                 .relaxed_writes
                 .made

@@ -12,10 +12,13 @@ use nexus_service_api::Context;
 use nexus_service_api::guest::{self, EVERYONE};
 use nexus_services::task::run_to_completion;
 
+use crate::calls::{Call, RootCall, not_applied};
+use crate::managing::Action;
 use crate::mounting::Place;
 use crate::names;
 use crate::records::{MountRecord, ReferenceKind, SplitRecord, Target};
-use crate::site::Site;
+use crate::sent::{Proto, SentContext};
+use crate::site::{Site, no_such_zone};
 
 /// The new zone reaches the revision of the old one by empty commits, unless it is further behind
 /// than this.
@@ -64,47 +67,8 @@ impl Site {
                 fences: Vec::new(),
                 ..who
             };
-            let place = self.place(&who, &request.path, true).await?;
-            let top = place
-                .site
-                .state
-                .files(&place.who)
-                .check_split(&place.path)
-                .await?;
-            place.site.check_not_mounted_elsewhere(top).await?;
-            let name = request.name.unwrap_or_else(|| name_after(&place.written));
-            if name.is_empty() {
-                return Err(Error::invalid(
-                    "no zone name can be made from this directory's name; give one with --name",
-                ));
-            }
-            let key = self.node.create_zone(&name).await?;
-            let mount = place
-                .new_mount(Target::Zone(name.clone()), "/".to_owned(), false)
-                .await?;
-            let state = &place.site.state;
-            let _in_progress = state.begin(mount.ino);
-            state.splits.fetch_add(1, Ordering::AcqRel);
-            let moved = place.move_into(&name, top, &mount).await;
-            state.splits.fetch_sub(1, Ordering::AcqRel);
-            let (entries, warnings) = match moved {
-                Ok(moved) => moved,
-                Err(error) if error.outcome() == Outcome::Unknown => return Err(error),
-                Err(error) => {
-                    let error = place.site.abandon(&place.who, &mount, error).await;
-                    return Err(match self.node.destroy_zone(&name).await {
-                        Ok(()) => error,
-                        Err(_) => error.with("unfinished_zone", name),
-                    });
-                }
-            };
-            let mount = place.describe(&mount);
-            Ok(ZoneSplit {
-                mount,
-                key,
-                entries,
-                warnings,
-            })
+            self.manage(&who, &request.path, Action::Split { name: request.name })
+                .await
         })
         .await
     }
@@ -126,17 +90,16 @@ impl Site {
     }
 
     /// Returns the zone that this one was split off from, while that zone still mounts it.
-    pub(crate) async fn split_from(&self) -> Result<Vec<(Self, SplitRecord)>> {
+    pub(crate) async fn split_from(&self) -> Result<Vec<(String, SplitRecord)>> {
         let mut parents = Vec::new();
         for reference in self.state.references.all().values() {
             if let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
-                && let Some(parent) = self.node.site(home).await?
-                && let Some(split) = parent
-                    .state
-                    .mount_with(&reference.id)
-                    .and_then(|it| it.split)
+                && reference.directory == Ino::ROOT.0
             {
-                parents.push((parent, split));
+                let reference = reference.id.clone();
+                if let Some(Some(split)) = self.try_call(home, Call::SplitOf { reference }).await? {
+                    parents.push((home.clone(), split));
+                }
             }
         }
         Ok(parents)
@@ -147,7 +110,7 @@ impl Site {
     pub(crate) async fn narrow_history(&self, who: &Context, narrowing: Narrowing) -> Result<()> {
         let narrowed = async {
             for (parent, split) in self.split_from().await? {
-                self.close_history(who, &parent, split.former, &narrowing)
+                self.narrow_in(who, &parent, split.former, &narrowing)
                     .await?;
             }
             Ok(())
@@ -155,16 +118,29 @@ impl Site {
         narrowed.await.map_err(Error::outcome_unknown)
     }
 
-    async fn close_history(
+    async fn narrow_in(
         &self,
         who: &Context,
-        parent: &Self,
+        home: &str,
         former: u64,
         narrowing: &Narrowing,
     ) -> Result<()> {
-        let (home, shares) = (&parent.state.name, &parent.state.shares);
+        let close = |subject| {
+            let who = SentContext(Context {
+                fences: Vec::new(),
+                ..who.clone()
+            });
+            self.call(
+                home,
+                Call::CloseHistory {
+                    who,
+                    former,
+                    subject,
+                },
+            )
+        };
         let subject = match narrowing.subject.as_deref() {
-            None => return shares.restrict_former(former).await,
+            None => return close(None).await,
             Some("everyone") => return Ok(()),
             Some(name) => self.state.shares.full_name(name).await?,
         };
@@ -172,23 +148,107 @@ impl Site {
             return Ok(());
         };
         if from == home && id == EVERYONE {
-            return shares.restrict_former(former).await;
+            return close(None).await;
         }
         let at_home = names::of_actor(&subject, |whole| {
             if from == home { id } else { whole }.to_owned()
         });
-        let who = Context {
-            fences: Vec::new(),
-            ..who.clone()
-        };
-        shares
-            .set_role(&who, (former, &at_home, Role::Denied), true)
-            .await
+        close(Some(at_home)).await
+    }
+
+    /// Denies a subject the history of a directory that was split off, or restricts that history.
+    pub(crate) async fn close_history(
+        &self,
+        who: Context,
+        former: u64,
+        subject: Option<String>,
+    ) -> Result<()> {
+        let shares = &self.state.shares;
+        match subject {
+            Some(subject) => {
+                shares
+                    .set_role(&who, (former, &subject, Role::Denied), true)
+                    .await
+            }
+            None => shares.restrict_former(former).await,
+        }
     }
 }
 
 #[compile_once]
 impl Place {
+    pub(crate) async fn split(&self, name: Option<String>) -> Result<ZoneSplit> {
+        let _busy = self.site.state.mark_busy();
+        let top = self
+            .site
+            .state
+            .files(&self.who)
+            .check_split(&self.path)
+            .await?;
+        self.site.check_not_mounted_elsewhere(top).await?;
+        let name = name.unwrap_or_else(|| name_after(&self.written));
+        if name.is_empty() {
+            return Err(Error::invalid(
+                "no zone name can be made from this directory's name; give one with --name",
+            ));
+        }
+        let mount = self
+            .new_mount(Target::Zone(name.clone()), "/".to_owned(), false)
+            .await?;
+        let create = RootCall::CreateZone { name: name.clone() };
+        let key = match self.site.call_root(create).await {
+            Ok(Proto(key)) => key,
+            Err(error) if error.outcome() == Outcome::Unknown => {
+                return Err(error.with("unfinished_zone", name));
+            }
+            Err(error) => return Err(error),
+        };
+        let state = &self.site.state;
+        let _in_progress = state.begin(mount.ino);
+        state.splits.fetch_add(1, Ordering::AcqRel);
+        let moved = self.move_into(&name, top, &mount).await;
+        state.splits.fetch_sub(1, Ordering::AcqRel);
+        let (entries, warnings) = match moved {
+            Ok(moved) => moved,
+            Err(error) if error.outcome() == Outcome::Unknown => return Err(error),
+            Err(error) => {
+                let error = self.site.abandon(&self.who, &mount, error).await;
+                let destroy = RootCall::DestroyZone { name: name.clone() };
+                return Err(match self.site.call_root(destroy).await {
+                    Ok(()) => error,
+                    Err(_) => error.with("unfinished_zone", name),
+                });
+            }
+        };
+        let mount = self.describe(&mount);
+        Ok(ZoneSplit {
+            mount,
+            key,
+            entries,
+            warnings,
+        })
+    }
+
+    /// Opens the empty zone `name` on this node, at a revision that is close to that of this zone.
+    async fn open_target(&self, name: &str) -> Result<Site> {
+        let (site, files) = (&self.site, self.site.state.files(&self.who));
+        loop {
+            let target = site
+                .node
+                .site(name)
+                .await?
+                .ok_or_else(|| no_such_zone(name))?;
+            let reached = target.state.files(&Context::system()).revision().await?;
+            if reached.0 + EMPTY_COMMITS_MAX >= files.revision().await?.0 {
+                return Ok(target);
+            }
+            drop(target);
+            let name = name.to_owned();
+            site.call_root::<()>(RootCall::SkipRevisions { name })
+                .await?;
+        }
+    }
+
     /// Moves the directory into the empty zone `name`. Returns the number of entries, and warnings.
     async fn move_into(
         &self,
@@ -198,24 +258,22 @@ impl Place {
     ) -> Result<(u64, Vec<String>)> {
         let (site, state) = (&self.site, &self.site.state);
         let (files, system) = (state.files(&self.who), Context::system());
-        let mut target = site.other(name).await?;
-        while target.state.files(&system).revision().await?.0 + EMPTY_COMMITS_MAX
-            < files.revision().await?.0
+        let target = self.open_target(name).await?;
+        let _busy = target.state.mark_busy();
         {
-            site.node.skip_revisions(name).await?;
-            target = site.other(name).await?;
-        }
-        {
-            let _topology = site.lock_topology().await?;
+            let topology = site.lock_topology().await?;
             state.add_mount(&self.who, mount.clone()).await?;
-            target
-                .attach(
-                    &target.as_root_administrator(&self.who),
-                    &state.name,
-                    mount,
-                    Ino::ROOT.0,
-                )
-                .await?;
+            site.check_no_cycle(name, true).await?;
+            // Whether or not the reference was added, the directory is still unchanged.
+            self.attach_to(name, mount, Ino::ROOT.0)
+                .await
+                .map_err(not_applied)?;
+            topology.confirm().await?;
+        }
+        if target.state.references.get(&mount.reference).is_none() {
+            return Err(Error::unavailable(
+                "the new zone was moved or replaced during the split; try again",
+            ));
         }
         let home = state.name.clone();
         let rename = move |actor: &str| names::of_actor(actor, |id| names::abroad(&home, id));

@@ -15,8 +15,9 @@ use nexus_services::vault::{StoredSecret, Vault};
 use parking_lot::{Mutex, RwLock};
 
 use crate::records::{
-    Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord,
+    Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };
+use crate::topology::Topology;
 
 /// Creates an empty routing table, for a composed root.
 pub type NewRouter = fn() -> Arc<dyn VfsRouter>;
@@ -47,10 +48,12 @@ pub struct Federation {
     /// The mounts that are being made, which the reconciler leaves alone.
     in_progress: Mutex<HashSet<u64>>,
     pub(crate) splits: AtomicUsize,
+    /// The number of operations that a move of the zone would interrupt.
+    busy: AtomicUsize,
     /// Whether the references have been checked since the zone was opened.
     pub(crate) has_reconciled: AtomicBool,
     /// In the root zone, held while a mount between zones is added or a zone is destroyed.
-    pub(crate) topology: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) topology: Topology,
     /// Held while a peer's references or keys change.
     pub(crate) sharing: tokio::sync::Mutex<()>,
     /// Held while a peer or a composed root is added to or removed.
@@ -63,6 +66,15 @@ pub(crate) struct InProgress<'a>(&'a Federation, u64);
 impl Drop for InProgress<'_> {
     fn drop(&mut self) {
         self.0.in_progress.lock().remove(&self.1);
+    }
+}
+
+/// Marks a zone as busy until it is dropped.
+pub(crate) struct Busy<'a>(&'a AtomicUsize);
+
+impl Drop for Busy<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
@@ -99,13 +111,18 @@ impl Federation {
             routers: RwLock::default(),
             in_progress: Mutex::default(),
             splits: AtomicUsize::new(0),
+            busy: AtomicUsize::new(0),
             has_reconciled: AtomicBool::new(false),
-            topology: Arc::default(),
+            topology: Topology::default(),
             sharing: tokio::sync::Mutex::default(),
             composing: tokio::sync::Mutex::default(),
         };
         for mount in state.mounts.all().values() {
             state.protect(mount);
+            mount
+                .relaxed_writes
+                .is_incomplete
+                .store(!mount.read_only, Ordering::Release);
         }
         state.route_roots()?;
         Ok(state)
@@ -164,6 +181,34 @@ impl Federation {
     #[must_use]
     pub fn has_mounts(&self) -> bool {
         !self.zone.mount_points().is_empty()
+    }
+
+    /// Returns whether a mount, or a split from or into this zone, is in progress. Moving the zone
+    /// now is safe, but makes that operation fail.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        self.busy.load(Ordering::Acquire) > 0 || self.topology.is_locked()
+    }
+
+    pub(crate) fn mark_busy(&self) -> Busy<'_> {
+        self.busy.fetch_add(1, Ordering::AcqRel);
+        Busy(&self.busy)
+    }
+
+    /// Returns the names of the zones that this zone mounts, or is about to mount.
+    pub(crate) fn mounted_zones(&self, also_in_roots: bool) -> HashSet<String> {
+        let counts = |mount: &MountRecord| match mount.root {
+            None => !mount.is_ended,
+            Some(_) => {
+                also_in_roots && (self.is_in_progress(mount.ino) || self.mount(mount.ino).is_some())
+            }
+        };
+        let mounts = self.mounts.all();
+        let names = mounts.values().filter_map(|mount| match &mount.target {
+            Target::Zone(name) if counts(mount) => Some(name.clone()),
+            _ => None,
+        });
+        names.collect()
     }
 
     pub(crate) fn is_splitting(&self) -> bool {

@@ -32,7 +32,7 @@ impl Site {
         let name = below(&path, TRASH_DIRECTORY)
             .unwrap_or_default()
             .trim_end_matches('/');
-        let orphans = self.reconcile_all(false).await.orphans;
+        let orphans = self.reconcile_all(false).await?.orphans;
         let zone = name.split('/').next().filter(|zone| !zone.is_empty());
         if zone.is_some_and(|zone| !orphans.iter().any(|orphan| orphan == zone)) {
             return Err(Error::not_found("no such file or directory").with("path", path));

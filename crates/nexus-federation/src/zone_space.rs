@@ -11,11 +11,21 @@ use nexus_service_api::guest::{EVERYONE, mount_ended};
 use nexus_service_api::{Context, Principal, join_prefixes};
 
 use crate::claim::{Claim, common_prefixes};
-use crate::records::{ReferenceKind, Target};
-use crate::site::Site;
+use crate::idempotency;
+use crate::records::{MountRecord, Reference, ReferenceKind, Target};
+use crate::site::{Located, Site};
 use crate::space::{Passage, Point, Space, at_beyond};
 
 impl Site {
+    /// Returns the reference through which a guest from the zone `home` enters, and counts the request.
+    pub(crate) fn admit_through(&self, home: &str, reference: &str) -> Result<Arc<Reference>> {
+        let reference = self.state.references.get(reference).filter(|it| {
+            matches!(it.kind, ReferenceKind::Local) && it.holder.as_deref() == Some(home)
+        });
+        let reference = reference.ok_or_else(mount_ended)?;
+        self.node.admit().map(|()| reference)
+    }
+
     fn point_at(&self, point: MountPoint) -> Result<Point> {
         let mount = self.state.mount(point.ino.0);
         Ok(Point {
@@ -119,14 +129,22 @@ impl Passage for Site {
         match &mount.target {
             Target::Zone(name) => {
                 let claim = Claim::of(&state.shares, &caller.context, point)?;
-                let target = self.node.site(name).await?.ok_or_else(mount_ended)?;
-                let reference = target.state.references.get(&mount.reference);
-                let reference = reference.filter(|it| {
-                    matches!(it.kind, ReferenceKind::Local)
-                        && it.holder.as_ref() == Some(&state.name)
-                });
-                let reference = reference.ok_or_else(mount_ended)?;
-                target.node.admit()?;
+                idempotency::shorten(&mut caller);
+                let target = match self.node.locate(name).await? {
+                    Located::Here(target) => target,
+                    Located::Elsewhere => {
+                        return Box::pin(self.forward_to_member(
+                            name,
+                            &mount.reference,
+                            claim,
+                            caller,
+                            request,
+                        ))
+                        .await;
+                    }
+                    Located::Missing => return Err(mount_ended()),
+                };
+                let reference = target.admit_through(&state.name, &mount.reference)?;
                 claim
                     .admit(&target.state, &reference, &mut caller.context)
                     .await?;
@@ -163,6 +181,10 @@ impl Passage for Site {
 
     fn groups(&self, who: &Context) -> Result<Vec<String>> {
         crate::claim::groups(&self.state.shares, &who.principal)
+    }
+
+    fn may_leave_node(&self, mount: &MountRecord) -> bool {
+        !matches!(mount.target, Target::Peer(_)) && self.has_members()
     }
 }
 

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use nexus_api::{NewKey, ROOT_ZONE};
+use nexus_client::Client;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore, MemoryRouter};
 use nexus_fs::{Stores, Zone, ZoneConfig};
@@ -16,7 +18,8 @@ use nexus_services::sharing::SharingAuthorizer;
 use nexus_testkit::metastore::{Call, WatchedMetastore, Watcher};
 use parking_lot::Mutex;
 
-use crate::{Federation, Node, Site};
+use super::network::Network;
+use crate::{Federation, Located, Node, Site};
 
 /// The stores of each zone, which survive a crash.
 pub(super) type Disk = Arc<Mutex<BTreeMap<String, Stores>>>;
@@ -46,16 +49,20 @@ impl Watcher for Fuse {
     }
 }
 
-/// The model calls no file operation through a dispatcher.
-struct NoRequests;
+/// Refuses every request that reaches a zone, and records its caller.
+#[derive(Default)]
+pub(super) struct Callers(pub Mutex<Vec<Caller>>);
 
-impl Dispatcher for NoRequests {
-    fn dispatch<'a>(&'a self, _: &'a Caller, request: AnyRequest) -> Answering<'a> {
-        unreachable!("{}", request.row.name)
+impl Dispatcher for Callers {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, _: AnyRequest) -> Answering<'a> {
+        self.0.lock().push(caller.clone());
+        Box::pin(async { Err(Error::unsupported("the model serves no files")) })
     }
 }
 
 pub(super) struct ModelNode {
+    pub network: Network,
+    pub callers: Arc<Callers>,
     disk: Disk,
     fuse: Fuse,
     open: tokio::sync::Mutex<BTreeMap<String, Arc<Federation>>>,
@@ -68,6 +75,8 @@ impl ModelNode {
             .entry(ROOT_ZONE.to_owned())
             .or_insert_with(empty_stores);
         let node = Arc::new_cyclic(|this| Self {
+            network: Network::default(),
+            callers: Arc::default(),
             disk: Arc::clone(disk),
             fuse: Fuse(Arc::new(AtomicI64::new(i64::MAX))),
             open: Default::default(),
@@ -143,9 +152,34 @@ impl Node for ModelNode {
         let node = self.this.upgrade().unwrap();
         Ok(Some(Site::new(
             Arc::clone(&open[name]),
-            Arc::new(NoRequests),
+            self.callers.clone(),
             node,
         )))
+    }
+
+    async fn locate(&self, name: &str) -> Result<Located> {
+        Ok(match self.site(name).await? {
+            None => Located::Missing,
+            Some(_) if self.network.is_elsewhere() => Located::Elsewhere,
+            Some(site) => Located::Here(site),
+        })
+    }
+
+    async fn call(&self, zone: &str, message: Bytes) -> Result<Bytes> {
+        let (node, zone) = (self.this.upgrade().unwrap(), zone.to_owned());
+        let site = async move {
+            node.site(&zone)
+                .await?
+                .ok_or_else(|| crate::site::no_such_zone(&zone))
+        };
+        self.network.deliver(site, message).await
+    }
+
+    fn client(&self, _: &str) -> Result<Client> {
+        Err(match self.network.has_members() {
+            true => Error::unavailable("the model has no gRPC server"),
+            false => Error::unsupported("there is one node"),
+        })
     }
 
     fn zone_names(&self) -> Vec<String> {

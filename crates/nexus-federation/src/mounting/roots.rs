@@ -10,7 +10,9 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, guest};
 
 use super::Place;
+use crate::calls::{Call, RoleChange};
 use crate::records::{MountRecord, RootEntry, RootRecord, Target};
+use crate::sent::SentContext;
 use crate::site::Site;
 
 #[compile_once]
@@ -36,7 +38,7 @@ impl Place {
             return Err(Error::wrong_type("only a directory can be mounted").with("path", path));
         }
         let mount = self.new_mount(Target::Here, path, read_only).await?;
-        self.establish(mount, Box::pin(std::future::ready(Ok(()))))
+        self.establish(mount, Box::pin(std::future::ready(Ok(()))), None)
             .await
     }
 }
@@ -128,20 +130,21 @@ impl Site {
                 && (&other.target, &other.directory, other.read_only)
                     == (&mount.target, &mount.directory, mount.read_only)
         };
-        if !self.mounts_of_root(actor, "/").iter().any(is_alike)
-            && let Some(target) = self.node.site(name).await?
-            && let Some(reference) = target.state.references.get(&mount.reference)
-        {
+        if !self.mounts_of_root(actor, "/").iter().any(is_alike) {
             let subject = crate::names::of_actor(actor, |id| guest::qualify(&self.state.name, id));
             let role = if mount.read_only {
                 Role::Viewer
             } else {
                 Role::Editor
             };
-            let (visitor, shares) = (target.as_root_administrator(who), &target.state.shares);
-            shares
-                .set_role(&visitor, (reference.directory, &subject, role), false)
-                .await?;
+            let change = RoleChange {
+                who: SentContext(who.clone()),
+                reference: mount.reference.clone(),
+                subject,
+                role,
+                is_granted: false,
+            };
+            self.try_call::<()>(name, Call::SetRole(change)).await?;
         }
         Ok(())
     }

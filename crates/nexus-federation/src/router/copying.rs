@@ -108,10 +108,16 @@ impl Router {
             .map(|(directory, _)| directory.to_owned())
             .unwrap_or_default();
         let last = entries.len();
+        let target = self
+            .space
+            .locate(who, &copy.to, &At::latest(), true)
+            .await?;
+        let may_fail_over =
+            target.is_some_and(|(point, _)| point.passage.may_leave_node(&point.mount));
         for (number, entry) in (1..).zip(entries) {
             let path = join(&copy.to, below(&entry.path, &from).unwrap_or(entry.name()));
-            // The last commit makes the earlier ones durable.
-            let durability = if number == last {
+            // The last commit makes the earlier ones durable, unless a failover has lost them.
+            let durability = if number == last || may_fail_over {
                 copy.durability
             } else {
                 Durability::Relaxed

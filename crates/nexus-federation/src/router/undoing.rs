@@ -158,11 +158,17 @@ impl Router {
         for point in self.below(who, "/", &At::latest()).await?.1 {
             let writes = &point.mount.relaxed_writes;
             let made = writes.made.load(Ordering::Acquire);
-            if made == writes.synced.load(Ordering::Acquire) {
+            // A zone on another node keeps its unsynced changes while this zone moves or restarts.
+            let is_unknown = writes.is_incomplete.load(Ordering::Acquire)
+                && point.passage.may_leave_node(&point.mount);
+            if made == writes.synced.load(Ordering::Acquire) && !is_unknown {
                 continue;
             }
             match point.call(who, sync).await {
-                Ok(_) => _ = writes.synced.fetch_max(made, Ordering::AcqRel),
+                Ok(_) => {
+                    writes.synced.fetch_max(made, Ordering::AcqRel);
+                    writes.is_incomplete.store(false, Ordering::Release);
+                }
                 Err(error) if is_closed(&error) => {}
                 Err(error) => return Err(error),
             }
