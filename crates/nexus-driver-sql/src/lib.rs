@@ -11,7 +11,7 @@
 //! SQLite file.
 //!
 //! The `zones` module is independent of the record store. It stores the zones themselves in
-//! PostgreSQL, for deployments with one active node and standby nodes.
+//! PostgreSQL, either for one active node with standby nodes, or for many nodes that lease zones.
 #![deny(missing_docs)]
 
 mod config;
@@ -37,3 +37,6 @@ pub use driver::SqlRecordStore;
 pub use postgres::shared::RecordDatabase;
 #[cfg(feature = "postgres")]
 pub use zones::ZoneDatabase;
+#[cfg(feature = "postgres")]
+#[doc(hidden)]
+pub use zones::member::{Connection, DatabaseMember, DatabaseNode, Lane, ZoneLease};

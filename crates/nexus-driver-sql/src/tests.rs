@@ -12,6 +12,8 @@ mod failover;
 #[cfg(feature = "postgres")]
 mod groups;
 #[cfg(feature = "postgres")]
+mod members;
+#[cfg(feature = "postgres")]
 mod network;
 #[cfg(feature = "postgres")]
 mod postgres;

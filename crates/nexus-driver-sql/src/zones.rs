@@ -1,4 +1,5 @@
-//! Stores zones in a PostgreSQL database, which one node uses at a time.
+//! Stores zones in a PostgreSQL database. Here one node uses the database at a time, and `member`
+//! shares it between nodes.
 //!
 //! The active node holds an advisory lock, and makes every change on the connection that holds it.
 //! A node that has lost the lock therefore cannot change anything, and its successor sees
@@ -30,6 +31,7 @@ mod blobs;
 mod error;
 mod group;
 mod lookups;
+pub(crate) mod member;
 mod position;
 mod readers;
 mod reads;
@@ -40,6 +42,8 @@ mod transaction;
 mod writer;
 
 const FORMAT: i32 = 1;
+/// The number of connections for reads.
+const READERS_MAX: usize = 8;
 
 const WRITER_SETTINGS: Settings = &[
     ("synchronous_commit", "on"),
@@ -117,13 +121,18 @@ impl ZoneDatabase {
         }
         create_tables(&mut session).await?;
         let term = position::begin_term(&mut session).await.map_err(failed)?;
-        let readers = Arc::new(Readers::new(address, server));
-        Ok(Some(Self {
-            writer: Writer::start(session, term, file),
+        let readers = Readers::new(address, server, READERS_MAX);
+        Ok(Some(Self::new(Writer::start(session, term, file), readers)))
+    }
+
+    fn new(writer: Writer, readers: Readers) -> Self {
+        let readers = Arc::new(readers);
+        Self {
+            writer,
             lookups: Lookups::start(Arc::clone(&readers)),
             readers,
             open: Arc::default(),
-        }))
+        }
     }
 
     /// Checks that the role can create tables, and returns the round-trip time to the server. It
@@ -150,24 +159,29 @@ impl ZoneDatabase {
     ///
     /// `Unavailable` once the lock is [lost](Self::lost).
     pub async fn zone(&self, name: &str) -> Result<(Arc<dyn Metastore>, Arc<dyn ObjectStore>)> {
-        const ZONE: &str = "WITH new AS (INSERT INTO nexus_store_zones (name) SELECT $1 WHERE NOT EXISTS \
-            (SELECT FROM nexus_store_zones WHERE name = $1) RETURNING *) \
-            SELECT zone, revision, restoring, note, (SELECT key FROM nexus_store_rows r WHERE r.zone = z.zone ORDER BY key DESC LIMIT 1) \
-            FROM (TABLE new UNION ALL SELECT * FROM nexus_store_zones WHERE name = $1) z";
         let mut database = self.clone();
         database.writer.superseded = CancellationToken::new();
         self.open.lock().insert(
             name.to_owned(),
             database.writer.superseded.clone().drop_guard(),
         );
+        database.into_stores(name).await
+    }
+
+    /// Finds or creates a zone, and returns stores that make their changes through this handle.
+    async fn into_stores(self, name: &str) -> Result<(Arc<dyn Metastore>, Arc<dyn ObjectStore>)> {
+        const ZONE: &str = "WITH new AS (INSERT INTO nexus_store_zones (name) SELECT $1 WHERE NOT EXISTS \
+            (SELECT FROM nexus_store_zones WHERE name = $1) RETURNING *) \
+            SELECT zone, revision, restoring, note, (SELECT key FROM nexus_store_rows r WHERE r.zone = z.zone ORDER BY key DESC LIMIT 1) \
+            FROM (TABLE new UNION ALL SELECT * FROM nexus_store_zones WHERE name = $1) z";
         let found = self.writer.run(query(ZONE).bind(name.to_owned())).await?;
         let found = found.ok_or_else(error::other_tables)?;
         let blobs = blobs::Blobs {
-            database: database.clone(),
+            database: self.clone(),
             zone: found.try_get(0).map_err(failed)?,
         };
         Ok((
-            Arc::new(rows::Rows::new(database, &found).map_err(failed)?),
+            Arc::new(rows::Rows::new(self, &found).map_err(failed)?),
             Arc::new(blobs),
         ))
     }

@@ -22,8 +22,8 @@ use registry::Login;
 mod registry;
 mod zone;
 
-/// The number of connections that update tables.
-const WRITERS_MAX: u32 = 8;
+/// The number of connections that update tables. Every node of a cluster has this many.
+const WRITERS_MAX: u32 = 4;
 /// The number of queries that run at a time, each on its own connection.
 const QUERIES_MAX: usize = 16;
 
@@ -145,7 +145,7 @@ impl Shared {
     async fn check_private(&self) -> Result<()> {
         let views: Vec<_> = tables::ALL.iter().map(|table| table.name).collect();
         let public = format!(
-            "SELECT 1 FROM pg_class WHERE relname = ANY ('{{{},nexus_{},nexus_store_zones,nexus_store_rows,nexus_store_blobs}}') \
+            "SELECT 1 FROM pg_class WHERE relname = ANY ('{{{},nexus_{},nexus_store_zones,nexus_store_rows,nexus_store_blobs,nexus_store_leases}}') \
              AND relnamespace = to_regnamespace(quote_ident(current_schema())) AND has_any_column_privilege('public', oid, 'SELECT')",
             views.join(","),
             views.join(",nexus_")

@@ -20,15 +20,15 @@ use super::contract;
 use crate::{PostgresConfig, SqlRecordStore, ZoneDatabase};
 
 /// A TCP proxy that can add latency and drop connections without notifying either side.
-struct Relay {
-    uri: String,
+pub(super) struct Relay {
+    pub(super) uri: String,
     /// Cancelling a token makes its connection discard all data.
     connections: Arc<Mutex<Vec<CancellationToken>>>,
 }
 
 impl Relay {
     /// Starts a proxy that delays data sent to the server by `delay`.
-    async fn start(server: &PostgresServer, delay: Duration) -> Self {
+    pub(super) async fn start(server: &PostgresServer, delay: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay = Self {
             uri: uri("nexus", listener.local_addr().unwrap().port()),
@@ -46,6 +46,10 @@ impl Relay {
             }
         });
         relay
+    }
+
+    pub(super) fn drop_all_connections(&self) {
+        (self.connections.lock().iter()).for_each(CancellationToken::cancel);
     }
 
     fn drop_newest_connection(&self) {
@@ -135,7 +139,7 @@ async fn the_record_store_replaces_a_connection_that_was_dropped_silently() {
     let relay = Relay::start(&server, Duration::ZERO).await;
     let store = SqlRecordStore::postgres(&PostgresConfig::new(relay.uri.clone(), None)).unwrap();
     assert!(store.claim().await.unwrap().is_ours);
-    (relay.connections.lock().iter()).for_each(CancellationToken::cancel);
+    relay.drop_all_connections();
     assert!(store.claim().await.unwrap().is_ours);
 }
 

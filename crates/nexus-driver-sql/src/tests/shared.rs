@@ -126,6 +126,29 @@ async fn a_new_leader_resumes_and_a_deposed_one_changes_nothing() {
 }
 
 #[tokio::test]
+async fn nodes_project_different_zones_at_once_and_exchange_them() {
+    let server = start_trusting();
+    let nodes = [0; 3].map(|_| database(&server));
+    for node in &nodes {
+        node.identify(update(1, vec![]).mark.zone);
+    }
+    let zones = join_all((0..6).map(async |number| {
+        for moves in 0..3 {
+            let zone = nodes[(number + moves) % 3].zone(&number.to_string());
+            let path = format!("/{number}/{moves}");
+            edit(&*zone, [tagged(&[&path])]).await.unwrap();
+            assert_eq!(
+                cells(&*zone, "select path from tags").await.len(),
+                moves + 1
+            );
+            zone.close().await;
+        }
+        nodes[number % 3].erase(&number.to_string()).await.unwrap();
+    }));
+    tokio::join!(zones, Box::pin(fill_root(&server)));
+}
+
+#[tokio::test]
 async fn many_zones_share_few_connections() {
     let server = start_trusting();
     server.psql("boss", "ALTER ROLE nexus CONNECTION LIMIT 14");

@@ -11,16 +11,18 @@ use nexus_testkit::postgres_server::PostgresServer;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::ZoneDatabase;
+use super::members::Cluster;
+use crate::{DatabaseMember, ZoneDatabase};
 
 /// Each test has its own database, because a database handle stops working when the runtime that
 /// opened it ends.
-type Shared = Mutex<Weak<(ZoneDatabase, PostgresServer)>>;
+type Shared = Mutex<Weak<(DatabaseMember, Cluster)>>;
 
 async fn take(server: &PostgresServer) -> Option<ZoneDatabase> {
     ZoneDatabase::take(&server.uri("nexus")).await.unwrap()
 }
 
+/// Returns the stores of a lease. [`ZoneDatabase::zone`] returns stores of the same types.
 async fn new_zone(
     shared: &Shared,
 ) -> (Arc<dyn Metastore>, Arc<dyn ObjectStore>, impl Send + use<>) {
@@ -29,16 +31,13 @@ async fn new_zone(
     let running = match shared.upgrade() {
         Some(running) => running,
         None => {
-            let server = PostgresServer::start();
-            // The contract suites commit thousands of times, and none of them simulates power loss.
-            server.psql("boss", "ALTER SYSTEM SET fsync = off");
-            server.psql("boss", "SELECT pg_reload_conf()");
-            Arc::new((take(&server).await.unwrap(), server))
+            let cluster = Cluster::start();
+            Arc::new((cluster.join().await, cluster))
         }
     };
     *shared = Arc::downgrade(&running);
     let name = ZONES.fetch_add(1, Ordering::Relaxed).to_string();
-    let (rows, blobs) = running.0.zone(&name).await.unwrap();
+    let (rows, blobs) = running.0.lease(&name).await.unwrap().unwrap().stores();
     (rows, blobs, running)
 }
 

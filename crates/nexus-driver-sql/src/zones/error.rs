@@ -54,6 +54,10 @@ pub(super) fn other_tables() -> Error {
     )
 }
 
+pub(super) fn superseded() -> Error {
+    Error::unavailable("the zone was closed or reopened during the request; retry the request")
+}
+
 pub(super) fn lost() -> Error {
     Error::unavailable(
         "this node has lost its database connection and lock, and another node may have \

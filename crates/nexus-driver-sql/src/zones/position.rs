@@ -24,22 +24,28 @@ const FILE_BYTES_MAX: u64 = 512;
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 const NO_TERM: &str = "00000000-0000-0000-0000-000000000000";
 
-/// The SQL that counts a write in the current term. More conditions may follow it.
+/// The id of a term, and a count of its writes.
+pub(super) type Position = (String, i64);
+
+/// The SQL that counts a write in the connection's term. More conditions may follow it.
 macro_rules! count_write {
     () => {
-        "UPDATE nexus_store_terms SET writes = writes + 1 WHERE term = (SELECT max(term) FROM nexus_store_terms)"
+        "UPDATE nexus_store_terms SET writes = writes + 1 WHERE term = current_setting('nexus.term')::bigint"
     };
 }
 pub(super) use count_write;
 
-/// Begins a term, and returns its id. The session must hold the lock.
+/// Begins a term, puts its number in the setting `nexus.term`, and returns its id. The session must
+/// hold a lock that stops others from doing the same.
 pub(super) async fn begin_term(session: &mut PgConnection) -> sqlx::Result<String> {
     if !has_terms(session).await? {
         session
             .execute(include_str!("../migrations/zones-terms.sql"))
             .await?;
     }
-    let begin = query_scalar("INSERT INTO nexus_store_terms DEFAULT VALUES RETURNING id::text");
+    let begin = query_scalar(
+        "INSERT INTO nexus_store_terms DEFAULT VALUES RETURNING id::text, set_config('nexus.term', term::text, false)",
+    );
     begin
         .fetch_all(session)
         .await?
@@ -106,19 +112,54 @@ impl PositionFile {
         }
         let (term, writes, kept) = found.unwrap_or((NO_TERM.into(), 0, 0));
         if kept < self.writes {
-            return Err(Error::conflict(
-                "the database lacks commits that were acknowledged: it failed over to a replica that \
-                 was behind, was restored, or is a different database; connect to a server that has \
-                 them, or accept the loss by deleting this file and starting the node again",
-            )
-            .with("file", self.path.display())
-            .with("term", &self.term)
-            .with("writes_seen", self.writes)
-            .with("writes_found", kept));
+            return Err(self.loss(kept));
         }
         self.store(&term, writes);
         self.flush_if_due();
         Ok(())
+    }
+
+    /// Checks that the database has reached the stored position and `others`. A missing position is
+    /// stored, so that the database is also refused after a restart.
+    pub(super) async fn check(
+        &mut self,
+        session: &mut PgConnection,
+        mut others: Vec<Position>,
+    ) -> Result<()> {
+        const KEPT: &str =
+            "SELECT id::text, writes FROM nexus_store_terms WHERE id = ANY ($1::uuid[])";
+        others.insert(0, (self.term.clone(), self.writes));
+        let mut found: Vec<Position> = Vec::new();
+        if has_terms(session).await.map_err(failed)? {
+            let terms: Vec<_> = others.iter().map(|(term, _)| term.as_str()).collect();
+            let kept = query_as(KEPT).bind(terms);
+            found = kept.fetch_all(session).await.map_err(failed)?;
+        }
+        for (term, writes) in others {
+            let kept = found.iter().find(|it| it.0 == term).map_or(0, |it| it.1);
+            if kept < writes {
+                self.store(&term, writes);
+                self.flush_if_due();
+                return Err(self.loss(kept));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.writes == 0
+    }
+
+    fn loss(&self, kept: i64) -> Error {
+        Error::conflict(
+            "the database lacks commits that were acknowledged: it failed over to a replica that \
+             was behind, was restored, or is a different database; connect to a server that has \
+             them, or accept the loss by deleting this file and starting the node again",
+        )
+        .with("file", self.path.display())
+        .with("term", &self.term)
+        .with("writes_seen", self.writes)
+        .with("writes_found", kept)
     }
 
     /// Writes a position to the page cache, where it survives the end of this process. A failure is

@@ -19,7 +19,6 @@ use tokio::time::{Instant, timeout};
 use super::error::{failed, read_only};
 use crate::postgres::session::{self, Settings};
 
-const CONNECTIONS_MAX: usize = 8;
 /// A connection that was idle for longer is pinged before it is used.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
 /// The timeout for the next row. A row is at most 1 MiB.
@@ -44,11 +43,11 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    pub(super) fn new(address: PgConnectOptions, server: String) -> Self {
+    pub(super) fn new(address: PgConnectOptions, server: String, connections_max: usize) -> Self {
         Self {
             address,
             server,
-            places: Semaphore::new(CONNECTIONS_MAX),
+            places: Semaphore::new(connections_max),
             idle: Mutex::default(),
         }
     }

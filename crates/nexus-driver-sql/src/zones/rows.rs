@@ -15,7 +15,7 @@ use sqlx::Row;
 use sqlx::postgres::PgRow;
 use tokio::sync::{Mutex, Semaphore, watch};
 
-use super::error::lost;
+use super::error::{lost, superseded};
 use super::reads::{self, Snapshot, revision};
 use super::statement::query;
 use super::{ZoneDatabase, restoring};
@@ -82,6 +82,15 @@ impl Rows {
         }
     }
 
+    /// Fails after the end of a lease, because a read may then have seen the next holder's rows.
+    fn check_held(&self) -> Result<()> {
+        let writer = &self.database.writer;
+        if writer.superseded.is_cancelled() && writer.lost.is_cancelled() {
+            return Err(superseded());
+        }
+        Ok(())
+    }
+
     async fn reach(&self, freshness: Freshness) -> Result<()> {
         match freshness {
             Freshness::AtLeast(Revision(least @ 1..)) => {
@@ -110,6 +119,7 @@ impl Metastore for Rows {
         self.limits().check_keys(keys)?;
         self.reach(freshness).await?;
         let values = self.database.lookups.get(self.zone, keys).await?;
+        self.check_held()?;
         if let Some(newest) = values.iter().flatten().map(|value| value.revision).max() {
             self.known.saw(newest);
         }
@@ -120,6 +130,7 @@ impl Metastore for Rows {
         self.reach(freshness).await?;
         let found = self.database.readers.fetch(reads::scan(self.zone, &scan)?);
         let page = reads::page(found.await?, &scan);
+        self.check_held()?;
         self.known.saw(page.revision);
         Ok(page)
     }

@@ -1,6 +1,6 @@
 //! A statement for the connection that holds the lock. Large parameters are sent ahead in pieces.
 //!
-//! The server closes that connection after ten idle seconds, and counts it as idle until a message
+//! The server closes that connection after a few idle seconds, and counts it as idle until a message
 //! has arrived in full. One large message on a slow network would therefore cost the node its lock.
 //! Each piece is a separate statement, so the timeouts on both sides measure progress. Pieces are
 //! stored in transaction-local settings, which, unlike a temporary table, need no privilege and no
@@ -26,6 +26,7 @@ pub(super) struct Statement {
     arguments: Result<PgArguments, BoxDynError>,
     pieces: Vec<Query>,
     pub(super) is_independent: bool,
+    pub(super) is_alone: bool,
 }
 
 /// Starts a statement. If any value is sent in pieces, `sql` may have up to nine parameters.
@@ -35,6 +36,7 @@ pub(super) fn query(sql: &'static str) -> Statement {
         arguments: Ok(PgArguments::default()),
         pieces: Vec::new(),
         is_independent: false,
+        is_alone: false,
     }
 }
 
@@ -43,6 +45,12 @@ impl Statement {
     /// after it can form one group.
     pub(super) fn independent(mut self) -> Self {
         self.is_independent = true;
+        self
+    }
+
+    /// Gives the statement a transaction of its own, which starts after all earlier ones have ended.
+    pub(super) fn alone(mut self) -> Self {
+        self.is_alone = true;
         self
     }
 

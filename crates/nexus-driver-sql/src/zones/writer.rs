@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_kernel::{Commit, Error, Result, Txn};
+use nexus_kernel::{Commit, Result, Txn};
 use sqlx::postgres::PgRow;
 use sqlx::{Executor, PgConnection};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -12,14 +12,14 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::batch::{Batch, Callback, Failure, Work, in_time};
-use super::error::lost;
+use super::error::{lost, superseded};
 use super::position::PositionFile;
 use super::statement::{Statement, query};
 use super::{group, transaction};
 
 /// The number of jobs that may wait.
 const QUEUE_MAX: usize = 256;
-/// The keep-alive interval, a tenth of the server's idle timeout.
+/// The keep-alive interval, well below the server's idle timeout.
 const PING_EVERY: Duration = Duration::from_secs(1);
 
 /// The first row that a statement returned, once the statement is durable.
@@ -40,6 +40,8 @@ pub(super) struct Writer {
     /// Allows one confirmation query at a time. Its result serves every caller that was already
     /// waiting.
     asking: Arc<Semaphore>,
+    stopping: CancellationToken,
+    /// Cancelled when the connection has ended or, in the clone of a lease, when the lease has.
     pub(super) lost: CancellationToken,
     /// Once this is cancelled, no further statement from this clone is started.
     pub(super) superseded: CancellationToken,
@@ -56,6 +58,7 @@ impl Writer {
             jobs,
             confirmed: Arc::default(),
             asking: Arc::new(Semaphore::new(1)),
+            stopping: CancellationToken::new(),
             lost: CancellationToken::new(),
             superseded: CancellationToken::new(),
         };
@@ -63,8 +66,11 @@ impl Writer {
             Arc::clone(&writer.confirmed),
             writer.lost.clone().drop_guard(),
         );
+        let stopping = writer.stopping.clone();
         tokio::spawn(async move {
-            if let Err(error) = write(session, waiting, &confirmed, &term, position).await {
+            let writing = Box::pin(write(session, waiting, &confirmed, &term, position));
+            let written = stopping.run_until_cancelled(writing).await;
+            if let Some(Err(error)) = written {
                 tracing::error!(
                     ?error,
                     "the database connection that holds the lock has ended"
@@ -73,6 +79,18 @@ impl Writer {
             drop(ended);
         });
         writer
+    }
+
+    /// Closes the connection and the position file. A running statement has an unknown outcome.
+    pub(super) async fn stop(&self) {
+        self.stopping.cancel();
+        self.lost.cancelled().await;
+    }
+
+    pub(super) fn has_responded_within(&self, time: Duration) -> bool {
+        self.confirmed
+            .borrow()
+            .is_some_and(|at| at.elapsed() < time)
     }
 
     pub(super) async fn run(&self, statement: Statement) -> Answer {
@@ -112,6 +130,10 @@ impl Writer {
         work: impl FnOnce(Callback<A>) -> Work,
         then: impl FnOnce(A) -> Result<T> + Send + 'static,
     ) -> Result<T> {
+        // A stream of such jobs would keep the writer from sending keep-alives.
+        if self.superseded.is_cancelled() {
+            return Err(superseded());
+        }
         let (reply, answer) = oneshot::channel();
         let callback = Box::new(move |done: Result<A>| drop(reply.send(done.and_then(then))));
         self.jobs
@@ -159,7 +181,8 @@ async fn write(
     term: &str,
     mut position: Option<PositionFile>,
 ) -> Result<()> {
-    while let Some(mut batch) = next_batch(&mut waiting).await {
+    let mut deferred = None;
+    while let Some(mut batch) = next_batch(&mut waiting, &mut deferred).await {
         // With nothing to send, there is no round trip that could confirm the lock.
         if batch.is_empty() {
             continue;
@@ -190,23 +213,31 @@ async fn write(
 }
 
 /// Returns the waiting jobs, or a keep-alive if none arrives. Returns `None` once every sender is
-/// dropped.
-async fn next_batch(waiting: &mut mpsc::Receiver<Job>) -> Option<Batch> {
+/// dropped. `deferred` holds a job that was received but could not join the previous batch.
+async fn next_batch(
+    waiting: &mut mpsc::Receiver<Job>,
+    deferred: &mut Option<Job>,
+) -> Option<Batch> {
     let mut batch = Batch::default();
-    let Ok(first) = timeout(PING_EVERY, waiting.recv()).await else {
+    let first = match deferred.take() {
+        None => timeout(PING_EVERY, waiting.recv()).await,
+        job => Ok(job),
+    };
+    let Ok(first) = first else {
         batch.push(Work::Statement(query("SELECT"), Box::new(drop)));
         return Some(batch);
     };
     let others = std::iter::from_fn(|| waiting.try_recv().ok());
     for job in std::iter::once(first?).chain(others) {
+        let is_alone = matches!(&job.work, Work::Statement(statement, _) if statement.is_alone);
         if job.superseded.is_cancelled() {
-            job.work.fail(Error::unavailable(
-                "the zone was closed or reopened during the request; retry the request",
-            ));
+            job.work.fail(superseded());
+        } else if is_alone && !batch.is_empty() {
+            *deferred = Some(job);
         } else {
             batch.push(job.work);
         }
-        if batch.is_full() {
+        if is_alone || batch.is_full() {
             break;
         }
     }
