@@ -13,3 +13,8 @@ pub const STALE_HEADER: &str = "x-nexus-stale-ms";
 /// The maximum staleness of a read, whatever the request allows. It bounds how long a revoked key
 /// can continue to read.
 pub const STALE_MAX: Duration = Duration::from_secs(10);
+/// The header in which the cluster member that a client is connected to states its id.
+pub const NODE_HEADER: &str = "x-nexus-node";
+/// The header that a forwarded response has. It holds the id of the member that served the request,
+/// so that the client can send the zone's next request there.
+pub const LEADER_HEADER: &str = "x-nexus-leader";

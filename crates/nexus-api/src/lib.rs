@@ -39,6 +39,7 @@ pub mod path;
 mod peers;
 mod people;
 pub mod personal;
+mod placement;
 mod policy;
 #[doc(hidden)]
 pub mod quoting;
@@ -87,6 +88,7 @@ pub use metadata::*;
 pub use operation::{Asks, Operation, Right, Row, Streamed, Verb};
 pub use peers::*;
 pub use people::*;
+pub use placement::*;
 pub use policy::*;
 pub use records::*;
 pub use relations::*;

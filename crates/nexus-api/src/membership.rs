@@ -47,7 +47,8 @@ pub struct ClusterMember {
     pub id: String,
     /// The address at which the other members reach it.
     pub address: String,
-    /// `leader`, `voter`, `witness`, `learner` or `leaving`.
+    /// Its role in the root zone: `leader`, `voter`, `witness`, `learner` or `leaving`. Nodes on a
+    /// database are a `leader` or a `member`.
     pub role: String,
     /// Whether the member responds.
     pub answers: bool,
@@ -111,7 +112,7 @@ pub struct TransferLeadership {
 
 /// Prepare a member to be stopped.
 ///
-/// It hands over leadership, and accepts no new clients until it is restarted.
+/// It hands over the zones that it leads, and accepts no new clients until it is restarted.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -159,6 +160,10 @@ impl fmt::Display for ClusterInfo {
                 "{id} has an old key until all members are upgraded and running"
             )?;
         }
+        // Nodes on a database have no log and no quorum.
+        if self.leader.is_some() && self.members.iter().all(|it| it.behind.is_none()) {
+            return Ok(());
+        }
         let votes = |it: &&ClusterMember| ["leader", "voter", "witness"].contains(&&*it.role);
         let voters = self.members.iter().filter(votes);
         let quorum = voters.clone().count() / 2 + 1;
@@ -170,9 +175,11 @@ impl fmt::Display for ClusterInfo {
                  permanently lost, run: nexus-node cluster recover"
             ),
             (_, 0) => writeln!(f, "the loss of one more voter would stop the cluster"),
+            (_, 1) => writeln!(f, "the cluster keeps running if it loses 1 of its voters"),
             (_, spare) => writeln!(
                 f,
-                "the cluster keeps running if it loses {spare} of its voters"
+                "the root zone keeps running if it loses {spare} of its voters; for the other \
+                 zones, see: nexus zones placement"
             ),
         }
     }

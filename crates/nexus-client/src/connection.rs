@@ -19,19 +19,20 @@ use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 use tonic::{Request, Status};
 
 use crate::dialing;
 use crate::retrying::RetryState;
+use crate::routing::Transport;
 use crate::shared_memory::SharedMemory;
 use crate::trust::Trust;
 
 /// The maximum size of a message from the node. A page of 10,000 entries with attributes fits.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The header that selects the zone of a call.
-const ZONE: &str = "x-nexus-zone-id";
-const AUTHORIZATION: &str = "authorization";
+pub(crate) const ZONE: &str = "x-nexus-zone-id";
+pub(crate) const AUTHORIZATION: &str = "authorization";
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The HTTP/2 flow-control window of one response, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -48,7 +49,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// A connection to a node, together with an API key. Cloning it is cheap.
 #[derive(Clone, Debug, nexus_macros::SendSync)]
 pub struct Client {
-    channel: Channel,
+    transport: Transport,
     pub(crate) credentials: Credentials,
     pub(crate) calls: Arc<RetryState>,
     pub(crate) memory: Option<Arc<SharedMemory>>,
@@ -94,6 +95,7 @@ impl Client {
     ///
     /// For a cluster, `url` may list several members, separated by commas. During a change of
     /// leader, a call waits about ten seconds for the new leader, and is retried if that is safe.
+    /// The client learns which of the listed members leads each zone, and then calls it directly.
     ///
     /// # Errors
     ///
@@ -138,12 +140,12 @@ impl Client {
             let zone = zone.parse().map_err(|_| not_ascii(ZONE))?;
             credentials.headers.push((ZONE, zone));
         }
-        let channel = match trust {
-            _ if url.starts_with(dialing::TLS) => dialing::channel(url, trust).await?,
-            Trust::System if url.contains(',') => dialing::channel(url, trust).await?,
+        let transport = match trust {
+            _ if url.starts_with(dialing::TLS) => dialing::connect(url, trust).await?,
+            Trust::System if url.contains(',') => dialing::connect(url, trust).await?,
             Trust::System => {
                 let channel = endpoint(url)?.connect().await;
-                channel.map_err(|error| unreachable(url, error))?
+                Transport::single(channel.map_err(|error| unreachable(url, error))?)
             }
             Trust::Pinned(_) => {
                 let message = "a certificate fingerprint was given, but the URL does not use TLS; use \
@@ -152,15 +154,25 @@ impl Client {
             }
         };
         Ok(Self {
-            channel,
+            transport,
             credentials,
             calls: Arc::new(RetryState::new(url.contains(','))?),
             memory: None,
         })
     }
 
+    /// Returns a client whose calls stay on the main connection, whichever node leads the zone.
+    pub(crate) fn unrouted(&self) -> Self {
+        Self {
+            transport: self.transport.unrouted(),
+            credentials: self.credentials.clone(),
+            calls: Arc::clone(&self.calls),
+            memory: self.memory.clone(),
+        }
+    }
+
     pub(crate) fn files(&self) -> FilesClient<Authenticated> {
-        FilesClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+        FilesClient::with_interceptor(self.transport.clone(), self.credentials.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
@@ -235,7 +247,9 @@ impl Client {
         let connect = move |_| std::future::ready(Ok::<_, Infallible>(TokioIo::new(connect())));
         let endpoint = endpoint("http://localhost")?;
         Ok(Self {
-            channel: endpoint.connect_with_connector_lazy(tower::service_fn(connect)),
+            transport: Transport::single(
+                endpoint.connect_with_connector_lazy(tower::service_fn(connect)),
+            ),
             credentials: Credentials::new(options)?,
             calls: Arc::new(RetryState::new(false)?),
             memory: None,
@@ -290,23 +304,30 @@ impl Client {
 
     /// Returns a gRPC client for messages that are already encoded.
     pub(crate) fn encoded(&self) -> Grpc<Authenticated> {
-        let service = InterceptedService::new(self.channel.clone(), self.credentials.clone());
+        let service = InterceptedService::new(self.transport.clone(), self.credentials.clone());
         Grpc::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn wire_inodes(&self) -> InodesClient<Authenticated> {
-        InodesClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+        InodesClient::with_interceptor(self.transport.clone(), self.credentials.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// Returns a gRPC client for calls that name shared memory. A region belongs to one node, so
+    /// they all take the path on which it was requested.
+    pub(crate) fn wire_shared_memory(&self) -> InodesClient<Authenticated> {
+        InodesClient::with_interceptor(self.transport.unrouted(), self.credentials.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn archives(&self) -> ArchiveClient<Authenticated> {
-        ArchiveClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+        ArchiveClient::with_interceptor(self.transport.clone(), self.credentials.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 }
 
 /// A channel that adds the caller's credentials to every call.
-pub(crate) type Authenticated = InterceptedService<Channel, Credentials>;
+pub(crate) type Authenticated = InterceptedService<Transport, Credentials>;
 
 /// The characters that are percent-encoded in a header value, including the percent sign itself.
 const NOT_IN_A_HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'%');

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use http::Uri;
@@ -14,9 +14,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::connection::{CONNECT_TIMEOUT, endpoint, invalid_url, unreachable};
+use crate::routing::Transport;
 use crate::trust::{RejectedCertificate, Trust};
 
 pub(crate) const TLS: &str = "https://";
@@ -56,25 +57,18 @@ const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Opens a channel that verifies the node's certificate on every reconnection. If the URL lists
 /// several nodes, each reconnection starts with the next one.
-pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
+pub(crate) async fn connect(url: &str, trust: Trust) -> Result<Transport> {
     let dialer = Arc::new(Dialer::new(url, trust)?);
-    let first = dialer.nodes[0].0.clone();
-    // For an `https` endpoint tonic would do the handshake itself.
-    let mut endpoint = endpoint(&first.to_string().replacen(TLS, "http://", 1))?.origin(first);
-    if dialer.nodes.len() > 1 {
-        endpoint = endpoint
-            .connect_timeout(CONNECT_TIMEOUT * dialer.nodes.len() as u32)
-            .http2_keep_alive_interval(UNRESPONSIVE_AFTER / 4)
-            .keep_alive_timeout(UNRESPONSIVE_AFTER);
-    }
+    let endpoint = dialer.endpoint(0)?;
     let until = Instant::now()
         + if dialer.nodes.len() > 1 {
             TAKEOVER_WITHIN
         } else {
             Duration::ZERO
         };
+    let shared = Arc::clone(&dialer);
     let connector = tower::service_fn(move |_: Uri| {
-        let dialer = Arc::clone(&dialer);
+        let dialer = Arc::clone(&shared);
         async move { dialer.dial().await.map(TokioIo::new) }
     });
     loop {
@@ -83,7 +77,7 @@ pub(crate) async fn channel(url: &str, trust: Trust) -> Result<Channel> {
             Err(error) if error.kind() == Kind::Unavailable && Instant::now() < until => {
                 sleep(TAKEOVER_WITHIN / 50).await;
             }
-            channel => return channel,
+            channel => return Ok(Transport::routed(channel?, dialer)),
         }
     }
 }
@@ -92,7 +86,7 @@ trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Connection for S {}
 
-struct Dialer {
+pub(crate) struct Dialer {
     nodes: Vec<(Uri, ServerName<'static>)>,
     /// The index of the node to try first.
     next: AtomicUsize,
@@ -132,13 +126,48 @@ impl Dialer {
         })
     }
 
-    /// Connects to the first node that works. If all fail, a rejected certificate is reported in
-    /// preference to an unreachable node.
+    pub(crate) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    fn endpoint(&self, index: usize) -> Result<Endpoint> {
+        let uri = self.nodes[index].0.clone();
+        // For an `https` endpoint tonic would do the handshake itself.
+        let endpoint = endpoint(&uri.to_string().replacen(TLS, "http://", 1))?.origin(uri);
+        if self.nodes.len() == 1 {
+            return Ok(endpoint);
+        }
+        Ok(endpoint
+            .connect_timeout(CONNECT_TIMEOUT * self.nodes.len() as u32)
+            .http2_keep_alive_interval(UNRESPONSIVE_AFTER / 4)
+            .keep_alive_timeout(UNRESPONSIVE_AFTER))
+    }
+
+    /// Creates a channel that connects to one node at its first request. A reconnection also tries
+    /// the other nodes, so that a call does not fail because its zone's former leader has stopped.
+    pub(crate) fn channel_to(self: &Arc<Self>, index: usize) -> Result<Channel> {
+        let (dialer, has_dialed) = (Arc::clone(self), AtomicBool::new(false));
+        let connector = tower::service_fn(move |_: Uri| {
+            let (dialer, next) = (Arc::clone(&dialer), AtomicUsize::new(index));
+            let count = match has_dialed.swap(true, Ordering::Relaxed) {
+                true => dialer.nodes.len(),
+                false => 1,
+            };
+            async move { dialer.dial_from(&next, count).await.map(TokioIo::new) }
+        });
+        Ok(self.endpoint(index)?.connect_with_connector_lazy(connector))
+    }
+
     async fn dial(&self) -> io::Result<Box<dyn Connection>> {
+        self.dial_from(&self.next, self.nodes.len()).await
+    }
+
+    /// Connects to the first of `count` nodes that works. If all fail, a rejected certificate is
+    /// reported in preference to an unreachable node.
+    async fn dial_from(&self, next: &AtomicUsize, count: usize) -> io::Result<Box<dyn Connection>> {
         let mut failure: Option<io::Error> = None;
-        for _ in &self.nodes {
-            let (uri, name) =
-                &self.nodes[self.next.fetch_add(1, Ordering::Relaxed) % self.nodes.len()];
+        for _ in 0..count {
+            let (uri, name) = &self.nodes[next.fetch_add(1, Ordering::Relaxed) % self.nodes.len()];
             let dialed =
                 tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(self.dial_one(uri, name))).await;
             match dialed.unwrap_or_else(|late| Err(late.into())) {

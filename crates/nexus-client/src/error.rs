@@ -18,7 +18,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// Converts the status of a failed read.
 pub(crate) fn from_status(status: Status) -> Error {
     match detail(&status) {
-        Some(detail) => from_detail(&detail),
+        Some(detail) => error_from_detail(&detail),
         None => from_code(with_unknown_service_named(status)),
     }
 }
@@ -27,7 +27,7 @@ pub(crate) fn from_status(status: Status) -> Error {
 /// unknown, unless the request was never sent because there was no connection.
 pub(crate) fn from_status_of_change(status: Status) -> Error {
     if let Some(detail) = detail(&status) {
-        return from_detail(&detail);
+        return error_from_detail(&detail);
     }
     let status = with_unknown_service_named(status);
     let lost = matches!(
@@ -57,7 +57,10 @@ pub(crate) fn detail(status: &Status) -> Option<ErrorDetail> {
     ErrorDetail::decode(bytes).ok()
 }
 
-fn from_detail(detail: &ErrorDetail) -> Error {
+/// Rebuilds the error that a node reported.
+#[doc(hidden)]
+#[must_use]
+pub fn error_from_detail(detail: &ErrorDetail) -> Error {
     let kind = KINDS.into_iter().find(|kind| kind.as_str() == detail.kind);
     // An internal error, or a kind that only a newer node knows, is the node's failure and not the
     // caller's.

@@ -16,7 +16,7 @@
 //! # }
 //! ```
 //!
-//! A [`Client`] is cheap to clone, and its calls share one connection. Each operation is a method
+//! A [`Client`] is cheap to clone, and its clones share connections. Each operation is a method
 //! of the client. Optional arguments are passed in an options struct that has sensible defaults.
 //!
 //! # Errors
@@ -52,6 +52,7 @@ mod reads;
 mod replay;
 mod retention;
 mod retrying;
+mod routing;
 mod search;
 mod shared_memory;
 mod snapshots;
@@ -61,6 +62,8 @@ mod workspaces;
 
 pub use archive::ExportOptions;
 pub use connection::{Client, Options};
+#[doc(hidden)]
+pub use error::error_from_detail;
 pub use federation::Federation;
 pub use inodes::{
     DIRECTORY_PAGE_MAX, DirectoryEntry, FileLock, FileLockKind, Finish, InodeAttributes, Inodes,

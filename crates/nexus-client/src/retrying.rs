@@ -12,8 +12,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connection::Client;
 use crate::error::is_unsent;
 
-/// How long a call waits for a leader after its first failure, and the maximum number of attempts.
+/// How long a call waits for a leader after its first failure.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
+/// The maximum number of attempts, not counting those that were turned away before any work.
 const TRIES_MAX: usize = 8;
 /// The timeout of a probe. It must exceed the five seconds that a member waits for a leader before
 /// it reports that there is none.
@@ -71,6 +72,7 @@ impl Client {
         let name = (retry == Retry::WithKey).then(|| self.calls.next_call_id());
         let client = self.clone().set_header(CALL_HEADER, name.as_deref());
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
+        let mut pause = FIRST_PAUSE;
         loop {
             let error = match call(client.clone()).await {
                 Err(error) if error.kind() == Kind::Unavailable => error,
@@ -79,12 +81,17 @@ impl Client {
                 Err(error) if is_in_doubt => return Err(error.outcome_unknown()),
                 answer => return answer,
             };
-            tries += 1;
             is_in_doubt |= error.outcome() == Outcome::Unknown;
             let was_turned_away = is_unsent(&error) || error.fact("retry_after_ms").is_some();
+            // A member may answer the probe while the call's zone still has no leader. Only the time
+            // then limits the attempts, and the pause keeps growing between them.
+            tries += usize::from(!was_turned_away);
             let is_safe = (retry != Retry::Never || was_turned_away) && can_repeat();
             let until = *until.get_or_insert_with(|| Instant::now() + LEADER_WAIT);
-            if !is_safe || tries == TRIES_MAX || !Box::pin(self.wait_for_cluster(until)).await {
+            if !is_safe
+                || tries == TRIES_MAX
+                || !Box::pin(self.wait_for_cluster(until, &mut pause)).await
+            {
                 return Err(if is_in_doubt {
                     error.outcome_unknown()
                 } else {
@@ -96,23 +103,23 @@ impl Client {
 
     /// Waits until the cluster serves requests again. Returns false immediately for a standalone
     /// node, which would apply a retried change twice.
-    async fn wait_for_cluster(&self, until: Instant) -> bool {
+    async fn wait_for_cluster(&self, until: Instant, pause: &mut Duration) -> bool {
         let until = until.min(self.credentials.deadline.unwrap_or(until));
-        let (mut pause, mut losses) = (FIRST_PAUSE, 0);
+        let (client, mut losses) = (self.unrouted(), 0);
         while Instant::now() < until {
             // The jitter keeps the clients of a failed leader from all reconnecting at once.
             sleep(
                 pause.mul_f64(random().map_or(1.0, |number| 0.5 + f64::from(number as u8) / 256.0)),
             )
             .await;
-            pause = PAUSE_MAX.min(2 * pause);
-            let failure = match timeout(PROBE_TIMEOUT, self.send(&Whoami::ROW, Bytes::new())).await
-            {
-                Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER_HEADER),
-                Ok(Err(status)) => status,
-                Err(_) if self.calls.has_several_nodes => continue,
-                Err(_) => return false,
-            };
+            *pause = PAUSE_MAX.min(2 * *pause);
+            let failure =
+                match timeout(PROBE_TIMEOUT, client.send(&Whoami::ROW, Bytes::new())).await {
+                    Ok(Ok(answer)) => return answer.metadata().contains_key(MEMBER_HEADER),
+                    Ok(Err(status)) => status,
+                    Err(_) if self.calls.has_several_nodes => continue,
+                    Err(_) => return false,
+                };
             if failure.metadata().contains_key(MEMBER_HEADER) {
                 match failure.code() {
                     tonic::Code::Unavailable => continue,

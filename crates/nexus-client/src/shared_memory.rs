@@ -101,7 +101,7 @@ impl Client {
         let rendezvous = Rendezvous::open(name).map_err(failed)?;
         let socket = Bytes::copy_from_slice(&name.to_be_bytes());
         let answer = self
-            .wire_inodes()
+            .wire_shared_memory()
             .share_memory(v1::ShareMemoryRequest { socket })
             .await;
         let id = answer.map_err(from_status)?.into_inner().memory;
@@ -142,7 +142,7 @@ impl Client {
             offset: lent.offset,
             read: Some(read),
         };
-        let answer = self.wire_inodes().read_shared(request).await;
+        let answer = self.wire_shared_memory().read_shared(request).await;
         let Some((answer, mut buffer)) = lent.settle(answer, from_status)? else {
             return Ok(None);
         };
@@ -174,7 +174,7 @@ impl Client {
             length: length as u32,
             locker,
         };
-        let answer = self.wire_inodes().write_shared(request).await;
+        let answer = self.wire_shared_memory().write_shared(request).await;
         Ok(lent
             .settle(answer, from_status_of_change)?
             .map(|(answer, _)| answer))

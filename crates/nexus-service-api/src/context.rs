@@ -108,6 +108,13 @@ impl Revocation {
         self.is_revoked.store(true, Ordering::Release);
     }
 
+    /// Returns whether a clone of this flag exists, as it does while a request uses the credential.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.is_revoked) > 1
+    }
+
     /// Returns whether the credential has been invalidated.
     #[must_use]
     pub fn is_revoked(&self) -> bool {

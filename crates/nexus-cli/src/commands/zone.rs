@@ -1,4 +1,4 @@
-//! `nexus zones`: manages, mounts and shares the zones of a node, and exports,
+//! `nexus zones`: manages, moves, mounts and shares the zones of a node, and exports,
 //! verifies and restores zone archives.
 
 use std::os::fd::AsFd;
@@ -18,6 +18,7 @@ mod manage;
 mod mounts;
 mod part;
 mod peers;
+mod placement;
 mod restore;
 
 use checked::Checked;
@@ -58,6 +59,10 @@ enum Action {
     Mounts(mounts::Mounts),
     #[command(flatten)]
     Peers(peers::Peers),
+    /// Show which nodes of a cluster store and lead each zone
+    Placement,
+    /// Move a zone to other nodes of a cluster; the zone stays in use
+    Move(placement::Move),
     /// Export a whole zone to an archive file; the zone stays in use
     Export(Export),
     /// Check the integrity of a zone archive
@@ -72,6 +77,8 @@ impl Zone {
             Action::Manage(manage) => manage.run(app).await,
             Action::Mounts(mounts) => mounts.run(app).await,
             Action::Peers(peers) => peers.run(app).await,
+            Action::Placement => placement::show(app).await,
+            Action::Move(zone) => zone.run(app).await,
             Action::Export(export) => export.run(app).await,
             Action::Verify(verify) => verify.run(app).await,
             Action::Restore(restore) => restore.run(app).await,
