@@ -12,6 +12,7 @@ use rand::Rng;
 
 use crate::api::Api;
 use crate::cluster::{Cluster, Setup};
+use crate::enclosure;
 use crate::load::{Zone, create_zones, noise};
 use crate::servers::{self, Mode, Servers};
 use crate::shell::{concurrently, patiently, pause};
@@ -263,6 +264,14 @@ impl Bench<'_> {
         };
         let (mut rates, mut sizes) = (Vec::new(), Vec::new());
         for numbers in [1..100, 100..many] {
+            let disk = rustix::fs::statvfs(enclosure::FOLDER)?;
+            let free = (disk.f_bavail * disk.f_frsize) as f64 / 1e9;
+            let needed =
+                3.0 * size(&cluster)?[1] * 1024e-9 * numbers.len() as f64 / numbers.start as f64;
+            ensure!(
+                needed < 0.8 * free,
+                "{many} zones need about {needed:.0} GB, and {free:.0} GB are free; lower --idle-zones"
+            );
             create_zones(&cluster, numbers)?;
             cluster.wait_until_spread()?;
             pause(self.options.settle * 1000);
@@ -333,20 +342,32 @@ fn pin(cluster: &Cluster, zone: &Zone, leader: usize) -> Result<()> {
 }
 
 /// Has each client create files of 4 KiB in its zone at its node, and returns how many they created.
+/// An overloaded node may fail some writes, which are reported and not counted.
 fn flood(clients: &[(&Zone, usize)], seconds: u64) -> Result<f64> {
     let end = Instant::now() + Duration::from_secs(seconds);
+    let (failed, errors) = std::sync::mpsc::channel();
     let counts = concurrently(clients.len(), &|client| {
         let ((zone, node), prefix) = (clients[client], rand::rng().random::<u64>());
         let (mut api, mut content) = (Api::new(&zone.key, TIMEOUT_SECONDS), noise(4096)?);
-        let mut count = 0_u32;
-        while Instant::now() < end {
-            content[..4].copy_from_slice(&count.to_le_bytes());
-            api.write(node, &format!("{prefix:x}-{count}"), &content)?;
-            count += 1;
+        let mut created = 0.0;
+        for number in (0_u32..).take_while(|_| Instant::now() < end) {
+            content[..4].copy_from_slice(&number.to_le_bytes());
+            if let Err(error) = api.write(node, &format!("{prefix:x}-{number}"), &content) {
+                failed.send(error)?;
+                pause(50);
+            } else {
+                created += 1.0;
+            }
         }
-        Ok(count.into())
+        Ok(created)
     })?;
-    Ok(counts.iter().sum())
+    let created = counts.iter().sum();
+    if let Ok(first) = errors.try_recv() {
+        ensure!(created > 0.0, first);
+        let count = 1 + errors.try_iter().count();
+        println!("{created} writes succeeded and {count} failed, the first with: {first:#}");
+    }
+    Ok(created)
 }
 
 /// Returns the writes per second after a warm-up.
