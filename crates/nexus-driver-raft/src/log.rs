@@ -19,8 +19,11 @@ use raft::eraftpb::Entry;
 use crate::error::unreadable;
 use crate::wire::{self, Head};
 
-/// The version of the log format that this build reads and writes.
+/// The format of a log that does not depend on placement.
 pub(crate) const FORMAT: u32 = 1;
+/// The format of a log that does. Earlier versions refuse it, because they would give every zone the
+/// root zone's members again.
+pub(crate) const PLACED_FORMAT: u32 = 2;
 
 const PIECE_BYTES: usize = 1 << 20;
 /// A transaction is committed once it reaches this size, which is well within `Limits::STANDARD`.
@@ -126,7 +129,7 @@ impl Log {
             .get(&Keys(zone.into()).head(), Freshness::Local)
             .await?;
         let head: Head = wire::decode("the log", head.ok_or_else(|| unreadable("the log"))?.bytes)?;
-        if head.format != FORMAT || head.membership.is_none() {
+        if !(FORMAT..=PLACED_FORMAT).contains(&head.format) || head.membership.is_none() {
             let message = "this version of Nexus cannot read the format of the Raft log; run the \
                  version that wrote it";
             return Err(Error::unsupported(message).with("format", head.format));
@@ -155,7 +158,10 @@ impl Log {
     /// committed atomically with the deletions that it implies.
     pub(crate) async fn write(&mut self, writes: Vec<Write>) -> Result<()> {
         let (mut ops, mut bytes) = (Vec::new(), 0);
-        for write in writes {
+        for mut write in writes {
+            if depends_on_placement(&write.head) {
+                write.head.format = PLACED_FORMAT;
+            }
             let gone = self.make_way(&write);
             ops.extend(gone.map(|indexes| Op::DeleteRange(self.keys.entries(indexes))));
             ops.push(Op::Put(self.keys.head(), write.head.encode_to_vec().into()));
@@ -205,6 +211,11 @@ impl Log {
         };
         self.store.commit(txn).await.map(drop)
     }
+}
+
+fn depends_on_placement(head: &Head) -> bool {
+    let members = head.members();
+    !members.placed_on.is_empty() || members.epoch.max(head.held_at).max(head.erased_at) > 0
 }
 
 /// Reads the complete entries from index `first` onwards.
