@@ -17,7 +17,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::error::unreadable;
+use crate::error::{older_version, unreadable};
 use crate::trust::Trust;
 use crate::wire::{self, Invitation, JoinRequest, Member, Ticket, shown};
 
@@ -25,6 +25,7 @@ use crate::wire::{self, Invitation, JoinRequest, Member, Ticket, shown};
 /// members.
 pub(crate) const PEERS: &[u8] = b"nexus-peers/1";
 pub(crate) const TUNNEL: &[u8] = b"nexus-tunnel/1";
+pub(crate) const MEMBERS: &[u8] = b"nexus-members/1";
 
 /// The length of the P-256 point with which a member's public key ends (RFC 5480).
 const POINT_BYTES: usize = 65;
@@ -209,7 +210,7 @@ impl Credentials {
                 .with_single_cert(chain, key)
         });
         let mut config = config.map_err(unusable)?;
-        config.alpn_protocols = vec![PEERS.to_vec(), TUNNEL.to_vec()];
+        config.alpn_protocols = [MEMBERS, PEERS, TUNNEL].map(<[u8]>::to_vec).into();
         Ok(config)
     }
 
@@ -268,9 +269,7 @@ impl Credentials {
     ) -> Result<Bytes> {
         let (ticket, keys) = (request.ticket.clone().unwrap_or_default(), trust.keys());
         if keys.is_some() && request.key.is_empty() {
-            return Err(Error::denied(
-                "this node runs an older version of Nexus than the cluster; upgrade it first",
-            ));
+            return Err(older_version());
         }
         // BLAKE3 hashes are compared in constant time.
         if self.seal(&ticket.nonce, ticket.expires_ns) != ticket.seal[..]

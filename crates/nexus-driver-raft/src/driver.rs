@@ -21,11 +21,16 @@ use crate::leadership::Leadership;
 use crate::log::Log;
 use crate::peers::client_router::ClientRouter;
 use crate::peers::key_keeper::KeyKeeper;
+use crate::peers::lanes::Lanes;
 use crate::peers::links::Links;
 use crate::peers::port::{Identity, Port};
 use crate::peers::{Connection, Dialer, listen};
 use crate::replica::Tasks;
 use crate::trust::Trust;
+
+mod placed;
+
+pub use placed::MemberInfo;
 
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
@@ -34,6 +39,7 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 pub struct Cluster {
     host: Host,
     client_router: Arc<ClientRouter>,
+    lanes: Arc<Lanes>,
     tasks: Mutex<Tasks>,
 }
 
@@ -76,10 +82,12 @@ impl Cluster {
             identity: Arc::clone(&identity),
         };
         tasks.spawn(keys.run());
+        let lanes = Arc::new(Lanes::new(dialer.clone()));
         let client_router = Arc::new(ClientRouter::new(dialer, host.root.role.clone()));
         let port = Port {
             host: host.clone(),
             client_router: Arc::clone(&client_router),
+            lanes: Arc::clone(&lanes),
             clock,
             identity,
             trust,
@@ -90,6 +98,7 @@ impl Cluster {
         Ok(Self {
             host,
             client_router,
+            lanes,
             tasks: Mutex::new(tasks),
         })
     }
@@ -154,7 +163,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// `Unavailable` if this member is a witness, is the leader, or is lagging.
+    /// `Unavailable` if this member is a witness, is the leader, has no replica or is lagging.
     pub async fn follow(&self, id: &str) -> Result<Following> {
         self.host.follow(id).await
     }

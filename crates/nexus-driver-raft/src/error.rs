@@ -43,6 +43,37 @@ pub(crate) fn not_leading() -> Error {
     Error::unavailable("this node is not the cluster's leader; retry the request")
 }
 
+pub(crate) fn older_version() -> Error {
+    Error::denied("this node runs an older version of Nexus than the cluster; upgrade it first")
+}
+
+pub(crate) fn no_replica() -> Error {
+    Error::unavailable(
+        "this node has no replica of the zone; `nexus zones placement` lists the nodes that do",
+    )
+}
+
+pub(crate) fn not_assigned() -> Error {
+    Error::unavailable("this node is not assigned to lead the zone; retry the request")
+}
+
+pub(crate) fn no_zone_leader(zone: &str) -> Error {
+    let message = "cannot elect a leader for the zone: too few of its members are reachable, or \
+         this node is still fetching it; see `nexus-node cluster status`";
+    Error::unavailable(message).with("zone", zone)
+}
+
+/// Refuses an order for a zone that has `seen` a newer epoch. Epoch 0 is older than every placement.
+pub(crate) fn check_epoch(epoch: u64, seen: u64) -> Result<(), Error> {
+    if epoch >= seen.max(1) {
+        return Ok(());
+    }
+    let message = "the zone's placement has changed since this order; see `nexus zones placement`";
+    Err(Error::conflict(message)
+        .with("epoch", epoch)
+        .with("current", seen))
+}
+
 const CODES: [(Kind, Code); 4] = [
     (Kind::PermissionDenied, Code::PermissionDenied),
     (Kind::InvalidArgument, Code::InvalidArgument),

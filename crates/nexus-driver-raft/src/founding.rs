@@ -7,7 +7,7 @@ use prost::Message;
 
 use crate::credentials::{Credentials, read_token};
 use crate::disk::{Disk, ROOT};
-use crate::log::{FORMAT, Log};
+use crate::log::{FORMAT, Log, PLACED_FORMAT};
 use crate::operator::with_the_leader;
 use crate::peers::{Dialer, listen};
 use crate::state::{POSITION, revision_of};
@@ -127,6 +127,7 @@ pub async fn join(
     let id = id_of(&secret);
     let own = Credentials::without_authority(id, address)?;
     let request = JoinRequest {
+        log_format: PLACED_FORMAT,
         key: own.as_member()?.keys.remove(0),
         signature: invitation.signature,
         ticket: invitation.ticket,

@@ -15,6 +15,7 @@ use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, LOG_BYTES_MAX, STALL_TICKS,
 use crate::error::{removed, unreadable};
 use crate::log::Write;
 use crate::network::{Envelope, Network, SnapshotParts};
+use crate::placement::SharedPlacement;
 use crate::state::View;
 use crate::wire::{Head, Member, Membership};
 
@@ -28,7 +29,10 @@ mod keys;
 mod leading;
 mod logger;
 mod members;
+mod moving;
 mod non_root;
+mod placed;
+mod placing;
 mod reads;
 mod ready;
 
@@ -81,6 +85,7 @@ pub(crate) struct GroupChannels {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Sender<Membership>,
     pub(crate) confirmed: Confirmed,
+    pub(crate) placement: SharedPlacement,
     pub(crate) health: watch::Sender<Health>,
 }
 
@@ -96,8 +101,6 @@ pub(crate) struct Group {
     /// The members that have reported that they prefer not to lead.
     declining: BTreeSet<u64>,
     is_drained: bool,
-    /// Root zone only: the other zones whose replica on this member is being rebuilt.
-    pub(crate) damaged: BTreeSet<Arc<str>>,
     /// An error with which the Raft loop is to end.
     pub(crate) failure: Option<Error>,
     /// The last entry that every data member has. A witness compacts no later entry, because it may
@@ -132,6 +135,7 @@ pub(crate) struct Group {
     /// The tick at which a quarantined member stops.
     stops_at: Option<u64>,
     rest: non_root::IdleState,
+    election: placed::Election,
     /// Makes the Raft loop stand still for this long, as in a paused process.
     #[cfg(test)]
     pub(crate) pause: Option<std::time::Duration>,
@@ -180,7 +184,6 @@ impl Group {
             appended: BTreeMap::new(),
             declining: BTreeSet::new(),
             is_drained: false,
-            damaged: BTreeSet::new(),
             failure: None,
             members_write: 0,
             revision: 0,
@@ -201,6 +204,7 @@ impl Group {
             checked: None,
             stops_at: None,
             rest: non_root::IdleState::default(),
+            election: placed::Election::default(),
             #[cfg(test)]
             pause: None,
         };
@@ -225,8 +229,9 @@ impl Group {
     /// Returns whether this member leads only when no other can, and then transfers leadership as
     /// soon as possible.
     fn declines(&self) -> bool {
-        self.out.root.is_none()
-            && (self.is_witness() || self.is_drained || !self.damaged.is_empty())
+        let is_damaged =
+            || !self.members().is_placed() && !self.out.placement.lock().damaged.is_empty();
+        self.out.root.is_none() && (self.is_witness() || self.is_drained || is_damaged())
     }
 
     /// # Errors
@@ -342,12 +347,18 @@ impl Group {
     /// `PermissionDenied` if the sender was removed from the cluster. The error must be returned to
     /// the sender.
     pub(crate) fn receive(&mut self, envelope: Envelope, address: String) -> Result<()> {
-        let message = envelope.message;
+        let is_from_leader = envelope.is_from_leader();
+        let mut message = envelope.message;
         if self.members().removed.contains(&message.from) {
             return Err(removed(message.from));
         }
-        if message.to != self.id() {
+        if message.to != self.id() || envelope.recovered_at != self.members().recovered_at {
             return Ok(());
+        }
+        if is_from_leader {
+            // The head is stored with any entry that this member acknowledges.
+            let head = &mut self.raw.mut_store().head;
+            head.held_at = head.held_at.max(envelope.epoch);
         }
         let id = message.from;
         self.heard.insert(id, self.ticks);
@@ -367,17 +378,23 @@ impl Group {
                 },
             );
         }
+        self.note_for_election(&message);
         match message.get_msg_type() {
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
             MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
+            MessageType::MsgHeartbeat if self.has_erased(message.commit) => {
+                message.commit = 0;
+                logger::ignored(self.raw.step(message));
+            }
+            MessageType::MsgHup if message.log_term > 0 => self.campaign_for(&message),
             MessageType::MsgHup => self.campaign_if_safe(),
             MessageType::MsgReadIndex => self.handle_read_index(message),
             MessageType::MsgReadIndexResp if message.reject => {
                 self.handle_read_index_rejection(&message);
             }
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
-                if self.may_have_promised(&message) => {}
+                if self.may_have_promised(&message) || !self.may_vote() => {}
             _ => logger::ignored(self.raw.step(message)),
         }
         self.rest.has_heard_leader |= id == self.raw.raft.leader_id;

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::config::Tuning;
 use crate::disk::{Disk, ROOT};
-use crate::error::{is_damage, not_leading, stopped};
+use crate::error::{is_damage, no_replica, no_zone_leader, not_leading, stopped};
 use crate::following::Following;
 use crate::group::Role;
 use crate::leadership::Leadership;
@@ -25,7 +25,9 @@ use crate::state::{blob_names, read_blob, revision_of};
 use crate::wire::{BlobName, Listing};
 
 mod checking;
+mod placed;
 mod reconcile;
+mod upkeep;
 mod zone_worker;
 
 use zone_worker::ZoneRequest;
@@ -40,7 +42,7 @@ const ID_BYTES_MAX: usize = 128;
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Host {
     pub(crate) root: Replica,
-    id: u64,
+    pub(crate) id: u64,
     pub(crate) is_witness: bool,
     tuning: Tuning,
     zone_requests: mpsc::UnboundedSender<(Arc<str>, ZoneRequest)>,
@@ -70,6 +72,8 @@ impl Host {
         tasks.spawn(host.clone().align_zones());
         tasks.spawn(host.clone().wake_uneven());
         tasks.spawn(host.clone().erase_unlisted());
+        tasks.spawn(host.clone().erase_unassigned());
+        tasks.spawn(host.clone().wake_assigned());
         tasks.spawn(host.clone().check_daily());
         Ok((host, tasks))
     }
@@ -108,7 +112,7 @@ impl Host {
     async fn ask<T>(
         &self,
         zone: &str,
-        zone_request: fn(oneshot::Sender<Result<T>>) -> ZoneRequest,
+        zone_request: impl FnOnce(oneshot::Sender<Result<T>>) -> ZoneRequest,
     ) -> Result<T> {
         let (reply, answer) = oneshot::channel();
         self.send(zone, zone_request(reply))?;
@@ -125,7 +129,8 @@ impl Host {
 
     /// Creates the Raft group of a zone that the root zone lists and that no member has yet.
     pub(crate) async fn found(&self, zone: &str) -> Result<()> {
-        self.ask(zone, ZoneRequest::Found).await
+        self.ask(zone, |reply| ZoneRequest::Found(None, reply))
+            .await
     }
 
     /// Deletes this member's copy of a zone that the root zone no longer lists. The other members
@@ -146,8 +151,11 @@ impl Host {
             return Ok(root.clone());
         }
         let seeking = async {
-            let replica = self.replica(zone).await?;
+            let replica = self.ask(zone, ZoneRequest::HoldOrCreate).await?;
             for round in 0..TRIES_MAX {
+                if self.is_placed() {
+                    return self.lead_zone(zone, for_clients).await;
+                }
                 let has_won = Arc::clone(&replica.has_won).notified_owned();
                 let term = replica.ask(move |group| Ok(group.seek_to_lead(round, for_clients)));
                 if let Some(term) = term.await? {
@@ -155,17 +163,24 @@ impl Host {
                 }
                 drop(timeout(FIRST_TRY + FIRST_TRY / 2 * round as u32, has_won).await);
             }
-            let message = "cannot elect a leader for the zone: too few of its members are reachable, or \
-                 this node is still fetching it; see `nexus-node cluster status`";
-            Err(Error::unavailable(message).with("zone", zone))
+            Err(no_zone_leader(zone))
         };
         let sought = root.term.ended.run_until_cancelled(seeking).await;
-        sought.unwrap_or_else(|| Err(not_leading()))
+        let led = sought.unwrap_or_else(|| Err(not_leading()))?;
+        if for_clients && self.is_placed() {
+            let (term, root_term) = (led.number(), root.number());
+            led.replica
+                .tell(move |group| group.tie_to_root(term, root_term));
+        }
+        Ok(led)
     }
 
     /// Returns a follower's stores of `zone`, with every change that was acknowledged before the
     /// call.
     pub(crate) async fn follow(&self, zone: &str) -> Result<Following> {
+        if self.excluded_at(zone).is_some() {
+            return Err(no_replica().with("zone", zone));
+        }
         let following = Following::of(self.replica(zone).await?).await?;
         following.confirm().await.map(|()| following)
     }
@@ -201,7 +216,8 @@ impl Host {
 
     /// Returns the other members that store a zone.
     fn sources_of(&self, zone: &Arc<str>) -> Sources {
-        let others = self.root.members.borrow().data_members_except(self.id);
+        let cluster = self.root.members.borrow().clone();
+        let others = self.root.placement.lock().sources(zone, &cluster, self.id);
         Sources {
             zone: Arc::clone(zone),
             ..self.root.sources(others)

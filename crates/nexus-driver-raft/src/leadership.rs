@@ -31,6 +31,13 @@ pub struct Leadership {
 
 #[nexus_macros::compile_once]
 impl Leadership {
+    /// Returns the Raft term.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn number(&self) -> u64 {
+        self.term.number
+    }
+
     /// Waits until this member learns that it is no longer the leader.
     pub async fn ended(&self) {
         self.term.ended.cancelled().await;

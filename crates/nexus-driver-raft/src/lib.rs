@@ -12,6 +12,7 @@
 //! | --- | --- |
 //! | `driver` | a running member: a host and its network port |
 //! | `host` | all zones of a member, over any network and disk, on the runtime's clock |
+//! | `placement` | which members are assigned to lead and to hold each zone |
 //! | `leadership` | the leader's stores for one term |
 //! | `following` | a follower's read-only stores |
 //! | `replica` | one zone on one member, which runs the three tasks below |
@@ -47,6 +48,7 @@ mod log;
 mod network;
 mod operator;
 mod peers;
+mod placement;
 mod rebuild;
 mod recovery;
 mod replica;
@@ -69,3 +71,5 @@ pub use leadership::Leadership;
 pub use operator::{Checked, ClusterStatus, MemberStatus, Operator};
 pub use peers::Connection;
 pub use recovery::{REVISIONS_LEFT_OUT, RecoveredZone, Recovery};
+#[doc(hidden)]
+pub use {driver::MemberInfo, peers::lanes::Lane, placement::Assignment};

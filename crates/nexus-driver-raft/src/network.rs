@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use nexus_kernel::Result;
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 
 use crate::wire::{BlobName, Finding, Listing, LogEnds, Member, SnapshotPart};
 
@@ -21,6 +21,18 @@ pub(crate) struct Envelope {
     pub(crate) message: Message,
     pub(crate) declines: bool,
     pub(crate) kept_by_all: u64,
+    pub(crate) epoch: u64,
+    pub(crate) recovered_at: u64,
+}
+
+impl Envelope {
+    /// Returns whether a leader has sent the message to a member of its group.
+    pub(crate) fn is_from_leader(&self) -> bool {
+        matches!(
+            self.message.get_msg_type(),
+            MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
+        )
+    }
 }
 
 #[async_trait]
@@ -36,7 +48,9 @@ pub(crate) trait Network: Send + Sync + 'static {
 
     async fn zones(&self, from: &Member) -> Result<Listing>;
 
-    async fn logs(&self, from: &Member) -> Result<LogEnds>;
+    async fn logs(&self, from: &Member, zones: Vec<String>) -> Result<LogEnds>;
+
+    async fn check(&self, leader: &Member, zone: &str) -> Result<Vec<Finding>>;
 
     async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding>;
 

@@ -17,6 +17,8 @@ use crate::wire::{self, Finding, Membership, NodeId, Nothing, Rotation, Status, 
 /// How long to look for the leader. `ANSWER_WITHIN` is the timeout for each member's response.
 const PATIENCE: Duration = Duration::from_secs(15);
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
+/// How long a drain waits for the next zone to get another leader.
+const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The status of a cluster, as reported by the leader or, if there is none, by the local member.
 #[derive(Clone, Debug)]
@@ -44,6 +46,8 @@ pub struct MemberStatus {
     pub address: String,
     /// Whether the member is a voter. A new member is a learner until it has caught up.
     pub votes: bool,
+    /// Whether the member has caught up, but does not vote because the root zone has nine voters.
+    pub is_spare: bool,
     /// Whether the member is being removed.
     pub is_leaving: bool,
     /// Whether the member is a witness, which stores the Raft log but no files.
@@ -181,8 +185,8 @@ impl Operator {
             one.member.clone().unwrap_or_default(),
             status.leader == status.id,
         );
-        // A follower hears only from the leader, and the leader is not told why a member declines.
-        let own = match !is_from_leader || one.answers && one.declines {
+        // A follower hears only from the leader, and the leader is not told of damaged replicas.
+        let own = match !is_from_leader || one.answers && (one.declines || status.is_placed) {
             true => self.status_at(&member.address, member.id).await.ok(),
             false => None,
         };
@@ -192,9 +196,12 @@ impl Operator {
             id: shown(member.id),
             address: member.address,
             votes: member.votes,
+            is_spare: member.is_spare,
             is_leaving: member.is_leaving,
             is_witness: member.is_witness,
-            is_drained: one.declines && !member.is_witness && damaged_zones.is_empty(),
+            is_drained: one.declines
+                && !member.is_witness
+                && (status.is_placed || damaged_zones.is_empty()),
             answers,
             behind: status.commit.saturating_sub(one.matched),
             damaged_zones,
@@ -259,22 +266,27 @@ impl Operator {
             }
             // With many zones, removal outlasts the timeout. Keep waiting while it makes progress.
             let now = self.status().await.map_or(0, |status| status.zones_behind);
-            if error.kind() != Kind::Unavailable
-                || now == 0
-                || now == std::mem::replace(&mut behind, now)
-            {
+            if error.kind() != Kind::Unavailable || now == 0 {
                 return Err(error);
+            }
+            if now == std::mem::replace(&mut behind, now) {
+                let message = "zones are still moving off the member, which is removed once they all \
+                     have; keep it running, and see `nexus zones placement`";
+                return Err(match status.is_placed {
+                    true => Error::unavailable(message).with("zones", now),
+                    false => error,
+                });
             }
         }
     }
 
     /// Drains a member until it is restarted: it transfers leadership, leads only when no other
-    /// member can, and refuses new clients.
+    /// member can, and refuses new clients. Returns once it leads no zone.
     ///
     /// # Errors
     ///
     /// `NotFound` if the node is not a member, `Conflict` if the cluster could not operate without
-    /// it.
+    /// it, `Unavailable` if some of its zones get no other leader.
     pub async fn drain(&self, node: &str) -> Result<()> {
         let id = find(&self.own_status().await?, node)?.id;
         let (drained, others): (Vec<_>, Vec<_>) = self
@@ -306,8 +318,25 @@ impl Operator {
                     .drain(Nothing {}),
             )
             .await?;
+            self.until_leading_nothing(&member.address, id).await?;
         }
         Ok(())
+    }
+
+    async fn until_leading_nothing(&self, address: &str, id: u64) -> Result<()> {
+        let mut peer = self.dialer.peer(address, Some(id));
+        let (mut fewest, mut since) = (u64::MAX, Instant::now());
+        while since.elapsed() < DRAIN_PATIENCE {
+            match answered(peer.get_status(Nothing {})).await?.zones_led {
+                0 => return Ok(()),
+                led if led < fewest => (fewest, since) = (led, Instant::now()),
+                _ => {}
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+        let message = "the member is drained but still leads zones; find them with `nexus zones \
+             placement`, and start their other replicas or move them with `nexus zones move`";
+        Err(Error::unavailable(message).with("zones", fewest))
     }
 
     /// Returns the ids of all zones, with the root zone first.

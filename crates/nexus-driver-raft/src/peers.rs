@@ -1,5 +1,5 @@
-//! The network between members. Each member listens on one port with mutual TLS, which carries both
-//! gRPC and client tunnels.
+//! The network between members. Each member listens on one port with mutual TLS, which carries
+//! gRPC, client tunnels and streams between members.
 
 use std::io;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use crate::wire::zone_transport_service_client::ZoneTransportServiceClient;
 
 pub(crate) mod client_router;
 pub(crate) mod key_keeper;
+pub(crate) mod lanes;
 pub(crate) mod links;
 pub(crate) mod port;
 
@@ -59,10 +60,10 @@ impl Dialer {
         &self,
         address: &str,
         id: Option<u64>,
-        protocol: &[u8],
+        protocols: &[&[u8]],
     ) -> io::Result<TlsStream<TcpStream>> {
         let mut config = self.tls.lock().clone();
-        config.alpn_protocols = vec![protocol.to_vec()];
+        config.alpn_protocols = protocols.iter().map(|it| it.to_vec()).collect();
         let name = name_of(id).try_into().map_err(io::Error::other)?;
         let dialing = Box::pin(async {
             let stream = TcpStream::connect(address).await?;
@@ -88,7 +89,7 @@ impl Dialer {
         let (dialer, address) = (self.clone(), Arc::<str>::from(address));
         let connector = tower::service_fn(move |_: Uri| {
             let (dialer, address) = (dialer.clone(), Arc::clone(&address));
-            async move { dialer.dial(&address, id, PEERS).await.map(TokioIo::new) }
+            async move { dialer.dial(&address, id, &[PEERS]).await.map(TokioIo::new) }
         });
         Endpoint::from_static("http://member.cluster.invalid")
             .max_frame_size(FRAME_BYTES_MAX)

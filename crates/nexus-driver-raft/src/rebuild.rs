@@ -39,7 +39,7 @@ async fn from_first(sources: &Sources) -> Result<()> {
         .position
         .zip(fetched.membership)
         .ok_or_else(incomplete_transfer)?;
-    if position.index < head.compacted_index {
+    if position.index < head.compacted_index || !head.accepts(&membership) {
         return Err(Error::unavailable(
             "the other member's copy is older than this member's Raft log",
         ));

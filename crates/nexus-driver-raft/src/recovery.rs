@@ -5,9 +5,10 @@ use nexus_kernel::{Error, Result};
 use raft::eraftpb::EntryType;
 
 use crate::disk::{Disk, ROOT};
+use crate::error::removed;
 use crate::log::{Log, Write};
 use crate::state::State;
-use crate::wire::shown;
+use crate::wire::{Member, Membership, shown};
 
 /// The number of revisions that a recovery skips. Changes that only the lost members had may have
 /// been given revisions, which clients may hold as fencing tokens or cursors. Skipping ensures that
@@ -100,15 +101,36 @@ impl Recovery {
     ///
     /// Any error from the stores.
     pub async fn apply(self, disk: &dyn Disk) -> Result<()> {
+        let root = Log::head(&*disk.log(), ROOT).await?;
+        let own = root
+            .members()
+            .get(root.id)
+            .ok_or_else(|| removed(root.id))?;
         for zone in self.zones.iter().rev() {
-            force_single_member(disk, &zone.id).await?;
+            force_single_member(disk, &zone.id, |membership| {
+                let ids = membership.members.iter().map(|member| member.id);
+                membership.removed.extend(ids.filter(|id| *id != own.id));
+                membership.members = vec![Member {
+                    votes: true,
+                    is_leaving: false,
+                    is_spare: false,
+                    ..own.clone()
+                }];
+            })
+            .await?;
             disk.close(&zone.id).await?;
         }
         Ok(())
     }
 }
 
-async fn force_single_member(disk: &dyn Disk, zone: &str) -> Result<()> {
+/// Commits the whole log of a stopped replica and skips revisions. `isolate` must make this member
+/// the only one in the membership.
+pub(crate) async fn force_single_member(
+    disk: &dyn Disk,
+    zone: &str,
+    isolate: impl FnOnce(&mut Membership),
+) -> Result<()> {
     let (mut log, mut head, entries) = Log::open(disk.log(), zone).await?;
     let mut state = State::open(disk.open(zone).await?, &head).await?;
     for entry in entries {
@@ -123,13 +145,9 @@ async fn force_single_member(disk: &dyn Disk, zone: &str) -> Result<()> {
     head.revision = state.skip_revisions(REVISIONS_LEFT_OUT).await?;
     head.generation += 1;
     head.commit = head.compacted_index;
-    let (id, membership) = (head.id, head.membership.get_or_insert_default());
-    let others = membership.members.extract_if(.., |member| member.id != id);
-    membership.removed.extend(others.map(|member| member.id));
-    membership
-        .members
-        .iter_mut()
-        .for_each(|member| (member.votes, member.is_leaving) = (true, false));
+    (head.began_empty, head.erased_at) = (false, 0);
+    let membership = head.membership.get_or_insert_default();
+    isolate(membership);
     membership.index = head.commit;
     let (clears, entries) = (true, Vec::new());
     log.write(vec![Write {

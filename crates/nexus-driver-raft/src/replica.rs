@@ -17,6 +17,7 @@ use crate::error::{being_rebuilt, mark_damage, stopped};
 use crate::group::{Confirmed, Group, GroupChannels, Health, Role, Root, Task};
 use crate::log::{Log, Write};
 use crate::network::{Network, SnapshotParts};
+use crate::placement::SharedPlacement;
 use crate::sources::Sources;
 use crate::state::{Outcome, State};
 use crate::wire::{Member, Membership};
@@ -40,6 +41,7 @@ pub(crate) struct Replica {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Receiver<Membership>,
     pub(crate) confirmed: Confirmed,
+    pub(crate) placement: SharedPlacement,
     pub(crate) health: watch::Receiver<Health>,
     /// The zone stays open while any handle has this set.
     _hold: Option<Arc<()>>,
@@ -73,7 +75,11 @@ impl Replica {
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (has_won, confirmed) = (Arc::new(Notify::new()), Confirmed::default());
         let (tell_health, health) = watch::channel(Health::default());
+        let placement = root
+            .as_ref()
+            .map_or_else(Arc::default, |it| Arc::clone(&it.placement));
         let out = GroupChannels {
+            placement: Arc::clone(&placement),
             health: tell_health,
             has_won: Arc::clone(&has_won),
             zone: Arc::clone(&zone),
@@ -96,6 +102,7 @@ impl Replica {
             members,
             confirmed,
             health,
+            placement,
             _hold: None,
             stores,
             room,

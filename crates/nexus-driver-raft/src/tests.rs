@@ -2,8 +2,11 @@
 
 mod checks;
 mod contracts;
+mod coordinator;
 mod disk;
+mod lanes;
 mod log;
+mod placed;
 mod reads;
 mod simulation;
 mod trouble;

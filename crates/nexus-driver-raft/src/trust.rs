@@ -95,6 +95,24 @@ impl Trust {
         Some(key).filter(is_listed).ok_or_else(unknown)
     }
 
+    pub(crate) fn member(&self, id: u64) -> Option<Member> {
+        self.0.borrow().get(id).cloned()
+    }
+
+    /// Returns whether a member has registered this key. The authority's signature is never enough.
+    pub(crate) fn lists(&self, key: &Bytes) -> bool {
+        self.0
+            .borrow()
+            .members
+            .iter()
+            .any(|it| it.keys.contains(key))
+    }
+
+    pub(crate) async fn until_revoked(self, key: Bytes) {
+        let mut changes = self.0.subscribe();
+        while self.lists(&key) && changes.changed().await.is_ok() {}
+    }
+
     /// Waits until the certificate is trusted, or until it is not.
     pub(crate) async fn until(&self, certificate: &CertificateDer<'_>, is_trusted: bool) {
         let mut changes = self.0.subscribe();

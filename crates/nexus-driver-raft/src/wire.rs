@@ -33,6 +33,11 @@ pub(crate) fn shown(id: u64) -> String {
 }
 
 impl Membership {
+    /// Returns whether this membership, which is the root zone's, belongs to a placed cluster.
+    pub(crate) fn is_placed(&self) -> bool {
+        !self.placed_on.is_empty()
+    }
+
     pub(crate) fn get(&self, id: u64) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
@@ -97,6 +102,21 @@ impl Membership {
 }
 
 impl Member {
+    pub(crate) fn is_joining(&self) -> bool {
+        !self.votes && !self.is_spare && !self.is_leaving
+    }
+
+    /// Returns this member as the membership of a placed zone lists it.
+    pub(crate) fn in_zone(&self, votes: bool) -> Self {
+        Self {
+            id: self.id,
+            address: self.address.clone(),
+            is_witness: self.is_witness,
+            votes,
+            ..Self::default()
+        }
+    }
+
     /// Returns what the leader signs when it admits this member.
     pub(crate) fn admission_text(&self) -> Vec<u8> {
         let identity = Self {
@@ -114,6 +134,17 @@ impl Member {
 }
 
 impl Head {
+    /// Returns whether a snapshot with this membership may replace the state. One from before an
+    /// erasure could lack entries that the erased replica had acknowledged.
+    pub(crate) fn accepts(&self, snapshot: &Membership) -> bool {
+        snapshot.recovered_at == self.members().recovered_at && snapshot.epoch >= self.erased_at
+    }
+
+    /// Returns the newest epoch that this replica has seen.
+    pub(crate) fn epoch(&self) -> u64 {
+        self.held_at.max(self.members().epoch)
+    }
+
     pub(crate) fn members(&self) -> &Membership {
         let membership = self.membership.as_ref();
         membership.expect("a head without a membership is never loaded")

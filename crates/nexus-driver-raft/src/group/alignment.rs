@@ -1,7 +1,7 @@
 //! Coordinates membership changes between the root zone and the other zones. The root zone changes
 //! its voters only when the other zones are ready: a member becomes a voter in the root zone last,
 //! and stops being one there first. A leaving member is removed, and stops, when no zone needs its
-//! vote.
+//! vote. None of this applies once the cluster is placed.
 
 use nexus_kernel::Result;
 
@@ -35,6 +35,9 @@ impl Group {
     ///
     /// The error with which the goal failed. It is returned once, and the next call tries again.
     pub(super) fn are_zones_ready(&mut self, next: &Membership) -> Result<bool> {
+        if self.members().is_placed() {
+            return Ok(true);
+        }
         let goal = TargetMembership {
             voters: next.voters().collect(),
             removed: self.members().outgoing(),

@@ -59,10 +59,12 @@ impl Group {
     /// successive fetches start with each of the other members in turn.
     fn sources(&self, leader: &Member) -> Vec<Member> {
         let cluster = self.cluster();
-        let others = cluster
-            .data_members()
-            .filter(|member| ![self.id(), leader.id].contains(&member.id));
-        let mut sources: Vec<_> = others.cloned().collect();
+        let mut sources = self
+            .out
+            .placement
+            .lock()
+            .sources(&self.out.zone, &cluster, self.id());
+        sources.retain(|member| member.id != leader.id);
         let has_nothing = cluster
             .get(leader.id)
             .is_some_and(|leader| leader.is_witness);
@@ -85,6 +87,7 @@ impl Group {
         let is_untouched = handed == self.raw.raft.raft_log.committed;
         if let Some(head) = head.filter(|_| is_untouched)
             && let (Some(position), Some(membership)) = (&head.position, &head.membership)
+            && self.raw.store().head.accepts(membership)
         {
             let about = offer.mut_snapshot().mut_metadata();
             (about.index, about.term) = (position.index, head.term);

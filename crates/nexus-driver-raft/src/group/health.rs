@@ -16,7 +16,7 @@ pub struct Health {
     pub is_witness: bool,
     /// Whether it is drained.
     pub is_drained: bool,
-    /// Whether it votes, is fetching no snapshot, and has a disk that responds.
+    /// Whether it has finished joining, is fetching no snapshot, and has a disk that responds.
     pub is_caught_up: bool,
     /// The Raft term.
     pub term: u64,
@@ -70,7 +70,8 @@ impl Group {
             has_leader: self.answers(raft.leader_id),
             is_witness: self.is_witness(),
             is_drained: self.is_drained,
-            is_caught_up: self.is_fit() && raft.promotable(),
+            is_caught_up: self.is_fit()
+                && (raft.promotable() || members.get(raft.id).is_some_and(|own| own.is_spare)),
             term: raft.term,
             members: members.members.len() as u64,
             voters: members.voters().count() as u64,
@@ -78,7 +79,7 @@ impl Group {
             lag: self
                 .committed()
                 .saturating_sub(slowest.unwrap_or(self.applied)),
-            damaged_zones: self.damaged.len() as u64,
+            damaged_zones: self.out.placement.lock().damaged.len() as u64,
             revision: self.revision,
         });
     }

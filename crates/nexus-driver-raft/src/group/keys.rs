@@ -45,7 +45,7 @@ impl Group {
     }
 
     /// Raft treats a change for member 0 as no change. Returns false, as the entry is not committed yet.
-    fn propose_without_new_voters(&mut self, next: &Membership) -> bool {
+    pub(super) fn propose_without_new_voters(&mut self, next: &Membership) -> bool {
         self.propose_members(ConfChangeType::AddNode, raft::INVALID_ID, next);
         false
     }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::alignment::Alignment;
+use super::placing::Departure;
 use super::{Group, Role};
 use crate::config::{GATHER_BYTES, GATHER_FOR};
 use crate::error::not_leading;
@@ -43,8 +44,8 @@ pub(super) struct Leading {
     /// Whether a leadership transfer has begun. The successor may then be elected at any time, so
     /// the lease is void.
     pub(super) has_chosen_successor: bool,
-    /// Non-root zones only: the root zone's term in which this term began, if this member led the
-    /// root zone. `serves_clients` records whether a `Leadership` serves clients in this term.
+    /// Non-root zones only: the root zone's term with which this term ends, if there is
+    /// one. `serves_clients` records whether a `Leadership` serves clients in this term.
     pub(super) root_term: Option<u64>,
     pub(super) serves_clients: bool,
     /// Non-root zones only: the members that may become voters here before they vote in the root
@@ -52,6 +53,7 @@ pub(super) struct Leading {
     pub(super) may_vote: Vec<u64>,
     /// Used only in the root zone.
     pub(super) alignment: Alignment,
+    pub(super) departure: Departure,
     /// The entry that the state machine must apply before any client is served.
     first: u64,
     /// `None` until `first` has been applied. Dropping the guard ends the term.
@@ -83,7 +85,8 @@ impl Group {
                 since: self.ticks,
                 began: Instant::now(),
                 has_chosen_successor: false,
-                root_term: self.root_term(),
+                root_term: self.root_term().filter(|_| !self.is_placed()),
+                departure: Departure::after(self.out.placement.lock().tables),
                 serves_clients: false,
                 may_vote: Vec::new(),
                 alignment: Alignment::default(),

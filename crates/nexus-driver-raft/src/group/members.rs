@@ -14,7 +14,9 @@ use super::{ELECTION_TICKS, Group, logger};
 use crate::error::{not_leading, unreadable};
 use crate::wire::{self, Member, MemberStatus, Membership, Status, shown};
 
-const MEMBERS_MAX: usize = 9;
+/// The most voters of the root zone. Until the cluster is placed, every member is one.
+pub(super) const VOTERS_MAX: usize = 9;
+const MEMBERS_MAX: usize = 1000;
 
 impl Group {
     /// Returns whether member `id` has been heard from recently.
@@ -39,13 +41,22 @@ impl Group {
             answers: self.answers(member.id),
             declines: self.is_declining(member.id),
         };
+        let (damaged, zones_led) = {
+            let placement = self.out.placement.lock();
+            (
+                placement.damaged_zones(),
+                placement.led_by(self.id()).count() as u64,
+            )
+        };
         Status {
             id: self.id(),
             leader: raft.leader_id,
             term: raft.term,
             commit: raft.raft_log.committed,
             members: self.members().members.iter().map(status).collect(),
-            damaged: self.damaged.iter().map(ToString::to_string).collect(),
+            damaged,
+            zones_led,
+            is_placed: self.members().is_placed(),
             rotation: self.members().rotation,
             zones_behind: self
                 .leading
@@ -112,10 +123,17 @@ impl Group {
                 .with("address", address)
                 .with("member", shown(other.id)));
         }
+        if !next.is_placed() && next.members.len() >= VOTERS_MAX {
+            return Err(Error::conflict(
+                "a cluster can have at most nine members until its zones are placed; upgrade all \
+                 members, or remove one first",
+            ));
+        }
         if next.members.len() >= MEMBERS_MAX {
             return Err(Error::conflict(
-                "a cluster can have at most nine members; remove one first",
-            ));
+                "the cluster has the maximum number of members; remove one first",
+            )
+            .with("limit", MEMBERS_MAX));
         }
         next.members.push(Member {
             votes: false,
@@ -139,6 +157,12 @@ impl Group {
     /// has caught up in every zone. Otherwise losing the new member could cost that zone its quorum
     /// while the root zone keeps its own.
     pub(super) fn promote(&mut self) {
+        if self.members().is_placed() {
+            return self.accept_learner();
+        }
+        if self.members().epoch > 0 {
+            return;
+        }
         let is_due = |id: &u64| {
             let cluster = self.cluster();
             let may_vote = self
@@ -179,7 +203,7 @@ impl Group {
             return Ok(false);
         }
         let voted = std::mem::take(&mut member.votes);
-        member.is_leaving = true;
+        (member.is_leaving, member.is_spare) = (true, false);
         let (voters, answering) = (
             next.voters().count(),
             next.voters().filter(|id| self.answers(*id)).count(),
@@ -221,6 +245,9 @@ impl Group {
 
     /// Removes a leaving member from the root zone once the other zones have removed it.
     pub(super) fn finish_removal(&mut self) {
+        if self.members().is_placed() {
+            return self.remove_unassigned();
+        }
         let Some(id) = self.members().leaving().next().filter(|_| self.serves()) else {
             return;
         };
@@ -311,6 +338,10 @@ impl Group {
         self.raw.mut_store().head.membership = Some(membership);
         self.write(false, Vec::new());
         self.members_write = self.writes;
+        if self.raw.raft.state == raft::StateRole::Leader && !self.raw.raft.promotable() {
+            // This member has committed its own removal, which an earlier leader proposed.
+            self.resign();
+        }
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! Leadership and membership of non-root zones. Such a zone is led by the root zone's leader and
-//! has the same members.
+//! Leadership and membership of non-root zones. Until the cluster is placed, such a zone is led by
+//! the root zone's leader and has the same members. `placed` and `moving` cover the time after that.
 //!
 //! Its group therefore needs no election timer and no idle heartbeats. It holds an election when
 //! the root zone's leader requests one, and sends nothing while all members are up to date. If that
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::{Group, Role, TargetMembership, Term, logger};
 use crate::config::UNHEARD_TICKS;
 use crate::error::not_leading;
+use crate::placement::SharedPlacement;
 use crate::wire::{Member, Membership, shown};
 
 /// The role and membership of the root zone's group on the same member.
@@ -21,6 +22,7 @@ use crate::wire::{Member, Membership, shown};
 pub(crate) struct Root {
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) members: watch::Receiver<Membership>,
+    pub(crate) placement: SharedPlacement,
 }
 
 /// The state that decides whether an idle group keeps ticking.
@@ -51,8 +53,11 @@ impl Group {
         }
     }
 
-    /// Returns the root zone's leader, if that is another member.
-    fn due_leader(&self) -> Option<u64> {
+    /// Returns the member that should lead this zone, if that is another member.
+    pub(super) fn due_leader(&self) -> Option<u64> {
+        if self.is_placed() {
+            return Some(self.newest_claim()?.leader).filter(|id| *id != self.id());
+        }
         match &*self.out.root.as_ref()?.role.borrow() {
             Role::Follows(leader) => Some(leader.id),
             _ => None,
@@ -62,7 +67,9 @@ impl Group {
     /// Steps down if the root zone's term in which this term began has ended.
     pub(super) fn resign_with_root(&mut self) {
         let is_over = self.leading.as_ref().is_some_and(|leading| {
-            leading.term == self.raw.raft.term && leading.root_term != self.root_term()
+            leading.term == self.raw.raft.term
+                && leading.root_term != self.root_term()
+                && (leading.root_term.is_some() || !self.is_placed())
         });
         if is_over && self.raw.raft.state == StateRole::Leader {
             self.resign();
@@ -74,15 +81,19 @@ impl Group {
     pub(super) fn campaign_if_safe(&mut self) {
         let raft = &self.raw.raft;
         let is_stored = raft.raft_log.persisted == raft.raft_log.last_index();
-        if self.out.root.is_some() && self.is_fit() && raft.promotable() && is_stored {
+        if self.out.root.is_some()
+            && self.is_fit()
+            && raft.promotable()
+            && is_stored
+            && self.may_vote()
+        {
             logger::ignored(self.raw.campaign());
         }
     }
 
-    /// Makes one attempt to become the leader, and returns the term once this member leads. Each
-    /// term has at most one `Leadership` that serves clients (`for_clients`), so no earlier proposal is
-    /// in flight.
-    pub(crate) fn seek_to_lead(&mut self, round: usize, for_clients: bool) -> Option<Term> {
+    /// Returns the term, if this member leads. Each term has at most one `Leadership` that serves
+    /// clients (`for_clients`), so no earlier proposal is in flight.
+    pub(super) fn take_term(&mut self, for_clients: bool) -> Option<Term> {
         if for_clients
             && self
                 .leading
@@ -92,12 +103,19 @@ impl Group {
             self.resign();
         }
         self.note_role();
-        if let Some(leading) = &mut self.leading {
-            let Role::Leads(term) = &*self.out.role.borrow() else {
-                return None;
-            };
-            leading.serves_clients |= for_clients;
-            return Some(term.clone());
+        let (Some(leading), Role::Leads(term)) = (&mut self.leading, &*self.out.role.borrow())
+        else {
+            return None;
+        };
+        leading.serves_clients |= for_clients;
+        Some(term.clone())
+    }
+
+    /// Makes one attempt to become the leader, and returns the term once this member leads.
+    pub(crate) fn seek_to_lead(&mut self, round: usize, for_clients: bool) -> Option<Term> {
+        let term = self.take_term(for_clients);
+        if self.leading.is_some() {
+            return term;
         }
         if std::mem::take(&mut self.rest.has_heard_leader) && round > 0 {
             // The current leader is about to transfer leadership to this member.
@@ -196,16 +214,16 @@ impl Group {
             return self.resign();
         }
         self.raw.tick();
-        if self.serves() {
+        if self.serves() && !self.is_placed() {
             self.follow_members();
         }
         if let Some(leader) = self.due_leader() {
-            // An error means that the root zone's leader is not yet a reachable voter in this zone.
+            // An error means that the member is not yet a reachable voter in this zone.
             drop(self.hand_over(Some(leader)));
         }
     }
 
-    fn is_unheard(&self, id: u64) -> bool {
+    pub(super) fn is_unheard(&self, id: u64) -> bool {
         let since = self.leading.as_ref().map_or(0, |leading| leading.since);
         let heard = self.heard.get(&id).map_or(since, |heard| since.max(*heard));
         id != self.id() && self.ticks - heard > UNHEARD_TICKS

@@ -111,7 +111,10 @@ impl Group {
 
     fn send(&mut self, messages: Vec<Message>) {
         self.note_applied();
-        for message in messages {
+        for mut message in messages {
+            if message.get_msg_type() == MessageType::MsgTimeoutNow {
+                message.index = self.newest_claim().map_or(0, |claim| claim.epoch);
+            }
             let is_kept_back = match message.get_msg_type() {
                 MessageType::MsgRequestPreVote => !self.is_fit(),
                 MessageType::MsgHeartbeat => self.is_settled(message.to),
@@ -130,6 +133,8 @@ impl Group {
             message,
             declines: self.declines(),
             kept_by_all: self.least_kept(),
+            epoch: self.members().epoch,
+            recovered_at: self.members().recovered_at,
         }
     }
 

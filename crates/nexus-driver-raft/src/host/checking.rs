@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 use super::Host;
 use crate::disk::ROOT;
-use crate::error::not_leading;
+use crate::error::{not_assigned, not_leading};
+use crate::leadership::Leadership;
 use crate::replica::Replica;
 use crate::sources::{RateLimiter, Sources, in_time};
 use crate::state::{Outcome, RowPages, blob_names, read_blob};
@@ -26,15 +27,7 @@ impl Host {
     pub(super) async fn check_daily(self) -> Result<()> {
         loop {
             tokio::time::sleep(DAY).await;
-            if self.leads().is_none() {
-                continue;
-            }
-            let others = self
-                .listing()
-                .await
-                .map(|listing| listing.zones)
-                .unwrap_or_default();
-            for zone in others.into_iter().chain([ROOT.to_owned()]) {
+            for zone in self.zones_led().await {
                 if let Err(error) = self.check(&zone).await {
                     tracing::warn!(zone, ?error, "the daily consistency check of a zone failed");
                 }
@@ -42,15 +35,51 @@ impl Host {
         }
     }
 
+    /// Returns the zones that this member is to lead, with the root zone last.
+    async fn zones_led(&self) -> Vec<String> {
+        let root = self.leads().map(|_| ROOT.to_owned());
+        let others = match root.is_some() && !self.is_placed() {
+            true => self.listing().await.map(|it| it.zones).unwrap_or_default(),
+            false => self
+                .root
+                .placement
+                .lock()
+                .led_by(self.id)
+                .map(String::from)
+                .collect(),
+        };
+        others.into_iter().chain(root).collect()
+    }
+
     /// Runs a consistency check from the leader, and returns the findings of each member that
     /// stores files.
     pub(crate) async fn check(&self, zone: &str) -> Result<Vec<Finding>> {
-        let root = self.leads().ok_or_else(not_leading)?;
-        let led = self.lead(&root, zone, false).await?;
+        if zone == ROOT || !self.is_placed() {
+            let root = self.leads().ok_or_else(not_leading)?;
+            let led = self.lead(&root, zone, false).await?;
+            return self.check_among(&led, &self.root).await;
+        }
+        let leader = self.assignment(zone).ok_or_else(not_assigned)?.leader;
+        if leader == self.id {
+            let led = self.lead_zone(zone, false).await?;
+            return self.check_among(&led, &led.replica).await;
+        }
+        // Only the root zone's leader forwards, so that stale assignments cause no loop.
+        self.leads().ok_or_else(not_assigned)?;
+        let leader = self.root.members.borrow().get(leader).cloned();
+        self.root
+            .network
+            .check(&leader.ok_or_else(not_assigned)?, zone)
+            .await
+    }
+
+    /// Checks the zone of `led` on the members of `group`.
+    async fn check_among(&self, led: &Leadership, group: &Replica) -> Result<Vec<Finding>> {
+        let zone = &*led.replica.zone;
         let Outcome::Check(index) = led.propose(What::Check(Check {})).await? else {
             unreachable!("a check entry always has a check outcome");
         };
-        let data_members: Vec<_> = self.root.members.borrow().data_members().cloned().collect();
+        let data_members: Vec<_> = group.members.borrow().data_members().cloned().collect();
         let examining = data_members.into_iter().map(async |member| {
             let found = self.root.network.examine(&member, zone, index).await;
             let found = found.unwrap_or_else(|error| Finding {
@@ -99,9 +128,8 @@ impl Host {
             .await?;
         let rows = replica.ask(move |group| group.take_checked(index)).await?;
         let checksum = replica.unless_damaged(checksum(rows, &pace).await)?;
-        let others = self.root.members.borrow().data_members_except(self.id);
         let mut scrub = Scrub {
-            sources: replica.sources(others),
+            sources: self.sources_of(&replica.zone),
             replica,
             found: Finding {
                 checksum,

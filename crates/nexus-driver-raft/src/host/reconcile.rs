@@ -1,5 +1,6 @@
 //! Background tasks that reconcile the other zones with the root zone. They propagate membership
-//! changes, bring lagging members up to date, and erase destroyed zones.
+//! changes, bring lagging members up to date, and erase destroyed zones. In a placed cluster,
+//! `upkeep` takes their place.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,10 +15,10 @@ use crate::config::TICK;
 use crate::group::TargetMembership;
 use crate::leadership::Leadership;
 use crate::log::Log;
-use crate::wire::LogEnds;
+use crate::wire::{Head, LogEnds};
 
-const ZONES_AT_ONCE: usize = 8;
-const TIDY_EVERY: Duration = Duration::from_secs(10);
+pub(super) const ZONES_AT_ONCE: usize = 8;
+pub(super) const TIDY_EVERY: Duration = Duration::from_secs(10);
 
 impl Host {
     /// While this member is the leader, brings every zone to the membership that the root zone's
@@ -83,7 +84,8 @@ impl Host {
     pub(super) async fn wake_uneven(self) -> Result<()> {
         loop {
             sleep(TIDY_EVERY).await;
-            if let Some(root) = self.leads()
+            if !self.is_placed()
+                && let Some(root) = self.leads()
                 && let Ok(uneven) = self.uneven().await
             {
                 let waking: Vec<_> = uneven
@@ -105,7 +107,7 @@ impl Host {
         members.retain(|member| member.votes && !zones.is_empty());
         let asking: Vec<_> = members
             .iter()
-            .map(|member| timeout(TIDY_EVERY, self.root.network.logs(member)))
+            .map(|member| timeout(TIDY_EVERY, self.root.network.logs(member, Vec::new())))
             .collect();
         let logs: Vec<_> = join_all(asking)
             .await
@@ -120,9 +122,21 @@ impl Host {
         Ok(zones)
     }
 
-    pub(crate) async fn logs(&self) -> Result<LogEnds> {
+    /// Returns where the logs of `zones` end, or with an empty list, those of all zones.
+    pub(crate) async fn logs(&self, zones: Vec<String>) -> Result<LogEnds> {
         let (store, mut logs) = (self.root.disk.log(), LogEnds::default());
-        for (zone, head) in Log::others(&*store).await? {
+        let mut heads = match zones.is_empty() {
+            true => Log::others(&*store).await?,
+            false => Vec::new(),
+        };
+        for zone in zones {
+            let head = self.stored_head(&zone).await?;
+            heads.extend(
+                head.filter(|it| it.compacted_index > 0)
+                    .map(|it| (zone, it)),
+            );
+        }
+        for (zone, head) in heads {
             let end = Log::end(&*store, &zone).await?.max(head.compacted_index);
             logs.ends.insert(zone, end);
         }
@@ -134,29 +148,31 @@ impl Host {
     pub(super) async fn erase_unlisted(self) -> Result<()> {
         loop {
             sleep(TIDY_EVERY).await;
+            if self.has_table() {
+                return std::future::pending().await;
+            }
             let own = Log::others(&*self.root.disk.log()).await?;
-            if own.is_empty() {
+            if !own.is_empty() {
+                self.erase_if_unlisted(own).await;
+            }
+        }
+    }
+
+    pub(super) async fn erase_if_unlisted(&self, own: Vec<(String, Head)>) {
+        // The listing fails if there is currently no leader.
+        let Ok(listing) = self.newest_listing().await else {
+            return;
+        };
+        let listed = BTreeSet::from_iter(&listing.zones);
+        for (zone, head) in own {
+            // A listing that is older than the zone does not include it.
+            if listing.before < head.listed_at || listed.contains(&zone) {
                 continue;
             }
-            // The listing fails if there is currently no leader.
-            let Ok(listing) = self.newest_listing().await else {
-                continue;
-            };
-            let listed = BTreeSet::from_iter(&listing.zones);
-            for (zone, head) in own {
-                // A listing that is older than the zone does not include it.
-                if listing.before < head.listed_at || listed.contains(&zone) {
-                    continue;
-                }
-                match self.erase(&zone).await {
-                    Ok(()) => tracing::info!(zone, "erased a destroyed zone"),
-                    Err(error) => {
-                        tracing::warn!(
-                            zone,
-                            ?error,
-                            "could not erase a destroyed zone; will retry"
-                        );
-                    }
+            match self.erase(&zone).await {
+                Ok(()) => tracing::info!(zone, "erased a destroyed zone"),
+                Err(error) => {
+                    tracing::warn!(zone, ?error, "could not erase a destroyed zone; will retry");
                 }
             }
         }

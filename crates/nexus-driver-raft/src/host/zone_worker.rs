@@ -14,14 +14,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Host;
 use crate::config::{IDLE, KEPT_SHARE, Tuning};
-use crate::error::{being_rebuilt, is_damage, stopped};
-use crate::founding::{begin, begin_empty};
+use crate::error::{being_rebuilt, is_damage, no_replica, stopped};
 use crate::group::Root;
-use crate::log::Log;
 use crate::network::Envelope;
 use crate::rebuild::rebuild;
 use crate::replica::{Replica, Tasks};
-use crate::wire::{Head, Membership};
+use crate::wire::Membership;
+
+mod life_cycle;
 
 /// After a zone fails to open, Raft messages for it are dropped for this long.
 const DROP_MESSAGES_FOR: Duration = Duration::from_millis(100);
@@ -29,10 +29,16 @@ const REBUILD_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) enum ZoneRequest {
     Deliver(Box<Envelope>, String),
-    /// The root zone's leader or membership has changed.
-    RootChanged,
+    /// The root zone's leader or membership, or this zone's assignment, has changed.
+    Stir,
+    /// In a placed cluster, this fails if the member has no replica.
     Hold(oneshot::Sender<Result<Replica>>),
-    Found(oneshot::Sender<Result<()>>),
+    HoldOrCreate(oneshot::Sender<Result<Replica>>),
+    /// Founds the zone with this membership, or with that of the root zone.
+    Found(Option<Box<Membership>>, oneshot::Sender<Result<()>>),
+    Recover(Box<Membership>, oneshot::Sender<Result<()>>),
+    /// Replaces the replica with a tombstone, because the member is no holder at this epoch.
+    Retire(u64, oneshot::Sender<Result<()>>),
     Erase(oneshot::Sender<Result<()>>),
 }
 
@@ -44,7 +50,7 @@ pub(super) async fn dispatch_requests(
     let mut inboxes = BTreeMap::<Arc<str>, UnboundedSender<ZoneRequest>>::new();
     let mut workers = JoinSet::<Result<ZoneWorker>>::new();
     let (mut role, mut members) = (host.root.role.clone(), host.root.members.clone());
-    let stir = |inbox: &UnboundedSender<ZoneRequest>| drop(inbox.send(ZoneRequest::RootChanged));
+    let stir = |inbox: &UnboundedSender<ZoneRequest>| drop(inbox.send(ZoneRequest::Stir));
     loop {
         tokio::select! {
             biased;
@@ -56,6 +62,7 @@ pub(super) async fn dispatch_requests(
             },
             Some((zone, zone_request)) = zone_requests.recv() => match inboxes.get(&zone) {
                 Some(inbox) => drop(inbox.send(zone_request)),
+                None if matches!(zone_request, ZoneRequest::Stir) => {}
                 None => {
                     let (sender, inbox) = mpsc::unbounded_channel();
                     drop(sender.send(zone_request));
@@ -92,14 +99,22 @@ impl ZoneWorker {
         {
             match zone_request {
                 ZoneRequest::Deliver(envelope, address) => self.deliver(*envelope, address).await,
-                ZoneRequest::RootChanged => {
+                ZoneRequest::Stir => {
                     self.open.iter().for_each(|open| open.replica.tell(|_| {}));
                 }
                 ZoneRequest::Hold(reply) => {
-                    let held = |open: &Open| open.replica.holding(&open.holds);
-                    drop(reply.send(self.opened().await.map(held)));
+                    drop(reply.send(self.hold(!self.host.is_placed()).await));
                 }
-                ZoneRequest::Found(reply) => drop(reply.send(self.found().await)),
+                ZoneRequest::HoldOrCreate(reply) => drop(reply.send(self.hold(true).await)),
+                ZoneRequest::Found(members, reply) => {
+                    drop(reply.send(Box::pin(self.found(members.map(|it| *it))).await));
+                }
+                ZoneRequest::Recover(alone, reply) => {
+                    drop(reply.send(Box::pin(self.recover(*alone)).await));
+                }
+                ZoneRequest::Retire(epoch, reply) => {
+                    drop(reply.send(Box::pin(self.retire(epoch)).await));
+                }
                 ZoneRequest::Erase(reply) => drop(reply.send(self.erase().await)),
             }
         }
@@ -154,12 +169,14 @@ impl ZoneWorker {
         Ok(())
     }
 
-    /// Rebuilds the replica, and refuses requests meanwhile. This member does not lead the cluster
-    /// during that time. Returns the request to handle next.
+    /// Rebuilds the replica, and refuses requests meanwhile. Unless the cluster is placed, this
+    /// member does not lead it during that time. Returns the request to handle next.
     async fn repair(&mut self) -> ZoneRequest {
         let (host, zone) = (&self.host, &self.zone);
-        let [begun, ended] = [zone.clone(), zone.clone()];
-        host.root.tell(move |group| _ = group.damaged.insert(begun));
+        host.root.placement.lock().damaged.insert(Arc::clone(zone));
+        // If the head is unreadable, `rebuild` reports it.
+        let head = host.stored_head(zone).await.ok().flatten();
+        let recovered_at = head.map_or(u64::MAX, |head| head.members().recovered_at);
         let mut rebuilding = pin!(async {
             while let Err(error) = rebuild(host.sources_of(zone)).await {
                 tracing::warn!(%error, zone = &**zone, "cannot rebuild a damaged replica; will retry");
@@ -171,15 +188,15 @@ impl ZoneWorker {
                 biased;
                 () = &mut rebuilding => break None,
                 Some(zone_request) = self.inbox.recv() => match zone_request {
-                    ZoneRequest::Deliver(..) | ZoneRequest::RootChanged => {}
-                    ZoneRequest::Hold(reply) => drop(reply.send(Err(being_rebuilt()))),
-                    ZoneRequest::Found(reply) => drop(reply.send(Err(being_rebuilt()))),
-                    ZoneRequest::Erase(_) => break Some(zone_request),
+                    ZoneRequest::Deliver(ref envelope, _) if envelope.recovered_at > recovered_at => break Some(zone_request),
+                    ZoneRequest::Deliver(..) | ZoneRequest::Stir => {}
+                    ZoneRequest::Hold(reply) | ZoneRequest::HoldOrCreate(reply) => drop(reply.send(Err(being_rebuilt()))),
+                    ZoneRequest::Found(_, reply) | ZoneRequest::Recover(_, reply) => drop(reply.send(Err(being_rebuilt()))),
+                    ZoneRequest::Erase(_) | ZoneRequest::Retire(..) => break Some(zone_request),
                 },
             }
         };
-        host.root
-            .tell(move |group| _ = group.damaged.remove(&ended));
+        host.root.placement.lock().damaged.remove(zone);
         self.is_damaged = false;
         // Opening the replica deletes the damaged metastore.
         erase.unwrap_or_else(|| ZoneRequest::Hold(oneshot::channel().0))
@@ -188,6 +205,7 @@ impl ZoneWorker {
     async fn stop(&mut self) {
         if let Some(mut open) = self.open.take() {
             open.tasks.shutdown().await;
+            self.host.root.placement.lock().note_use(&self.zone);
         }
     }
 
@@ -195,7 +213,19 @@ impl ZoneWorker {
         if self.open.is_none() && Instant::now() < self.drop_messages_until {
             return;
         }
-        match self.opened().await {
+        let is_ready = self.open.as_ref().is_some_and(|open| {
+            open.replica.members.borrow().recovered_at >= envelope.recovered_at
+        });
+        let prepared = match is_ready {
+            true => Ok(true),
+            false => Box::pin(self.prepare_for(&envelope)).await,
+        };
+        let opened = match prepared {
+            Ok(true) => self.opened().await,
+            Ok(false) => return,
+            Err(error) => Err(error.with("zone", &self.zone)),
+        };
+        match opened {
             // The error is ignored, because the root zone notifies a sender that was removed.
             Ok(open) => open
                 .replica
@@ -209,6 +239,21 @@ impl ZoneWorker {
                 self.drop_messages_until = Instant::now() + DROP_MESSAGES_FOR;
             }
         }
+    }
+
+    async fn hold(&mut self, creates: bool) -> Result<Replica> {
+        if self.open.is_none() {
+            let prepared = match self.host.stored_head(&self.zone).await? {
+                Some(head) if !head.is_tombstone => Ok(()),
+                None if creates && self.host.excluded_at(&self.zone).is_none() => {
+                    Box::pin(self.create(0, 0)).await
+                }
+                _ => Err(no_replica()),
+            };
+            prepared.map_err(|error| error.with("zone", &self.zone))?;
+        }
+        let open = self.opened().await?;
+        Ok(open.replica.holding(&open.holds))
     }
 
     async fn opened(&mut self) -> Result<&Open> {
@@ -228,76 +273,27 @@ impl ZoneWorker {
             network,
             role,
             members,
+            placement,
             ..
         } = self.host.root.clone();
-        if !Log::exists(&*disk.log(), &self.zone).await? {
-            // This replica has never voted or acknowledged an entry, so it may vote at once. Its
-            // rows and membership arrive in a snapshot.
-            begin_empty(&*disk, &self.zone, self.head(Membership::default()).await?).await?;
-        }
+        placement.lock().note_use(&self.zone);
         let tuning = Tuning {
             kept_bytes: self.host.tuning.kept_bytes / KEPT_SHARE,
             ..self.host.tuning
         };
-        let (root, zone) = (Root { role, members }, Arc::clone(&self.zone));
+        let (root, zone) = (
+            Root {
+                role,
+                members,
+                placement,
+            },
+            Arc::clone(&self.zone),
+        );
         let (replica, tasks) = Replica::start(disk, network, tuning, zone, Some(root)).await?;
         Ok(Open {
             replica,
             tasks,
             holds: Arc::default(),
         })
-    }
-
-    /// Returns the initial log head for this zone, which the root zone must list.
-    async fn head(&self, membership: Membership) -> Result<Head> {
-        let listing = self.host.newest_listing().await?;
-        if !listing.zones.iter().any(|listed| **listed == *self.zone) {
-            return Err(Error::not_found("the zone does not exist in this cluster"));
-        }
-        Ok(Head {
-            id: self.host.id,
-            is_witness: self.host.is_witness,
-            listed_at: listing.after,
-            membership: Some(membership),
-            ..Head::default()
-        })
-    }
-
-    async fn found(&mut self) -> Result<()> {
-        let (disk, members) = (
-            Arc::clone(&self.host.root.disk),
-            self.host.root.members.borrow().members.clone(),
-        );
-        if Log::exists(&*disk.log(), &self.zone).await? {
-            // A blank log is allowed: the zone was requested before it was founded, and has heard
-            // from no other member.
-            let replica = self.opened().await?.replica.clone();
-            if !replica.ask(|group| Ok(group.is_blank())).await? {
-                return Err(Error::conflict("the zone's Raft group already exists")
-                    .with("zone", &self.zone));
-            }
-            self.stop().await;
-        }
-        let members = members
-            .into_iter()
-            .filter(|member| !member.is_leaving)
-            .collect();
-        let head = self
-            .head(Membership {
-                members,
-                ..Membership::default()
-            })
-            .await?;
-        begin(&*disk, &self.zone, head).await?;
-        self.opened().await.map(drop)
-    }
-
-    /// Deletes the zone's stores and then its Raft log. The log is deleted last, because it is how
-    /// a half-erased zone is found after a crash.
-    async fn erase(&mut self) -> Result<()> {
-        self.stop().await;
-        let disk = &self.host.root.disk;
-        disk.erase(&self.zone).await?;
-        Log::erase(disk.log(), &self.zone).await
     }
 }

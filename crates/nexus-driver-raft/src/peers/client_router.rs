@@ -131,7 +131,7 @@ impl ClientRouter {
     async fn tunnel_to(&self, leader: &Member) -> io::Result<impl Connection + use<>> {
         let mut tunnel = self
             .dialer
-            .dial(&leader.address, Some(leader.id), TUNNEL)
+            .dial(&leader.address, Some(leader.id), &[TUNNEL])
             .await?;
         tunnel.read_u8().await?;
         Ok(tunnel)

@@ -21,7 +21,8 @@ use super::{Dialer, Peer};
 use crate::error::{answer, from_status};
 use crate::network::{Envelope, Network, SnapshotParts};
 use crate::wire::{
-    BlobName, BlobOfZone, Delivery, Examination, Finding, Listing, LogEnds, Member, Nothing, ZoneId,
+    BlobName, BlobOfZone, Delivery, Examination, Finding, Listing, LogEnds, Member, Nothing,
+    ZoneId, ZoneIds,
 };
 
 /// The maximum number of messages in each queue for one member. Raft resends dropped messages.
@@ -162,6 +163,8 @@ impl Network for Links {
                         zone: envelope.zone.to_string(),
                         declines: envelope.declines,
                         kept_by_all: envelope.kept_by_all,
+                        epoch: envelope.epoch,
+                        recovered_at: envelope.recovered_at,
                     },
                     room,
                 ));
@@ -194,8 +197,13 @@ impl Network for Links {
         answer(self.peer(from).list_zones(Nothing {}).await)
     }
 
-    async fn logs(&self, from: &Member) -> Result<LogEnds> {
-        answer(self.peer(from).list_logs(Nothing {}).await)
+    async fn logs(&self, from: &Member, ids: Vec<String>) -> Result<LogEnds> {
+        answer(self.peer(from).list_logs(ZoneIds { ids }).await)
+    }
+
+    async fn check(&self, leader: &Member, zone: &str) -> Result<Vec<Finding>> {
+        let zone = ZoneId { id: zone.into() };
+        Ok(answer(self.peer(leader).check_zone(zone).await)?.findings)
     }
 
     async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding> {

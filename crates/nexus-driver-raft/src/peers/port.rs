@@ -28,13 +28,15 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Streaming};
 
 use super::client_router::ClientRouter;
+use super::lanes::{Lane, Lanes};
 use super::{
     CONNECT_TIMEOUT, FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, PING_EVERY, PING_TIMEOUT, WINDOW_BYTES,
 };
-use crate::credentials::{Credentials, TUNNEL};
-use crate::error::to_status;
+use crate::credentials::{Credentials, MEMBERS, TUNNEL};
+use crate::error::{older_version, to_status};
 use crate::founding::id_of;
 use crate::host::Host;
+use crate::log::PLACED_FORMAT;
 use crate::network::Envelope;
 use crate::trust::Trust;
 use crate::wire::joining_service_server::{JoiningService, JoiningServiceServer};
@@ -44,7 +46,7 @@ use crate::wire::zone_transport_service_server::{
 use crate::wire::{
     BlobData, BlobNames, BlobOfZone, Delivery, Examination, Finding, Findings, JoinRequest,
     Listing, LogEnds, Member, Membership, NodeId, Nothing, Rotation, SnapshotPart, Status, Welcome,
-    ZoneId, shown,
+    ZoneId, ZoneIds, shown,
 };
 
 /// The maximum number of concurrent connections that have presented no certificate. The next
@@ -72,6 +74,7 @@ impl Identity {
 pub(crate) struct Port {
     pub(crate) host: Host,
     pub(crate) client_router: Arc<ClientRouter>,
+    pub(crate) lanes: Arc<Lanes>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) identity: Arc<Mutex<Identity>>,
     pub(crate) trust: Trust,
@@ -123,7 +126,11 @@ impl Port {
         let stream = stream??;
         let session = stream.get_ref().1;
         let certificate = session.peer_certificates().and_then(<[_]>::first).cloned();
-        let is_tunnel = session.alpn_protocol() == Some(TUNNEL);
+        let lane = match session.alpn_protocol() {
+            Some(TUNNEL) => Some(Lane::Clients),
+            Some(MEMBERS) => Some(Lane::Members),
+            _ => None,
+        };
         let checked = certificate.as_ref().map(|it| self.trust.check(it));
         let mut builder = Builder::new(TokioExecutor::new()).http2_only();
         builder
@@ -133,7 +140,7 @@ impl Port {
             .keep_alive_timeout(PING_TIMEOUT);
         let trust = self.trust.clone();
         let (Some(certificate), Some(Ok(key))) = (&certificate, &checked) else {
-            if is_tunnel {
+            if lane.is_some() {
                 return Ok(());
             }
             builder.http2().max_concurrent_streams(1);
@@ -152,8 +159,12 @@ impl Port {
             };
         };
         self.caller = key.clone();
-        if is_tunnel {
-            return self.client_router.take_tunnel(stream).await;
+        match lane {
+            Some(Lane::Clients) if !self.lanes.is_open() => {
+                return self.client_router.take_tunnel(stream).await;
+            }
+            Some(lane) => return self.lanes.accept(lane, Box::new(stream), key).await,
+            None => {}
         }
         builder
             .http2()
@@ -196,7 +207,12 @@ impl Port {
         new.admission = credentials.sign(&new.admission_text())?;
         self.host
             .root
-            .until(move |group| group.admit(new.clone(), nonce.clone()))
+            .until(move |group| {
+                if group.members().is_placed() && ask.log_format < PLACED_FORMAT {
+                    return Err(older_version());
+                }
+                group.admit(new.clone(), nonce.clone())
+            })
             .await?;
         let membership = self
             .host
@@ -254,6 +270,8 @@ impl ZoneTransportService for Port {
                 message: message.map_err(to_status)?,
                 declines: delivery.declines,
                 kept_by_all: delivery.kept_by_all,
+                epoch: delivery.epoch,
+                recovered_at: delivery.recovered_at,
             };
             self.host
                 .receive(envelope, delivery.address)
@@ -292,8 +310,8 @@ impl ZoneTransportService for Port {
         reply(self.host.listing().await)
     }
 
-    async fn list_logs(&self, _: Request<Nothing>) -> Reply<LogEnds> {
-        reply(self.host.logs().await)
+    async fn list_logs(&self, request: Request<ZoneIds>) -> Reply<LogEnds> {
+        reply(self.host.logs(request.into_inner().ids).await)
     }
 
     async fn check_zone(&self, request: Request<ZoneId>) -> Reply<Findings> {

@@ -19,6 +19,15 @@ pub(crate) struct View {
     pub(crate) observer: Mutex<Option<Arc<dyn CommitObserver>>>,
 }
 
+impl Drop for State {
+    /// Ends the view, because a stopped replica may be erased or replaced.
+    fn drop(&mut self) {
+        if let Some(view) = self.view.upgrade() {
+            view.ended.cancel();
+        }
+    }
+}
+
 impl State {
     /// Creates a view and ends the previous one.
     pub(crate) async fn view(&mut self) -> Arc<View> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -62,11 +62,11 @@ impl<T: Clone> History<T> {
         Ok(())
     }
 
-    /// What was flushed, and if it may, some of what came after.
-    fn after_crash(&self, drive: &Drive, may_keep_more: bool) -> Vec<T> {
+    /// Returns the flushed steps, and a random prefix of the others up to step `most`.
+    fn after_crash(&self, drive: &Drive, most: Option<usize>) -> Vec<T> {
         let (steps, durable) = &*self.0.lock();
-        let more = if may_keep_more {
-            drive.chance.below(steps.len() - durable + 1)
+        let more = if let Some(most) = most {
+            drive.chance.below(most.saturating_sub(*durable) + 1)
         } else {
             0
         };
@@ -84,6 +84,8 @@ pub(super) struct Rows {
     store: MemoryMetastore,
     history: History<Step>,
     flushed: Mutex<Option<Revision>>,
+    /// How many steps the barrier has allowed to reach the disk.
+    cleared: AtomicUsize,
     /// If set, every read of a row fails.
     pub(super) is_damaged: AtomicBool,
     barrier: Mutex<Option<Arc<dyn FlushBarrier>>>,
@@ -96,6 +98,7 @@ impl Rows {
             store: MemoryMetastore::new(),
             history: History::new(),
             flushed: Mutex::default(),
+            cleared: AtomicUsize::new(0),
             is_damaged: AtomicBool::new(false),
             barrier: Mutex::default(),
             drive: drive.clone(),
@@ -107,12 +110,21 @@ impl Rows {
         if let Some(barrier) = barrier.filter(|barrier| !barrier.is_clean()) {
             barrier.flush().await?;
         }
+        self.cleared.fetch_max(steps, Ordering::Relaxed);
         self.history.flush(steps, &self.drive).await
     }
 
     pub(super) async fn after_crash(&self) -> Self {
         let (rows, has_barrier) = (Self::new(&self.drive), self.barrier.lock().is_some());
-        for step in self.history.after_crash(&self.drive, !has_barrier) {
+        let most = match has_barrier {
+            true => self
+                .drive
+                .chance
+                .tears_writes()
+                .then(|| self.cleared.load(Ordering::Relaxed)),
+            false => Some(self.history.len()),
+        };
+        for step in self.history.after_crash(&self.drive, most) {
             let kept = rows.history.note(step.clone());
             rows.history.0.lock().1 = kept;
             match step {
@@ -148,7 +160,10 @@ impl Metastore for Rows {
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         let commit = self.store.commit(txn.clone()).await?;
         let flushes = txn.durability == Durability::Sync || self.drive.chance.one_in(20);
-        self.history.note(Step::Commit(txn));
+        let steps = self.history.note(Step::Commit(txn));
+        if self.barrier.lock().as_ref().is_some_and(|it| it.is_clean()) {
+            self.cleared.fetch_max(steps, Ordering::Relaxed);
+        }
         if flushes {
             self.flush().await?;
             if let Commit::Applied(revision) = commit {
@@ -191,6 +206,25 @@ struct Blobs {
     /// Puts, and without a content deletes.
     history: History<(ObjectKey, Option<(Bytes, PutOptions)>)>,
     drive: Drive,
+}
+
+impl Blobs {
+    /// Returns the changes that survive a crash. Those of different blobs reach the disk in any order.
+    fn after_crash(&self) -> Vec<(ObjectKey, Option<(Bytes, PutOptions)>)> {
+        if !self.drive.chance.tears_writes() {
+            return self
+                .history
+                .after_crash(&self.drive, Some(self.history.len()));
+        }
+        let ((mut kept, durable), mut torn) = (self.history.0.lock().clone(), Vec::new());
+        for step in kept.split_off(durable) {
+            match torn.contains(&step.0) || self.drive.chance.one_in(3) {
+                true => torn.push(step.0),
+                false => kept.push(step),
+            }
+        }
+        kept
+    }
 }
 
 pub(super) fn body(data: Bytes) -> ByteStream {
@@ -283,7 +317,7 @@ impl TestZone {
                 .insert(generation, Arc::new(rows.after_crash().await));
         }
         let blobs = &zone.blobs.0;
-        for (key, put) in self.blobs.0.history.after_crash(drive, true) {
+        for (key, put) in self.blobs.0.after_crash() {
             match put {
                 Some((data, how)) => drop(blobs.put(&key, body(data), how).await.unwrap()),
                 None => drop(blobs.delete(&key).await.unwrap()),

@@ -18,10 +18,12 @@ use tokio::time::{Instant, sleep};
 
 use super::disk::body;
 use super::world::{NetworkFaults, SharedRng, World};
-use crate::config::TICK;
-use crate::group::Group;
 use crate::state::read_blob;
 use crate::{Leadership, ROOT, ZoneDisk};
+
+mod faults;
+
+use faults::{disturb_time, fault, lose_rows, restart_all};
 
 /// The last zone is created after all members have joined.
 const ZONES: [&str; 3] = [ROOT, "early", "late"];
@@ -40,6 +42,7 @@ struct History {
     /// The newest revision that any client has seen.
     seen: Revision,
     snapshots: u64,
+    moves: u64,
     reads_of_followers: u64,
 }
 
@@ -55,14 +58,7 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
         if world.chance.one_in(3) {
             read_at_a_follower(&world, &history, zone).await;
         }
-        let mut leaders = world.leaders();
-        if leaders.is_empty() {
-            continue;
-        }
-        // Also one that is cut off, and does not know.
-        let (node, root) = leaders.swap_remove(world.chance.below(leaders.len()));
-        let (host, for_clients) = (world.host(node).unwrap(), world.chance.one_in(20));
-        let Ok(leader) = host.lead(&root, zone, for_clients).await else {
+        let Some((node, leader)) = any_leader(&world, zone).await else {
             continue;
         };
         let first = *history
@@ -97,6 +93,30 @@ async fn client(world: Arc<World>, history: Shared, zone: &str, number: usize) {
             sleep(Duration::from_millis(100)).await;
         }
     }
+}
+
+/// Picks a member that believes that it is to lead, even one that is cut off or has a stale table.
+async fn any_leader(world: &World, zone: &str) -> Option<(u64, Leadership)> {
+    let pick = |count| (count > 0).then(|| (world.chance.below(count), world.chance.one_in(20)));
+    if world.assignment(zone).is_some() {
+        let hosts = world.claimants(zone);
+        let (at, for_clients) = pick(hosts.len())?;
+        return Some((
+            hosts[at].id,
+            hosts[at].lead_zone(zone, for_clients).await.ok()?,
+        ));
+    }
+    let leaders = world.leaders();
+    let (at, for_clients) = pick(leaders.len())?;
+    let (node, root) = &leaders[at];
+    Some((
+        *node,
+        world
+            .host(*node)?
+            .lead(root, zone, for_clients)
+            .await
+            .ok()?,
+    ))
 }
 
 /// It must not be behind anything that was `seen` before it began.
@@ -219,114 +239,6 @@ async fn replace_blob(leader: &Leadership, client: usize, step: u128) -> Result<
     Ok(())
 }
 
-async fn fault(world: &Arc<World>, number: usize) {
-    let (ids, chance, leader) = (world.ids(), &world.chance, world.leaders().pop());
-    let any = ids[chance.below(ids.len())];
-    let id = leader
-        .as_ref()
-        .filter(|_| chance.one_in(2))
-        .map_or(any, |(id, _)| *id);
-    let others = ids.iter().copied().filter(|other| *other != id);
-    match (chance.below(13), leader) {
-        (0, _) => world.crash(id).await,
-        (1, _) => world.restart(id).await,
-        (2, _) => restart_all(world).await,
-        (3, _) => world
-            .weather
-            .lock()
-            .cut
-            .extend(others.flat_map(|other| [(id, other), (other, id)])),
-        (4, _) => world
-            .weather
-            .lock()
-            .cut
-            .extend(others.map(|other| (other, id))),
-        (5, _) => world.weather.lock().cut.extend([(id, any)]),
-        (6, _) => world.weather.lock().losses = Some(3 + chance.below(10)),
-        (7, _) => world.nodes.lock()[&id]
-            .disk
-            .drive
-            .fails
-            .store(true, Ordering::Relaxed),
-        // Each may be refused, or its answer lost.
-        (8, Some((_, leader))) => drop(
-            world
-                .join(&leader, 10 + number as u64, chance.one_in(4))
-                .await,
-        ),
-        (9, Some((_, leader))) => drop(leader.replica.until(move |group| group.remove(any)).await),
-        (10, Some((_, leader))) => drop(
-            leader
-                .replica
-                .ask(move |group| group.hand_over(Some(any)))
-                .await,
-        ),
-        (11, Some((_, leader))) => leader.replica.tell(|group| _ = group.drain()),
-        _ => {}
-    }
-    sleep(Duration::from_millis(chance.below(1500) as u64)).await;
-    if let Some((_, leader)) = world.leaders().pop() {
-        // As real ones do.
-        let removed = leader.replica.members.borrow().removed.clone();
-        for id in removed.into_iter().filter(|id| ids.contains(id)) {
-            world.lose(id).await;
-        }
-    }
-    let ids = world.ids();
-    if chance.one_in(2) {
-        *world.weather.lock() = NetworkFaults::default();
-        for id in ids.into_iter().filter(|id| world.host(*id).is_none()) {
-            world.restart(id).await;
-        }
-    }
-}
-
-/// Pauses a member, or makes its clock jump ahead.
-async fn disturb_time(world: &Arc<World>) {
-    let (ids, chance) = (world.ids(), &world.chance);
-    let leader = world.leaders().pop().filter(|_| chance.one_in(2));
-    let id = leader.map_or(ids[chance.below(ids.len())], |(id, _)| id);
-    let (ticks, jumps) = (
-        chance.below(60) as u32,
-        chance.has_clock_jumps() && chance.one_in(2),
-    );
-    let Some(host) = world.host(id) else { return };
-    for zone in ZONES.into_iter().rev() {
-        match host.replica(zone).await {
-            Ok(replica) if jumps => {
-                for _ in 0..ticks {
-                    replica.tell(Group::tick);
-                    drop(replica.ask(|_| Ok(())).await);
-                }
-            }
-            Ok(replica) => replica.tell(move |group| group.pause = Some(TICK * ticks)),
-            Err(_) => {}
-        }
-    }
-}
-
-/// Makes one member lose the metastore of a zone, but not its Raft log.
-async fn lose_rows(world: &Arc<World>) {
-    let ids = world.ids();
-    let id = ids[world.chance.below(ids.len())];
-    world.crash(id).await;
-    if let Some(stores) = world.disk_of(id).zone("late")
-        && ids.starts_with(&[1, 2, 3])
-    {
-        stores.lose_rows();
-    }
-    world.restart(id).await;
-}
-
-async fn restart_all(world: &Arc<World>) {
-    for id in world.ids() {
-        world.crash(id).await;
-    }
-    for id in world.ids() {
-        world.restart(id).await;
-    }
-}
-
 async fn contents(rows: &dyn Metastore) -> Vec<Entry> {
     let all = KeyRange {
         start: "a".into(),
@@ -345,6 +257,10 @@ async fn check(world: &Arc<World>, history: &Shared, zone: &str) {
             sleep(Duration::from_secs(1)).await;
             let members = world.leader().await.replica.members.borrow().clone();
             let leader = world.leader_of(zone).await;
+            let members = match world.assignment(zone) {
+                Some(_) => leader.replica.members.borrow().clone(),
+                None => members,
+            };
             let leaders = contents(&*leader.term.rows).await;
             let mut is_same = leader.confirm().await.is_ok();
             let ids: Vec<_> = world
@@ -387,6 +303,11 @@ async fn check(world: &Arc<World>, history: &Shared, zone: &str) {
         .iter()
         .map(|id| world.stores(*id, zone).state().unwrap().0)
         .sum();
+    check_history(&history, &rows);
+}
+
+/// Compares the final rows with what the clients were told.
+fn check_history(history: &History, rows: &[Entry]) {
     let done: BTreeMap<_, _> = rows
         .iter()
         .filter(|row| row.key.starts_with(b"done/"))
@@ -408,6 +329,59 @@ async fn check(world: &Arc<World>, history: &Shared, zone: &str) {
     );
 }
 
+/// Finishes the move of a placed zone, after which only its voters may have stores.
+async fn finish_move(world: &World, history: &Shared, zone: &str) {
+    let Some(voters) = world.table.lock().get(zone).map(|it| it.voters.clone()) else {
+        return;
+    };
+    history.lock().moves = world.table.lock()[zone].moves;
+    for tries in 0.. {
+        world.tell_all();
+        let Err(error) = world.move_to(zone, &voters).await else {
+            break;
+        };
+        assert!(tries < 3, "{error}");
+    }
+    world.tell_all();
+    for _ in 0..20 {
+        if world
+            .ids()
+            .iter()
+            .all(|id| voters.contains(id) || world.disk_of(*id).zone(zone).is_none())
+        {
+            return;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    panic!("a former replica of {zone} is not erased");
+}
+
+/// Grows the cluster, creates the zones, and starts the clients and, for half of the seeds, a coordinator.
+async fn set_up(world: &Arc<World>, seed: u64, histories: &[Shared; 3]) -> JoinSet<()> {
+    let (mut tasks, is_placed) = (JoinSet::new(), seed % 8 >= 4);
+    for (zone, history) in ZONES.into_iter().zip(histories) {
+        if zone == "late" {
+            let fourth = if is_placed { (7, 1) } else { (1, 0) };
+            let (voters, witnesses) = [(3, 0), (3, 1), (5, 1), fourth, (2, 0)][seed as usize % 5];
+            world.grow(voters, witnesses).await;
+        }
+        if zone == "late" && is_placed {
+            world.place(&["early"]).await;
+            while world.found_on(zone, &[2, 1]).await.is_err() {}
+            tasks.spawn(world.clone().spread_table());
+            tasks.spawn(world.clone().shuffle("early"));
+            tasks.spawn(world.clone().shuffle(zone));
+        } else if zone != ROOT {
+            while world.found(zone).await.is_err() {}
+            world.leader_of(zone).await;
+        }
+        for number in 0..CLIENTS {
+            tasks.spawn(client(world.clone(), history.clone(), zone, number));
+        }
+    }
+    tasks
+}
+
 fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -415,21 +389,8 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         .build();
     runtime.unwrap().block_on(async {
         let world = World::new(SharedRng::new(seed), KEPT_BYTES, disks_lie).await;
-        let (histories, mut clients) = (ZONES.map(|_| Shared::default()), JoinSet::new());
-        for (zone, history) in ZONES.into_iter().zip(&histories) {
-            if zone == "late" {
-                let (voters, witnesses) =
-                    [(3, 0), (3, 1), (5, 1), (1, 0), (2, 0)][seed as usize % 5];
-                world.grow(voters, witnesses).await;
-            }
-            if zone != ROOT {
-                while world.found(zone).await.is_err() {}
-                world.leader_of(zone).await;
-            }
-            for number in 0..CLIENTS {
-                clients.spawn(client(world.clone(), history.clone(), zone, number));
-            }
-        }
+        let histories = ZONES.map(|_| Shared::default());
+        let mut clients = set_up(&world, seed, &histories).await;
         for number in 0..FAULTS {
             fault(&world, number).await;
             if seed % 4 < 2 && world.chance.one_in(3) {
@@ -464,6 +425,7 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
         }
         clients.shutdown().await;
         for (zone, history) in ZONES.into_iter().zip(&histories) {
+            finish_move(&world, history, zone).await;
             check(&world, history, zone).await;
         }
         for id in world.ids() {
@@ -482,7 +444,7 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
 fn nothing_acknowledged_is_lost_whatever_fails() {
     let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..24".into());
     let (first, end) = seeds.split_once("..").unwrap();
-    let (mut commits, mut reads, mut terms, mut snapshots) = (0, 0, 0, 0);
+    let (mut commits, mut reads, mut terms, mut snapshots, mut moves) = (0, 0, 0, 0, 0);
     for seed in first.parse().unwrap()..end.parse().unwrap() {
         let histories = std::panic::catch_unwind(|| simulate(seed, false));
         for history in
@@ -492,10 +454,11 @@ fn nothing_acknowledged_is_lost_whatever_fails() {
             reads += history.reads_of_followers;
             terms += history.leaders.len();
             snapshots += history.snapshots;
+            moves += history.moves;
         }
     }
     println!(
-        "seeds {seeds}: {commits} commits acknowledged, {reads} reads of followers, {terms} terms served, {snapshots} snapshots installed"
+        "seeds {seeds}: {commits} commits acknowledged, {reads} reads of followers, {terms} terms served, {snapshots} snapshots installed, {moves} moves"
     );
 }
 
@@ -507,6 +470,9 @@ fn a_seed_is_one_run() {
     };
     assert!(histories.iter().all(is_eventful), "{histories:?}");
     assert_eq!(histories, simulate(2, false));
+    let placed = simulate(5, false);
+    assert!(placed[1].moves > 0);
+    assert_eq!(placed, simulate(5, false));
 }
 
 /// The control: the checks see what they look for.

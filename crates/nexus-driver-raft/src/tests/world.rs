@@ -14,6 +14,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 
+use super::coordinator::PlacedZone;
 use super::disk::{Drive, LISTED, TestDisk, TestZone};
 use crate::Leadership;
 use crate::config::{TICK, Tuning};
@@ -42,6 +43,12 @@ impl SharedRng {
     /// Returns whether clocks jump in this run. Lease reads are not safe then.
     pub(super) fn has_clock_jumps(&self) -> bool {
         self.1.is_some_and(|seed| seed.is_multiple_of(4))
+    }
+
+    /// Returns whether a crash in this run keeps any part of the unflushed writes that the stores'
+    /// contracts allow.
+    pub(super) fn tears_writes(&self) -> bool {
+        self.1.is_some_and(|seed| !seed.is_multiple_of(3))
     }
 
     pub(super) fn below(&self, end: usize) -> usize {
@@ -80,6 +87,9 @@ pub(super) struct World {
     pub(super) weather: Mutex<NetworkFaults>,
     /// How many were sent for other zones than the root zone.
     pub(super) letters: AtomicUsize,
+    /// How many remote calls were made.
+    pub(super) calls: AtomicUsize,
+    pub(super) table: Mutex<BTreeMap<String, PlacedZone>>,
     kept_bytes: usize,
     disks_lie: bool,
 }
@@ -92,6 +102,8 @@ impl World {
             nodes: Mutex::default(),
             weather: Mutex::default(),
             letters: AtomicUsize::new(0),
+            calls: AtomicUsize::new(0),
+            table: Mutex::default(),
             kept_bytes,
             disks_lie,
         });
@@ -106,7 +118,7 @@ impl World {
         world
     }
 
-    fn disk(&self) -> Arc<TestDisk> {
+    pub(super) fn disk(&self) -> Arc<TestDisk> {
         Arc::new(TestDisk::new(Drive {
             chance: self.chance.clone(),
             fails: Arc::default(),
@@ -213,7 +225,11 @@ impl World {
         let mut failure = None;
         for _ in 0..10 {
             let (id, root) = self.leading().await;
-            match self.host(id).unwrap().lead(&root, zone, false).await {
+            let led = match self.assignment(zone) {
+                Some(at) => self.host(at.leader).unwrap().lead_zone(zone, false).await,
+                None => self.host(id).unwrap().lead(&root, zone, false).await,
+            };
+            match led {
                 Ok(leader) => return leader,
                 Err(error) => failure = Some(error),
             }
@@ -223,6 +239,11 @@ impl World {
 
     /// Lists a zone, and begins it on the leader.
     pub(super) async fn found(&self, zone: &str) -> Result<()> {
+        self.list(zone).await?.found(zone).await
+    }
+
+    /// Lists a zone in the root zone, and returns the leader.
+    pub(super) async fn list(&self, zone: &str) -> Result<Host> {
         let (id, root) = self.leading().await;
         let ops = vec![Op::Put(format!("{LISTED}{zone}").into(), Bytes::new())];
         root.metastore()
@@ -232,7 +253,7 @@ impl World {
             })
             .await
             .map(drop)?;
-        self.host(id).unwrap().found(zone).await
+        Ok(self.host(id).unwrap())
     }
 
     /// A node that was never there. If the answer is lost, it may be a member that never runs.
@@ -273,7 +294,7 @@ impl World {
             {}
         }
         let vote = move |group: &mut crate::group::Group| {
-            Ok(group.members().voters().count() as u64 == voters)
+            Ok(group.members().voters().count() as u64 == voters.min(9))
         };
         while self.leader().await.replica.until(vote).await.is_err() {}
     }
@@ -305,6 +326,9 @@ fn is_answered(world: &Weak<World>, from: u64, to: u64) -> Result<()> {
 impl Wire {
     /// For a question and its answer.
     async fn call(&self, other: &Member) -> Result<Host> {
+        self.world
+            .upgrade()
+            .inspect(|world| _ = world.calls.fetch_add(1, Ordering::Relaxed));
         let chance = reach(&self.world, self.id, other.id)?.0.chance.clone();
         chance.delay().await;
         is_answered(&self.world, other.id, self.id)?;
@@ -364,8 +388,12 @@ impl Network for Wire {
         self.call(from).await?.listing().await
     }
 
-    async fn logs(&self, from: &Member) -> Result<LogEnds> {
-        self.call(from).await?.logs().await
+    async fn logs(&self, from: &Member, zones: Vec<String>) -> Result<LogEnds> {
+        self.call(from).await?.logs(zones).await
+    }
+
+    async fn check(&self, leader: &Member, zone: &str) -> Result<Vec<Finding>> {
+        self.call(leader).await?.check(zone).await
     }
 
     async fn examine(&self, who: &Member, zone: &str, index: u64) -> Result<Finding> {

@@ -14,9 +14,9 @@ use crate::config::IDLE;
 use crate::log::Log;
 use crate::{Disk, REVISIONS_LEFT_OUT, Recovery};
 
-const ZONE: &str = "team";
+pub(super) const ZONE: &str = "team";
 
-async fn set(world: &World, value: &'static str) {
+pub(super) async fn set(world: &World, value: &'static str) {
     write(
         &world.leader_of(ZONE).await.metastore(),
         [put("key", value)],
@@ -24,13 +24,13 @@ async fn set(world: &World, value: &'static str) {
     .await;
 }
 
-async fn value(world: &World) -> String {
+pub(super) async fn value(world: &World) -> String {
     let rows = world.leader_of(ZONE).await.metastore();
     let value = rows.get(b"key", Freshness::Linearizable).await.unwrap();
     String::from_utf8(value.unwrap().bytes.into()).unwrap()
 }
 
-async fn have_lead(world: &World, id: u64) {
+pub(super) async fn have_lead(world: &World, id: u64) {
     let hand_over = move |group: &mut crate::group::Group| group.hand_over(Some(id));
     while world.leader().await.replica.until(hand_over).await.is_err() {}
 }
