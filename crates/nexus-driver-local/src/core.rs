@@ -28,6 +28,8 @@ pub(crate) struct Core {
     pub(crate) flusher: Flusher,
     /// Whether the write-ahead log has unflushed records.
     pub(crate) unflushed: AtomicBool,
+    /// Whether the log frees its preallocated space when the store is closed.
+    pub(crate) shrinks: AtomicBool,
     next_id: AtomicU64,
 }
 
@@ -53,6 +55,7 @@ impl Core {
             room,
             flusher,
             unflushed: AtomicBool::new(false),
+            shrinks: AtomicBool::new(false),
             next_id: AtomicU64::new(first_id),
         })
     }

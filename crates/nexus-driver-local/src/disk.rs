@@ -83,6 +83,11 @@ pub(crate) trait DiskFile: Debug + Send + Sync + 'static {
     /// Allocates disk space for the first `length` bytes.
     fn reserve(&self, length: u64) -> io::Result<()>;
 
+    /// Frees the disk space after the first `length` bytes, if the disk can.
+    fn shrink(&self, _length: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Starts to write the file's contents to the disk, so that a later flush has less to wait for.
     /// That flush reports any error.
     fn begin_write_back(&self) {}

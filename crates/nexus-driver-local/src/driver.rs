@@ -4,6 +4,7 @@ use std::fs::File;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 
 use async_trait::async_trait;
@@ -111,6 +112,12 @@ impl LocalObjectStore {
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.core.config.root
+    }
+
+    /// Makes the store free the preallocated space of its write-ahead log when it is dropped. Opening
+    /// it again then needs free disk space.
+    pub fn shrink_when_closed(&self) {
+        self.core.shrinks.store(true, Ordering::Relaxed);
     }
 
     /// Makes all changes durable, and moves every blob from the write-ahead log to its own file.
@@ -374,6 +381,9 @@ impl Drop for LocalObjectStore {
         join(self.journal.take());
         self.core.backlog.close();
         join(self.checkpoint.take());
+        if self.core.shrinks.load(Ordering::Relaxed) {
+            self.core.segments.lock().give_back_spares();
+        }
     }
 }
 

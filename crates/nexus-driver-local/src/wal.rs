@@ -84,8 +84,21 @@ impl WalWriter {
                     self.flush_and_rotate_or_warn();
                     self.set_idle(true);
                 }
-                Taken::Closed => return self.flush_and_rotate_or_warn(),
+                Taken::Closed => return self.close(),
             }
+        }
+    }
+
+    fn close(mut self) {
+        self.flush_and_rotate_or_warn();
+        // The next start discards an empty segment, and needs only its number and first record.
+        if self.core.shrinks.load(Ordering::Relaxed)
+            && self.end == self.begin
+            && self.broken.is_none()
+            && !self.core.room.is_short()
+            && let Err(cause) = self.active.file.shrink(self.end + HEADER_BYTES as u64)
+        {
+            tracing::warn!(%cause, "could not free the unused space of the write-ahead log");
         }
     }
 

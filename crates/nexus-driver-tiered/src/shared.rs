@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use nexus_kernel::{Kind, Metastore, ObjectKey, ObjectStore, Op, Result};
 use nexus_service_api::{Clock, Entropy};
-use nexus_store_api::{KeyLocks, Managed};
+use nexus_store_api::{KeyLocks, Managed, Metric, metrics};
 use tokio::sync::{Mutex, OnceCell};
 
 mod background;
@@ -153,6 +153,21 @@ impl SharedBucket {
             root.check_writer(&*root.epoch().await?).await?;
         }
         sweep::destroy(&self, id).await
+    }
+
+    /// Returns this node's counters, for all zones together.
+    #[must_use]
+    pub fn metrics(&self) -> Vec<Metric> {
+        let counts = &self.counts;
+        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        metrics! {
+            "shared_bucket_uploads" = Total(read(&counts.uploads)), "Blobs that this node stored in the bucket";
+            "shared_bucket_uploaded_bytes" = Total(read(&counts.uploaded_bytes)), "Bytes that this node stored in the bucket";
+            "shared_bucket_reads" = Total(read(&counts.reads)), "Blobs that this node read from the bucket";
+            "shared_bucket_failures" = Total(read(&counts.failures)), "Requests to the bucket that failed after all retries";
+            "shared_bucket_moved" = Total(read(&counts.moved)), "Blobs moved to the bucket from the disks or the database";
+            "shared_bucket_orphans" = Total(read(&counts.orphans)), "Unused objects that sweeps deleted";
+        }
     }
 
     fn zone(

@@ -213,6 +213,10 @@ impl DiskFile for RealFile {
         (read == length).then(|| buffer.freeze())
     }
 
+    fn shrink(&self, length: u64) -> io::Result<()> {
+        self.0.set_len(length)
+    }
+
     fn reserve(&self, length: u64) -> io::Result<()> {
         match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, length) {
             Err(Errno::OPNOTSUPP) => self.0.set_len(length),

@@ -1,7 +1,7 @@
 //! The task that moves a zone's old blobs to the bucket and sweeps it, and the metrics.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -115,17 +115,10 @@ async fn move_one(zone: &Arc<Zone>, key: ObjectKey) -> Result<()> {
 #[async_trait]
 impl Managed for Background {
     fn metrics(&self) -> Vec<Metric> {
-        let counts = &self.zone.bucket.counts;
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        metrics! {
-            "shared_bucket_uploads" = Total(read(&counts.uploads)), "Blobs that this node stored in the bucket";
-            "shared_bucket_uploaded_bytes" = Total(read(&counts.uploaded_bytes)), "Bytes that this node stored in the bucket";
-            "shared_bucket_reads" = Total(read(&counts.reads)), "Blobs that this node read from the bucket";
-            "shared_bucket_failures" = Total(read(&counts.failures)), "Requests to the bucket that failed after all retries";
-            "shared_bucket_moved" = Total(read(&counts.moved)), "Blobs moved to the bucket from the disks or the database";
-            "shared_bucket_orphans" = Total(read(&counts.orphans)), "Unused objects that sweeps deleted";
+        let own = metrics! {
             "shared_bucket_moving" = Now(self.is_moving().into()), "1 while the zone has contents that are not in the bucket yet";
-        }
+        };
+        self.zone.bucket.metrics().into_iter().chain(own).collect()
     }
 
     fn is_moving(&self) -> bool {
