@@ -17,6 +17,7 @@ const RANKING: &str = "nexus-ranking";
 const APP: &str = "nexus-app";
 const DISPATCH: &str = "nexus-dispatch";
 const FEDERATION: &str = "nexus-federation";
+const PLACEMENT: &str = "nexus-placement";
 const TYPES: &str = "nexus-types";
 const FUSE_ENGINE: &str = "nexus-fuse-engine";
 const FS: &str = "nexus-fs";
@@ -40,8 +41,24 @@ const BELOW_HOST: &[&str] = &[
     SERVICES,
     "nexus-automation",
     "nexus-backup",
+    PLACEMENT,
     "nexus-platform",
     "nexus-server",
+];
+const BELOW_APP: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    ARCHIVE,
+    FS,
+    KNOWLEDGE,
+    SERVICES,
+    DISPATCH,
+    FEDERATION,
+    PLACEMENT,
+    "nexus-client",
+    "nexus-automation",
+    "nexus-proto",
 ];
 const BELOW_DISPATCH: &[&str] = &[
     KERNEL,
@@ -111,21 +128,11 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         DISPATCH => BELOW_DISPATCH,
         FEDERATION => BELOW_FEDERATION,
         "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
-        APP => &[
-            KERNEL,
-            API,
-            SERVICE_API,
-            ARCHIVE,
-            FS,
-            KNOWLEDGE,
-            SERVICES,
-            DISPATCH,
-            FEDERATION,
-            "nexus-automation",
-            "nexus-proto",
-        ],
+        PLACEMENT => &[KERNEL, API, SERVICE_API, SERVICES],
+        APP => BELOW_APP,
         "nexus-server" => &[
             APP,
+            PLACEMENT,
             DISPATCH,
             KERNEL,
             API,
@@ -150,8 +157,9 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 9] = [
+const TESTED_ON_DRIVERS: [&str; 10] = [
     APP,
+    PLACEMENT,
     "nexus-federation",
     "nexus-automation",
     "nexus-knowledge",
