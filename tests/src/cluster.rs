@@ -3,22 +3,32 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::node::bare;
-use crate::{Cli, Home, Http, Polling, Process, WAIT_MAX, binary, run};
+use crate::{Cli, Home, Http, Polling, Process, WAIT_MAX, run};
 
 /// A cluster whose members are identified by index. Each member has its own loopback address, so
 /// that its ports are still free when it restarts.
+#[derive(Default)]
 pub struct Cluster {
     members: Vec<Member>,
     key: String,
+    /// The URL of the database that the members share, unless they use Raft.
+    database: Option<String>,
 }
 
 struct Member {
     process: Option<Process>,
     home: Home,
     host: String,
+}
+
+/// Returns a loopback address that no other node uses.
+pub(crate) fn new_host() -> String {
+    static HOSTS: AtomicU32 = AtomicU32::new(1);
+    let [_, a, b, c] =
+        (std::process::id() << 6 ^ HOSTS.fetch_add(1, Ordering::Relaxed)).to_be_bytes();
+    format!("127.{}.{b}.{c}", a % 254 + 1)
 }
 
 impl Cluster {
@@ -36,10 +46,7 @@ impl Cluster {
     /// key for that data.
     #[must_use]
     pub fn founded_in(home: Home, key: Option<&str>) -> Self {
-        let mut cluster = Self {
-            members: Vec::new(),
-            key: String::new(),
-        };
+        let mut cluster = Self::default();
         let first = cluster.add(home);
         let said =
             run(&mut cluster.command(first, &["init", "--address", &cluster.address(first)]));
@@ -53,15 +60,82 @@ impl Cluster {
         cluster
     }
 
+    /// Starts `nodes` members on an empty database, and waits until all of them work.
+    #[must_use]
+    pub fn on_database(url: &str, nodes: usize) -> Self {
+        let mut cluster = Self {
+            database: Some(url.to_owned()),
+            ..Self::default()
+        };
+        for _ in 0..nodes {
+            let node = cluster.add(Home::new());
+            cluster.start(node);
+        }
+        cluster.key =
+            cluster
+                .process(0)
+                .wait_for_line("the admin key", WAIT_MAX, crate::node::admin_key);
+        let has_reported = |node: &&Value| node["version"] != "";
+        cluster.wait_for_placement(0, |it| {
+            it["nodes"]
+                .as_array()
+                .is_some_and(|all| all.iter().filter(has_reported).count() == nodes)
+        });
+        cluster
+    }
+
+    /// Starts two more members for the one that runs in `first`.
+    pub(crate) fn beside(first: &Home, environment: &[(&str, &str)]) -> Self {
+        let mut others = Self::default();
+        for _ in 0..2 {
+            let (token, new) = (
+                run(&mut first.cluster_command(&["invite"])),
+                others.add(Home::new()),
+            );
+            run(&mut others.command(new, &["join", "--address", &others.address(new), &token]));
+            others.start_with(new, environment);
+            others.wait_until_up_to_date(new, new);
+        }
+        others
+    }
+
+    /// Polls the placement of the zones at member `asked` until it satisfies `is_so`, and returns it.
+    #[track_caller]
+    pub fn wait_for_placement(&self, asked: usize, is_so: impl Fn(&Value) -> bool) -> Value {
+        let polling = Polling::by_process();
+        loop {
+            let answer = self.http(asked).get("/api/v2/cluster/placement");
+            if answer.status == 200 && is_so(&answer.json()) {
+                return answer.json();
+            }
+            assert!(polling.pause(), "{}", answer.text());
+        }
+    }
+
+    /// Moves a zone to these members, of which the first will lead it, and keeps it there.
+    #[track_caller]
+    pub fn move_zone(&self, zone: &str, to: &[usize]) {
+        let addresses: Vec<_> = to.iter().map(|node| self.address(*node)).collect();
+        let (request, polling) = (
+            json!({"name": zone, "to": addresses}),
+            Polling::by_process(),
+        );
+        loop {
+            // On a busy machine, a member may be taken for down.
+            let answer = self.http(to[0]).post("/api/v2/cluster/move", &request);
+            if answer.status == 200 {
+                return;
+            }
+            assert!(polling.pause(), "{}", answer.text());
+        }
+    }
+
     /// Registers a data folder that has not joined the cluster yet, and returns its index.
     pub fn add(&mut self, home: Home) -> usize {
-        static HOSTS: AtomicU32 = AtomicU32::new(1);
-        let [_, a, b, c] =
-            (std::process::id() << 6 ^ HOSTS.fetch_add(1, Ordering::Relaxed)).to_be_bytes();
         self.members.push(Member {
             process: None,
             home,
-            host: format!("127.{}.{b}.{c}", a % 254 + 1),
+            host: new_host(),
         });
         self.members.len() - 1
     }
@@ -91,14 +165,7 @@ impl Cluster {
     /// Builds a `nexus-node cluster` command for a member's data folder.
     #[must_use]
     pub fn command(&self, node: usize, arguments: &[&str]) -> Command {
-        let home = &self.members[node].home;
-        let mut command = bare(&binary("nexus-node"), home.folder());
-        command
-            .arg("--data")
-            .arg(home.data())
-            .arg("cluster")
-            .args(arguments);
-        command
+        self.home(node).cluster_command(arguments)
     }
 
     /// Returns the address at which other members reach this member.
@@ -128,7 +195,15 @@ impl Cluster {
     /// Like [`start`](Self::start), with extra environment variables.
     #[track_caller]
     pub fn start_with(&mut self, node: usize, environment: &[(&str, &str)]) {
-        let process = self.home(node).launch_at(&self.doors(node), environment);
+        let (address, mut environment) = (self.address(node), environment.to_vec());
+        if let Some(url) = &self.database {
+            environment.extend([
+                ("NEXUS_METASTORE", &**url),
+                ("NEXUS_OBJECT_STORE", "postgresql:"),
+                ("NEXUS_CLUSTER_ADDRESS", &address),
+            ]);
+        }
+        let process = self.home(node).launch_at(&self.doors(node), &environment);
         process.wait_for_line("its listening address", WAIT_MAX, |line| {
             line.find("listening on")
         });

@@ -8,6 +8,7 @@ use nexus_client::Client;
 use tempfile::TempDir;
 
 use crate::cli::Cli;
+use crate::cluster::{Cluster, new_host};
 use crate::http::Http;
 use crate::mounted::take_away;
 use crate::process::{Process, WAIT_MAX};
@@ -20,6 +21,8 @@ pub struct Home {
     admin_key: OnceLock<String>,
     /// The name of the mount point in which a test that is run again works.
     pub(crate) mounted_zone: OnceLock<String>,
+    /// The other members, if the node is the first of a cluster.
+    others: OnceLock<Cluster>,
 }
 
 impl Home {
@@ -32,6 +35,7 @@ impl Home {
             folder,
             admin_key: OnceLock::new(),
             mounted_zone: OnceLock::new(),
+            others: OnceLock::new(),
         }
     }
 
@@ -63,7 +67,38 @@ impl Home {
     /// Starts a node with extra `NEXUS_…` environment variables and waits until it listens.
     #[track_caller]
     pub fn start_with(&self, environment: &[(&str, &str)]) -> Node<'_> {
-        self.wait_for(self.launch(environment))
+        match crate::places::is_in_clusters() && !self.data().exists() {
+            true => self.start_in_cluster(environment),
+            false => self.wait_for(self.launch(environment)),
+        }
+    }
+
+    /// Starts the node as the first of three members. New zones go to the other two first.
+    #[track_caller]
+    pub(crate) fn start_in_cluster(&self, environment: &[(&str, &str)]) -> Node<'_> {
+        let address = format!("{}:12027", new_host());
+        let said = crate::run(&mut self.cluster_command(&["init", "--address", &address]));
+        self.knows_admin_key(
+            &said
+                .lines()
+                .find_map(admin_key)
+                .expect("`cluster init` should print a key"),
+        );
+        let node = self.wait_for(self.launch(environment));
+        self.others
+            .get_or_init(|| Cluster::beside(self, environment));
+        node
+    }
+
+    /// Builds a `nexus-node cluster` command for the data folder.
+    pub(crate) fn cluster_command(&self, arguments: &[&str]) -> Command {
+        let mut command = bare(&binary("nexus-node"), self.folder());
+        command
+            .arg("--data")
+            .arg(self.data())
+            .arg("cluster")
+            .args(arguments);
+        command
     }
 
     /// Starts a node through a wrapper program that prepares the environment and then executes the
@@ -230,6 +265,6 @@ fn listening_at(line: &str) -> Option<String> {
         .map(|url| url.trim_end_matches('/').to_owned())
 }
 
-fn admin_key(line: &str) -> Option<String> {
+pub(crate) fn admin_key(line: &str) -> Option<String> {
     line.trim().strip_prefix("admin key: ").map(str::to_owned)
 }

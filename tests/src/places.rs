@@ -1,4 +1,4 @@
-//! Runs existing tests again below a mounted zone.
+//! Runs existing tests again below a mounted zone, or on clusters.
 //!
 //! [`Place::rerun`] starts the test program once more, with environment variables that make the
 //! tests' helpers work inside a mount point instead of in a plain directory.
@@ -12,12 +12,15 @@ use crate::node::{Home, Node};
 /// Each of these variables holds the URL of a node and its admin key, separated by a space.
 const NODE: &str = "NEXUS_TEST_NODE";
 const PEER: &str = "NEXUS_TEST_PEER";
+const IN_CLUSTERS: &str = "NEXUS_TEST_IN_CLUSTERS";
 
 /// Where tests are run again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// In a directory of another zone of the same node.
     LocalMount,
+    /// In a directory of another zone of the same cluster, which another member usually leads.
+    MemberMount,
     /// In a directory of another node.
     RemoteMount,
 }
@@ -28,23 +31,42 @@ impl Place {
     pub fn rerun(self, arguments: &[&str]) {
         let (home, other) = (Home::new(), Home::new());
         let (node, peer) = (
-            home.start(),
+            if self == Self::MemberMount {
+                home.start_in_cluster(&[])
+            } else {
+                home.start()
+            },
             (self == Self::RemoteMount).then(|| other.start()),
         );
         let describe = |node: &Node<'_>| format!("{} {}", node.url(), node.key());
-        let mut tests = Command::new(std::env::current_exe().expect("the program has a path"));
-        tests
-            .args(arguments)
-            .args(["--test-threads", "1"])
-            .env(NODE, describe(&node));
-        tests.envs(peer.iter().map(|peer| (PEER, describe(peer))));
-        let output = tests.output().expect("the test program should start");
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(
-            output.status.success() && !said.contains("ok. 0 passed"),
-            "{self:?}: {said}"
-        );
+        let peer = peer.iter().map(|peer| (PEER, describe(peer)));
+        run_again(arguments, peer.chain([(NODE, describe(&node))]).collect());
     }
+}
+
+/// Runs tests of this program again. Each node that they start is then a member of a cluster.
+#[track_caller]
+pub fn rerun_in_clusters(arguments: &[&str]) {
+    run_again(arguments, vec![(IN_CLUSTERS, "1".to_owned())]);
+}
+
+pub(crate) fn is_in_clusters() -> bool {
+    variable(IN_CLUSTERS).is_some()
+}
+
+#[track_caller]
+fn run_again(arguments: &[&str], variables: Vec<(&str, String)>) {
+    let mut tests = Command::new(std::env::current_exe().expect("the program has a path"));
+    tests
+        .args(arguments)
+        .args(["--test-threads", "1"])
+        .envs(variables);
+    let output = tests.output().expect("the test program should start");
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success() && !said.contains("ok. 0 passed"),
+        "{said}"
+    );
 }
 
 /// Returns the URL and admin key of the node that [`Place::rerun`] has started for this program.
@@ -57,8 +79,12 @@ pub fn node_of_rerun() -> Option<(String, String)> {
     clippy::disallowed_methods,
     reason = "the variable is how a rerun is told where to work"
 )]
-fn named_by(variable: &str) -> Option<(String, String)> {
-    let value = std::env::var(variable).ok()?;
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+fn named_by(name: &str) -> Option<(String, String)> {
+    let value = variable(name)?;
     let (url, key) = value.split_once(' ')?;
     Some((url.to_owned(), key.to_owned()))
 }

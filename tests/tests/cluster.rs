@@ -18,6 +18,7 @@ mod database;
 mod keys;
 mod members;
 mod operating;
+mod placement;
 mod reads;
 mod retries;
 mod zones;

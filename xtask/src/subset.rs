@@ -11,7 +11,9 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 15] = [
+const WIDE: [&str; 17] = [
+    "a_mount_of_another_member",
+    "between_the_members_of_a_cluster",
     "nexus-fuse/below_mounts::",
     "mount::zones::",
     "doubled_and_lost_messages",

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_automation::Automation;
 use nexus_federation::Federation;
 use nexus_fs::Zone;
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
 use nexus_knowledge::Knowledge;
 use nexus_service_api::{Clock, Entropy, KeyService};
 use nexus_services::audit::Audit;
@@ -18,6 +18,7 @@ use nexus_services::sharing::Shares;
 use nexus_services::vault::Vault;
 use tokio_util::sync::CancellationToken;
 
+use crate::errors::offered;
 use crate::{Gauges, Jobs, Sandboxes, SystemFiles, Tls, Watching, Zones};
 
 /// The filesystem and the dependencies that every protocol needs to serve a zone. The node supplies
@@ -78,6 +79,9 @@ pub struct Services {
     /// Root zone only: the cluster that the node belongs to.
     #[doc(hidden)]
     pub cluster: Option<Arc<dyn crate::ClusterAdmin>>,
+    /// The cluster member that serves the zone, through which it reaches the other zones.
+    #[doc(hidden)]
+    pub member: Option<Arc<crate::member::MemberZones>>,
     /// The origins of web pages that may call the node, such as `https://app.example`.
     pub origins: Vec<String>,
     /// The URL at which browsers reach the node, without a trailing slash.
@@ -148,10 +152,6 @@ impl Services {
              appear only in its log",
         )
     }
-}
-
-pub(crate) fn offered<T>(service: Option<T>, otherwise: &'static str) -> Result<T> {
-    service.ok_or_else(|| Error::unsupported(otherwise))
 }
 
 /// Limits on requests and connections. File content is streamed, so only the filesystem's own size

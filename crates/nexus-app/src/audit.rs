@@ -54,8 +54,11 @@ pub fn note_caller(who: &Arc<Principal>) {
 }
 
 /// Marks the current request as waiting deliberately, if `on_purpose` is true. Such a request is
-/// never logged as slow.
+/// never logged as slow, and does not delay the move of its zone.
 pub fn note_wait(on_purpose: bool) {
+    if on_purpose {
+        crate::admission::give_up_permit();
+    }
     _ = NOTED.try_with(|noted| noted.borrow_mut().waits |= on_purpose);
 }
 

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use nexus_api::{
-    BackupInfo, BackupStatus, CheckBackup, CreateBackup, ImportZone, ListBackups, PruneBackups,
-    PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone,
+    BackupInfo, BackupStatus, CheckBackup, CollectGarbage, CreateBackup, ImportZone, ListBackups,
+    PruneBackups, PrunedBackups, ROOT_ZONE, RestoreReport, RestoreZone,
 };
 use nexus_archive::{BlobName, Progress};
+use nexus_client::Client;
+use nexus_federation::{MEMBER_CALLER_HEADER, member_caller};
 use nexus_fs::{ExportOptions, Session};
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_service_api::Context;
@@ -63,8 +65,8 @@ pub trait Backups: Send + Sync + 'static {
 /// Access to all zones of a running node, with the rights of the node itself.
 #[derive(Clone)]
 pub struct ServedZones {
-    root: ServedZone,
-    zones: Arc<Zones>,
+    pub(crate) root: ServedZone,
+    pub(crate) zones: Arc<Zones>,
 }
 
 impl ServedZones {
@@ -88,6 +90,11 @@ impl ServedZones {
     ///
     /// Returns the errors of [`Session::export_zone`].
     pub async fn export(&self, zone: &str) -> Result<ByteStream> {
+        if let Some(client) = self.client(zone)? {
+            return client
+                .export_zone(nexus_client::ExportOptions { secrets: true })
+                .await;
+        }
         let (files, open_zone) = self.enter(zone).await?;
         let archive = files.export_zone(ExportOptions { secrets: true }).await?;
         Ok(holding(archive, open_zone))
@@ -104,6 +111,11 @@ impl ServedZones {
         progress: Progress,
         blobs: Vec<BlobName>,
     ) -> Result<ByteStream> {
+        if let Some(client) = self.client(zone)? {
+            return client
+                .export_rest(&progress, stream::iter(blobs).boxed())
+                .await;
+        }
         let (files, open_zone) = self.enter(zone).await?;
         let rest = files.export_rest(progress, stream::iter([Ok(blobs)]).boxed());
         Ok(holding(rest.await?, open_zone))
@@ -115,6 +127,9 @@ impl ServedZones {
     ///
     /// Returns the errors of [`Session::gc`].
     pub async fn gc(&self, zone: &str) -> Result<()> {
+        if let Some(client) = self.client(zone)? {
+            return client.call(CollectGarbage::default()).await.map(drop);
+        }
         let (files, _open_zone) = self.enter(zone).await?;
         files.gc(false).await.map(drop)
     }
@@ -139,8 +154,27 @@ impl ServedZones {
             .await?;
         // Open the zone now, so that its workflows and other background work resume without waiting
         // for a request.
-        self.enter(&report.zone).await?;
+        self.root.describe_zone(who, &report.zone).await?;
         Ok(report)
+    }
+
+    /// Returns a client for a zone that any member of the cluster may be serving.
+    fn client(&self, zone: &str) -> Result<Option<Client>> {
+        let Some(member) = self
+            .root
+            .services
+            .member
+            .as_ref()
+            .filter(|_| zone != ROOT_ZONE)
+        else {
+            return Ok(None);
+        };
+        self.zones.entries().find(zone)?;
+        let caller = member_caller(&Context::system());
+        member
+            .client(zone)?
+            .with_header(MEMBER_CALLER_HEADER, &caller)
+            .map(Some)
     }
 
     /// Opens a zone. The zone stays open, even when idle, while the `OpenZone` is held.

@@ -4,16 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use nexus_api::{CreateZone, DestroyZone, ImportZone, NewKey, ROOT_ZONE, ask};
-use nexus_federation::{Node, Site};
-use nexus_fs::ExportOptions;
-use nexus_kernel::{Error, Result};
+use nexus_client::Client;
+use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
+use nexus_federation::{Located, Node, Site};
+use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
+use parking_lot::Mutex;
 
-use crate::app::offered;
+use crate::errors::{offered, stopping};
 use crate::local::Local;
-use crate::{OpenZone, ServedZone};
+use crate::member::{Entered, MemberZones};
+use crate::{OpenZone, Permit, ServedZone, ServedZones};
 
 /// The interval at which interrupted mounts and unmounts are finished.
 const RECONCILE_EVERY: Duration = Duration::from_secs(30);
@@ -25,6 +29,25 @@ struct Neighbours {
     _in_use: Option<OpenZone>,
 }
 
+/// The dispatcher of a zone that was entered through a mount. Its first request delays a move.
+struct Admitted(Local, Mutex<Option<Permit>>);
+
+impl Dispatcher for Admitted {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        let (answering, permit) = (self.0.dispatch(caller, request), self.1.lock().take());
+        match permit {
+            Some(permit) => Box::pin(async { permit.covering(answering).await.0 }),
+            None => answering,
+        }
+    }
+}
+
+impl Entered {
+    pub(crate) fn into_site(self) -> Result<Site> {
+        self.zone.site_holding(self.open, Some(self.permit))
+    }
+}
+
 #[compile_once]
 impl ServedZone {
     /// Returns this zone as a part of a tree of zones.
@@ -33,10 +56,11 @@ impl ServedZone {
     ///
     /// `Unsupported` if the server has no federation service.
     pub fn site(&self) -> Result<Site> {
-        self.site_holding(None)
+        self.site_holding(None, None)
     }
 
-    fn site_holding(&self, in_use: Option<OpenZone>) -> Result<Site> {
+    fn site_holding(&self, in_use: Option<OpenZone>, permit: Option<Permit>) -> Result<Site> {
+        drop(in_use.as_ref().map(|open| open.in_use(Duration::ZERO)));
         let state = offered(
             self.services.federation.clone(),
             "this server cannot mount zones; run a node to use mounts",
@@ -45,28 +69,24 @@ impl ServedZone {
             zone: self.clone(),
             _in_use: in_use,
         };
-        Ok(Site::new(
-            state,
-            Arc::new(Local::of_served(self.clone())),
-            Arc::new(node),
-        ))
+        let local = Local::of_served(self.clone());
+        let own: Arc<dyn Dispatcher> = match permit {
+            Some(_) => Arc::new(Admitted(local, Mutex::new(permit))),
+            None => Arc::new(local),
+        };
+        Ok(Site::new(state, own, Arc::new(node)))
     }
 
-    /// Periodically reconciles the mounts of the root zone and of all open zones.
-    pub(crate) async fn reconcile_mounts(self) {
-        let sweeps = async {
-            loop {
-                tokio::time::sleep(RECONCILE_EVERY).await;
-                let others = self.services.zones.iter().flat_map(|zones| zones.served());
-                let zones: Vec<Self> = others.chain([self.clone()]).collect();
-                for zone in zones {
-                    if let Ok(site) = zone.site() {
-                        site.sweep().await;
-                    }
+    /// Periodically reconciles the mounts of the zones that are open.
+    pub(crate) async fn reconcile_mounts(open: impl Fn() -> Vec<Self>) {
+        loop {
+            tokio::time::sleep(RECONCILE_EVERY).await;
+            for zone in open() {
+                if let Ok(site) = zone.site() {
+                    site.sweep().await;
                 }
             }
-        };
-        self.app.closing.run_until_cancelled(sweeps).await;
+        }
     }
 
     /// Creates a zone and, if the request asks for it, mounts it.
@@ -97,7 +117,7 @@ impl ServedZone {
                 },
             );
         }
-        Ok(crate::operations::to_new_key(key))
+        Ok(key)
     }
 
     /// Destroys a zone that nothing refers to, and releases the references that it held.
@@ -118,27 +138,71 @@ impl ServedZone {
     }
 }
 
+impl Neighbours {
+    fn member(&self) -> Result<&Arc<MemberZones>> {
+        offered(
+            self.zone.services.member.as_ref(),
+            "this node has no other nodes to call",
+        )
+    }
+}
+
 #[async_trait]
 impl Node for Neighbours {
     async fn site(&self, name: &str) -> Result<Option<Site>> {
-        let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
-        if name == ROOT_ZONE {
-            return match root.app.zone_id == ROOT_ZONE {
-                true => root.site().map(Some),
-                false => Err(Error::unavailable(
-                    "the node is stopping; retry when it has restarted",
-                )),
-            };
-        }
-        let (root, zones) = self.zone.zones()?;
-        let Some(open) = zones.enter(&root, name, None).await? else {
-            return Ok(None);
+        let open = match &self.zone.services.member {
+            Some(member) => member.bring(name).await?,
+            None if name == ROOT_ZONE => {
+                let root = self.zone.root().unwrap_or_else(|| self.zone.clone());
+                return match root.app.zone_id == ROOT_ZONE {
+                    true => root.site().map(Some),
+                    false => Err(stopping()),
+                };
+            }
+            None => {
+                let (root, zones) = self.zone.zones()?;
+                zones.enter(&root, name, None).await?
+            }
         };
-        drop(open.in_use(Duration::ZERO));
-        open.zone.clone().site_holding(Some(open)).map(Some)
+        open.map(|open| open.zone.clone().site_holding(Some(open), None))
+            .transpose()
+    }
+
+    async fn locate(&self, name: &str) -> Result<Located> {
+        match &self.zone.services.member {
+            Some(member) => member.locate(name).await,
+            None => Ok(self
+                .site(name)
+                .await?
+                .map_or(Located::Missing, Located::Here)),
+        }
+    }
+
+    async fn call(&self, zone: &str, message: Bytes) -> Result<Bytes> {
+        self.member()?.call_site(zone, message).await
+    }
+
+    fn client(&self, zone: &str) -> Result<Client> {
+        self.member()?.client(zone)
+    }
+
+    async fn confirm_leadership(&self) -> Result<()> {
+        match &self.zone.services.gate {
+            Some(barrier) => barrier.pass().await,
+            None => Ok(()),
+        }
+    }
+
+    fn is_lost(&self, zone: &str) -> bool {
+        self.member()
+            .and_then(|it| it.coordinator())
+            .is_ok_and(|it| it.is_lost(zone))
     }
 
     fn zone_names(&self) -> Vec<String> {
+        if let Some(member) = &self.zone.services.member {
+            return member.zone_names();
+        }
         let all = self.zone.zones().map(|(_, zones)| zones.entries().all());
         let live = all
             .into_iter()
@@ -156,22 +220,16 @@ impl Node for Neighbours {
 
     /// A restore skips revisions, so the zone is restored from its own archive.
     async fn skip_revisions(&self, name: &str) -> Result<()> {
-        let ((root, zones), system) = (self.zone.zones()?, Context::system());
-        let open = zones.enter(&root, name, None).await?;
-        let open =
-            open.ok_or_else(|| Error::conflict("the new zone was destroyed during the split"))?;
-        let archive = open
-            .zone
-            .files(system.clone())
-            .export_zone(ExportOptions { secrets: true })
-            .await?;
+        let (root, zones) = self.zone.zones()?;
+        let zones = ServedZones { root, zones };
+        // The restore needs the zone here, and a move would interrupt the export.
+        zones.zones.enter(&zones.root, name, None).await?;
         let request = ask!(ImportZone {
             name: name.to_owned(),
             replace: true
         });
-        drop(open);
         zones
-            .restore(root, system, request, archive)
+            .import(&Context::system(), request, zones.export(name).await?)
             .await
             .map(drop)
     }

@@ -9,15 +9,19 @@
 //! for protocols that route requests by name.
 #![deny(missing_docs)]
 
+mod admission;
 mod app;
 pub mod audit;
 mod backups;
 mod cluster;
 pub mod encoded;
+mod errors;
 mod federation;
 mod handles;
 mod jobs;
 mod local;
+#[doc(hidden)]
+pub mod member;
 mod observability;
 mod operations;
 mod paging;
@@ -29,6 +33,8 @@ mod system_files;
 mod tls;
 mod zones;
 
+#[doc(hidden)]
+pub use admission::Permit;
 pub use app::{App, Limits, Services};
 pub use backups::{Backups, ServedZones};
 #[doc(hidden)]
@@ -36,7 +42,7 @@ pub use cluster::{ClusterAdmin, ClusterChange};
 pub use jobs::Jobs;
 pub use local::Local;
 pub use nexus_federation::{
-    Federation, GUEST_HEADER, NewRouter, is_peer_credential, keep_revocations,
+    Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential, keep_revocations,
 };
 pub use nexus_services::identity::{csrf_token, zone_of_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};

@@ -7,7 +7,7 @@ use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, KeyService};
 
-use crate::app::offered;
+use crate::errors::offered;
 use crate::operations::TABLE;
 use crate::reach::reach_of;
 use crate::{ServedZone, Services};

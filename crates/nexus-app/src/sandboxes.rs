@@ -186,8 +186,10 @@ impl Sandboxes {
         self.all.lock().remove(&sandbox.id);
     }
 
-    pub(crate) async fn close(&self) {
-        let all: Vec<_> = self.all.lock().values().cloned().collect();
+    /// Waits until the sandboxes of the zones that are closing have been removed.
+    pub(crate) async fn finish_ending(&self) {
+        let mut all: Vec<_> = self.all.lock().values().cloned().collect();
+        all.retain(|sandbox| sandbox.ending.is_cancelled());
         futures::future::join_all(all.iter().map(|sandbox| sandbox.stop())).await;
     }
 }

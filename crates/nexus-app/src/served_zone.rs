@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
-use nexus_api::Refusal;
+use nexus_api::{ROOT_ZONE, Refusal};
 use nexus_dispatch::{Dispatcher, Namespace, ZoneClient};
 use nexus_federation::session;
 use nexus_fs::Session;
@@ -14,12 +14,14 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal};
 use tokio_util::sync::CancellationToken;
 
-use crate::app::offered;
+use crate::admission::{Admission, Permit};
 use crate::audit::Reason;
+use crate::errors::{offered, stopping};
 use crate::handles::{Handles, SWEEP_EVERY};
 use crate::local::Local;
 use crate::observability::ZoneGauges;
 use crate::sandboxes::ForWorkflows;
+use crate::zones::Owner;
 use crate::{App, Gauges, Services, Zones};
 
 /// A zone with its services. Clones share one state.
@@ -35,8 +37,9 @@ pub struct ZoneState {
     pub services: Services,
     /// The files that clients have open.
     pub(crate) handles: Arc<Handles>,
-    /// The root zone, or `None` in the root zone itself. The reference is weak because the root
-    /// zone owns the other zones.
+    pub(crate) requests: Admission,
+    /// The root zone, if it owns this zone. The zones that a cluster member leads belong to the
+    /// [member](Services::member) instead.
     root: Option<Weak<Self>>,
 }
 
@@ -57,6 +60,7 @@ impl ServedZone {
     fn below(root: Option<&Self>, app: App, services: Services) -> Self {
         Self(Arc::new(ZoneState {
             handles: Arc::new(Handles::new(Arc::clone(&app.entropy))),
+            requests: Admission::default(),
             app,
             services,
             root: root.map(|root| Arc::downgrade(&root.0)),
@@ -115,13 +119,25 @@ impl ServedZone {
         self.start_automation();
         if let Some(zones) = &self.services.zones {
             tokio::spawn(Arc::clone(zones).open_all(self.clone()));
-            let waking = Arc::clone(zones).keep_awake(self.clone());
-            tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(waking));
+            if zones.opens_on_demand() {
+                let waking = Owner::Root(self.clone(), Arc::clone(zones)).keep_awake();
+                tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(waking));
+            }
             self.start_backups();
         }
         self.start_closing_idle_zones();
         self.start_sweeping_handles(stopped);
-        tokio::spawn(self.clone().reconcile_mounts());
+        let root = self.clone();
+        let reconciling = Self::reconcile_mounts(move || {
+            let others = root.services.zones.iter().flat_map(|zones| zones.served());
+            others.chain([root.clone()]).collect()
+        });
+        tokio::spawn(
+            self.app
+                .closing
+                .clone()
+                .run_until_cancelled_owned(reconciling),
+        );
     }
 
     /// Starts closing the handles whose lease has expired, until `stopped` is cancelled.
@@ -133,15 +149,16 @@ impl ServedZone {
     /// reads.
     pub fn start_closing_idle_zones(&self) {
         if let Some(zones) = &self.services.zones {
-            tokio::spawn(Arc::clone(zones).close_idle(self.app.closing.clone()));
+            let closing = Owner::Root(self.clone(), Arc::clone(zones)).close_idle();
+            tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(closing));
         }
     }
 
-    /// Stops the sandboxes and closes the handles of all zones. Call this on the root zone after
-    /// the last request.
+    /// Waits for the sandboxes to end, and closes the handles of this zone and of those that it owns.
+    /// Call this after the last request.
     pub async fn stop(&self) {
         if let Some(sandboxes) = &self.services.sandboxes {
-            sandboxes.close().await;
+            sandboxes.finish_ending().await;
         }
         self.handles.close_all().await;
         if let Some(zones) = &self.services.zones {
@@ -173,13 +190,41 @@ impl ServedZone {
         }
     }
 
-    /// Returns the root zone, or `None` if this zone is the root zone.
+    /// Returns the root zone, if it owns this zone.
     pub fn root(&self) -> Option<Self> {
         self.root.as_ref()?.upgrade().map(Self)
     }
 
+    /// Returns whether this is the root zone.
+    #[must_use]
+    pub fn is_root(&self) -> bool {
+        self.root.is_none() && (self.services.member.is_none() || self.app.zone_id == ROOT_ZONE)
+    }
+
+    /// Authenticates a key of the root zone, for a request in another zone.
+    pub async fn authenticate_in_root(&self, secret: &str) -> Result<Principal> {
+        match (self.root(), &self.services.member) {
+            (Some(root), _) => root.app.keys.authenticate(secret).await,
+            (None, Some(member)) => member.authenticate_in_root(secret).await,
+            (None, None) => Err(stopping()),
+        }
+    }
+
+    /// Lets a request begin, unless the zone is passing to another node.
+    pub(crate) fn permit(&self) -> Option<Permit> {
+        self.requests
+            .admit()
+            .filter(|_| !self.app.closing.is_cancelled())
+    }
+
     /// Returns the root zone and the registry of the other zones.
     pub fn zones(&self) -> Result<(Self, Arc<Zones>)> {
+        if self.services.member.is_some() && !self.is_root() {
+            return Err(Error::denied(
+                "only administrators of the root zone may manage zones, backups and the cluster; use an \
+                 admin key of the root zone, without --zone",
+            ));
+        }
         let root = self.root().unwrap_or_else(|| self.clone());
         let zones = offered(
             root.services.zones.clone(),
@@ -190,6 +235,9 @@ impl ServedZone {
 
     /// Counts a request against the zone's rate limit.
     pub fn admit(&self) -> Result<()> {
+        if let Some(member) = self.services.member.as_ref().filter(|_| !self.is_root()) {
+            return member.admit(&self.app.zone_id);
+        }
         let zones = self.root().and_then(|root| root.services.zones.clone());
         zones.map_or(Ok(()), |zones| zones.admit(&self.app.zone_id))
     }
@@ -246,9 +294,8 @@ impl ServedZone {
 
     /// Runs `work`, or fails with `Unavailable` if the node starts to shut down first.
     pub async fn until_closing<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let stopped = || Error::unavailable("the node is stopping; retry when it has restarted");
         let done = self.app.closing.run_until_cancelled(work).await;
-        done.unwrap_or_else(|| Err(stopped()))
+        done.unwrap_or_else(|| Err(stopping()))
     }
 }
 

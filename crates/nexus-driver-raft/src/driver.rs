@@ -126,28 +126,6 @@ impl Cluster {
         self.host.found(id).await
     }
 
-    /// Creates the Raft group of a zone whose stores this member has already filled, and waits
-    /// until a quorum has fetched them as a snapshot.
-    ///
-    /// # Errors
-    ///
-    /// The errors of [`found_zone`](Self::found_zone), and `Unavailable` if the root zone's term
-    /// ends.
-    #[doc(hidden)]
-    pub async fn replicate_zone(&self, root: &Leadership, id: &str) -> Result<()> {
-        self.found_zone(id).await?;
-        loop {
-            match self.zone(root, id).await {
-                Err(error) if error.kind() == nexus_kernel::Kind::Unavailable => {
-                    root.confirm().await?;
-                    tracing::info!(id, %error, "waiting for the other members to fetch a restored zone");
-                    tokio::time::sleep(Duration::from_secs(1)).await;
-                }
-                led => return led.map(drop),
-            }
-        }
-    }
-
     /// Becomes the leader of a non-root zone and returns its stores. The term ends no later than
     /// the root zone's term. Calling this again for the same zone also ends it.
     ///

@@ -335,11 +335,13 @@ impl Group {
 
     /// Returns whether this member could serve if it were elected. It votes either way.
     fn is_fit(&self) -> bool {
-        self.catching_up.is_none()
-            && self
-                .moved
-                .iter()
-                .all(|moved| self.ticks - moved < STALL_TICKS)
+        self.catching_up.is_none() && !self.is_stalled()
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.moved
+            .iter()
+            .any(|moved| self.ticks - moved >= STALL_TICKS)
     }
 
     /// # Errors

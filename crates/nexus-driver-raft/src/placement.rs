@@ -25,6 +25,8 @@ pub(crate) struct Placement {
     assignments: BTreeMap<Arc<str>, Assignment>,
     /// How many whole tables have been passed since the start.
     pub(crate) tables: u64,
+    /// How many zones need another replica, and the members that the coordinator has considered for it.
+    pub(crate) lacking: Option<(u64, Vec<u64>)>,
     /// The zones whose replica on this member may have to be erased.
     pub(crate) to_review: BTreeSet<Arc<str>>,
     /// The zones whose log may differ between members.
@@ -79,6 +81,14 @@ impl Placement {
     pub(crate) fn count_needing(&self, id: u64) -> usize {
         let needs = |it: &&Assignment| it.epoch == 0 || it.leader == id || it.holders.contains(&id);
         self.assignments.values().filter(needs).count()
+    }
+
+    /// Returns whether a new member has the replicas that zones need from it. An operator may stop
+    /// another member as soon as it has joined.
+    pub(crate) fn is_equipped(&self, id: u64) -> bool {
+        self.lacking
+            .as_ref()
+            .is_none_or(|(zones, considered)| *zones == 0 && considered.contains(&id))
     }
 
     pub(crate) fn damaged_zones(&self) -> Vec<String> {

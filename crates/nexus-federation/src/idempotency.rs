@@ -6,6 +6,9 @@
 
 use nexus_dispatch::Caller;
 
+/// Neither a hash nor the id that a client gives to a call without a key contains this.
+const SEPARATOR: char = '/';
+
 /// Replaces the key and the request with their hashes, so that both fit in one key.
 pub(crate) fn shorten(caller: &mut Caller) {
     let hash = |bytes: &[u8]| blake3::hash(bytes).to_hex()[..32].to_owned();
@@ -18,15 +21,15 @@ pub(crate) fn shorten(caller: &mut Caller) {
 /// Appends the shortened request to the shortened key.
 pub(crate) fn pack(caller: &mut Caller) {
     if let Some(change) = &mut caller.idempotency {
-        change.key.push('-');
+        change.key.push(SEPARATOR);
         change.key += &String::from_utf8_lossy(&change.request);
     }
 }
 
-/// Reverses [`pack`]. A key that was only shortened stays as it is.
+/// Reverses [`pack`]. Any other key stays as it is.
 pub(crate) fn unpack(caller: &mut Caller) {
     if let Some(change) = &mut caller.idempotency
-        && let Some((key, request)) = change.key.split_once('-')
+        && let Some((key, request)) = change.key.split_once(SEPARATOR)
     {
         change.request = request.into();
         change.key.truncate(key.len());

@@ -255,17 +255,17 @@ impl Site {
 
     /// Returns whether a failed call means that the zone is damaged. A zone whose node is only out of
     /// reach may have shares and mounts that nobody else knows of.
-    fn is_damage(&self, error: &Error) -> bool {
+    fn is_damage(&self, zone: &str, error: &Error) -> bool {
         match error.kind() {
             Kind::Corrupt => true,
-            _ => error.fact(HELD_BY).is_none() && !self.has_members(),
+            _ => error.fact(HELD_BY).is_none() && (!self.has_members() || self.node.is_lost(zone)),
         }
     }
 
     /// Checks that nothing refers to the zone `name`, and returns the references that it holds.
     async fn check_unreferenced(&self, name: &str) -> Result<Vec<Held>> {
         match self.try_call(name, Call::PrepareDestroy).await {
-            Err(error) if self.is_damage(&error) => {}
+            Err(error) if self.is_damage(name, &error) => {}
             held => return held.map(Option::unwrap_or_default),
         }
         // A damaged zone must remain destroyable, so ask the zones that could mount it.
@@ -277,7 +277,9 @@ impl Site {
                 Ok(Some(mounted)) if mounted.iter().any(|zone| zone == name) => {
                     return Err(still_mounted(name, &other));
                 }
-                Err(error) if other != name && !self.is_damage(&error) => return Err(error),
+                Err(error) if other != name && !self.is_damage(&other, &error) => {
+                    return Err(error);
+                }
                 _ => {}
             }
         }

@@ -76,6 +76,12 @@ pub trait Node: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Returns whether a zone of the cluster cannot be opened, or has lost its quorum for good. Only
+    /// the root zone calls this.
+    fn is_lost(&self, _zone: &str) -> bool {
+        false
+    }
+
     /// Returns the names of all zones but the root zone. Only the root zone's list is never stale.
     fn zone_names(&self) -> Vec<String>;
 

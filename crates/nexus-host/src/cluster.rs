@@ -1,26 +1,32 @@
-//! The life cycle of a cluster member. The leader opens the zones and serves the clients of all
-//! members. A follower serves reads for its own clients and forwards their other requests to the
-//! leader.
+//! The life cycle of a cluster member. It serves the zones that are assigned to it for as long as it
+//! runs, and the root zone and the coordinator for each term in which it is elected.
 //!
-//! Zones are reopened for each term. Everything that a zone and its services cache in memory is
+//! A zone is reopened for each of its terms. Everything that it and its services cache in memory is
 //! therefore valid, as on a single node.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_server::{ClusterAdmin, Limits, Sandboxes, Stream, Tls};
+use nexus_placement::{Policy, Profile};
+use nexus_server::ClusterAdmin;
+use nexus_server::gateway::{Gateway, Transport};
+use nexus_server::member::{MemberParts, MemberZones, Replication};
+use nexus_services::rates::Rates;
 use nexus_store_api::Metric;
 use tokio::net::TcpListener;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::environment::Environment;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
+use crate::zones::ZoneStores;
 use follower::Follower;
 pub use follower::for_the_leader;
 use gauges::MemberGauges;
@@ -28,24 +34,28 @@ use gauges::MemberGauges;
 mod follower;
 mod gauges;
 
-/// How long requests in progress have to return a response after the term has ended.
-const LAST_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
-/// How long requests in progress have to finish when the node stops. The node is still the leader
-/// meanwhile, so the whole cluster accepts no new requests.
+/// How long a member that stops waits for others to take over its zones.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(4);
+/// How long the requests that it is still serving or forwarding then have to finish.
 const FINISH_WITHIN: Duration = Duration::from_secs(1);
 
-/// One member's interface to the consensus protocol.
+/// One member's interface to the driver of its cluster. Its [`SharedZones`] open the root zone for
+/// the latest [term](Self::term), and any other zone by becoming its leader.
 #[async_trait]
-pub trait Cluster: Send + Sync + 'static {
-    /// Waits until this member is the leader, and returns its term.
+pub trait Cluster: SharedZones + Replication + Transport {
+    /// Waits until this member leads the root zone, and returns its term.
     async fn term(&self) -> Arc<dyn Term>;
 
     /// Returns this member's replica of a zone, and a future that completes when the replica must
-    /// be reopened.
-    async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)>;
+    /// be reopened or this member leads the root zone.
+    async fn follow(&self, _id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
+        Err(for_the_leader())
+    }
 
     /// Returns whether this member has replicas that clients may read while it follows.
-    fn may_serve_reads(&self) -> bool;
+    fn may_serve_reads(&self) -> bool {
+        false
+    }
 
     /// Returns the revision of this member's root zone, or why clients should use another member.
     fn check_ready(&self) -> Result<Revision>;
@@ -53,23 +63,23 @@ pub trait Cluster: Send + Sync + 'static {
     /// Returns this member's view of the cluster. It must not wait.
     fn metrics(&self) -> Vec<Metric>;
 
-    /// Returns the client connections that members forward to this one.
-    fn clients(&self) -> BoxStream<'static, Box<dyn Stream>>;
-
-    /// Forwards a connection to the leader. On failure, returns the connection with the error.
-    async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)>;
+    /// Returns what serves the API's operations on the cluster.
+    fn admin(self: Arc<Self>, member: Arc<MemberZones>) -> Arc<dyn ClusterAdmin>;
 
     /// Waits until this node can no longer be a member, and returns the reason.
     async fn failed(&self) -> Error;
 
-    /// Transfers leadership to another member, if this one is the leader.
+    /// Lets another member lead the root zone, if this one does.
     async fn hand_over(&self);
 }
 
-/// Access to all zones for one term in which this member is the leader.
+/// One term in which this member leads the root zone.
 #[async_trait]
-pub trait Term: SharedZones {
-    /// Confirms with a quorum that the term has not ended.
+pub trait Term: Send + Sync + 'static {
+    /// Returns a number that is greater than that of every earlier term.
+    fn number(&self) -> u64;
+
+    /// Confirms that the term has not ended.
     async fn confirm(&self) -> Result<()>;
 
     /// Waits until the term is over.
@@ -80,15 +90,14 @@ pub trait Term: SharedZones {
 pub struct Member {
     /// The member's interface to the cluster.
     pub cluster: Arc<dyn Cluster>,
-    /// The drivers and settings that its zones share.
+    /// The drivers and settings that its zones share, including the TLS configuration and the
+    /// sandboxes.
     pub environment: Environment,
-    /// The TLS configuration of the client port.
-    pub tls: Option<Tls>,
-    /// Serves the API's operations on the cluster.
-    pub admin: Arc<dyn ClusterAdmin>,
-    /// The sandboxes, which run on this member while it is the leader.
-    pub sandboxes: Option<Arc<Sandboxes>>,
-    /// Whether the member serves reads while it is a follower.
+    /// What it reports about itself.
+    pub profile: Profile,
+    /// The settings of placement.
+    pub policy: Policy,
+    /// Whether it serves reads from the replicas of zones that others lead.
     pub follower_reads: bool,
     /// The longest that a shutdown may wait for requests.
     pub shutdown_deadline: Duration,
@@ -97,61 +106,124 @@ pub struct Member {
 }
 
 impl Member {
-    /// Serves clients until the member fails or is stopped. When it is stopped, it transfers
-    /// leadership first.
+    /// Serves clients until the member fails or is stopped. When it is stopped, it hands over its
+    /// zones first.
     #[compile_once]
     pub async fn serve(&self, listener: TcpListener) -> Result<()> {
-        let follower = Arc::new(Follower::new(self));
-        let leading = async {
-            while let Some(term) = self.stop.run_until_cancelled(self.cluster.term()).await {
-                match Box::pin(self.lead(&term, &follower)).await {
-                    Err(error) if term.confirm().await.is_ok() => return Err(error),
-                    Err(error) => tracing::debug!(
-                        ?error,
-                        "the zone did not close cleanly because the term had ended"
-                    ),
-                    Ok(()) => {}
-                }
-            }
-            self.cluster.hand_over().await;
-            Ok(())
+        let mut environment = self.environment.clone();
+        environment.storage.shared = Some(self.cluster.clone());
+        let (cache, driver) = environment.storage.drivers.open_cache().await?;
+        let (rates, drivers) = (
+            Arc::new(Rates::new(environment.rate, cache)),
+            Vec::from_iter(driver),
+        );
+        let stores = Arc::new(ZoneStores::new(environment, Arc::clone(&rates)));
+        let parts = MemberParts {
+            cluster: self.cluster.clone(),
+            host: stores.clone(),
+            rates: Arc::clone(&rates),
+            clock: Arc::clone(&self.environment.zone.clock),
+            profile: self.profile.clone(),
+            policy: self.policy,
         };
-        tokio::select! {
-            never = nexus_server::relay(listener, self.tls.clone(), Limits::default(), follower.clone()) => match never {},
+        let (follower, health) = (
+            Arc::new(Follower::new(self)),
+            MemberGauges::new(self, &drivers),
+        );
+        let gateway = Gateway::new(
+            parts,
+            self.cluster.clone(),
+            follower.clone(),
+            Arc::new(health),
+        );
+        let (member, tls) = (&gateway.member, self.environment.services.tls.clone());
+        let mut serving = Box::pin(Arc::clone(&gateway).serve(listener, tls));
+        let served = tokio::select! {
+            () = &mut serving => unreachable!("it serves until the member is closing"),
+            never = Arc::clone(member).run() => match never {},
+            never = Box::pin(follower.keep_open(&self.environment, &gateway, rates)) => match never {},
             error = self.cluster.failed() => Err(error),
-            Err(error) = Box::pin(follower.keep_open(&self.environment)) => Err(error),
-            led = leading => led,
+            led = Box::pin(self.lead_until_stopped(&gateway, &stores)) => led,
+        };
+        member.closing.cancel();
+        gateway.end_term().await;
+        drop(timeout(self.shutdown_deadline.min(FINISH_WITHIN), serving).await);
+        let closing = async {
+            member.close().await;
+            stores
+                .close()
+                .await
+                .and(nexus_platform::managed::close(drivers).await)
+        };
+        // Without a quorum, zones cannot store their last state, and need not.
+        match timeout(HAND_OVER_WITHIN, closing).await {
+            Ok(Ok(())) => {}
+            outcome => tracing::debug!(?outcome, "the zones did not close cleanly"),
         }
+        served
     }
 
-    /// Serves as the leader for one term, or until the node stops.
-    async fn lead(&self, term: &Arc<dyn Term>, follower: &Follower) -> Result<()> {
-        let mut environment = self.environment.clone();
-        environment.storage.shared = Some(term.clone());
-        let mut node = OpenNode::open(environment, None).await?;
-        let (mut app, mut services) = node.start_services().await?;
-        services.tls.clone_from(&self.tls);
-        services.cluster = Some(Arc::clone(&self.admin));
-        services.sandboxes.clone_from(&self.sandboxes);
-        app.gauges = MemberGauges::beside(&self.cluster, app.gauges);
-        let ending = || async {
-            tokio::select! {
-                () = term.ended() => LAST_ANSWERS_WITHIN,
-                () = self.stop.cancelled() => self.shutdown_deadline.min(FINISH_WITHIN),
+    async fn lead_until_stopped(&self, gateway: &Gateway, stores: &Arc<ZoneStores>) -> Result<()> {
+        let emptied = async {
+            self.stop.cancelled().await;
+            let draining = Arc::clone(&gateway.member).drain(gateway.member.id);
+            if !matches!(timeout(HAND_OVER_WITHIN, draining).await, Ok(Ok(()))) {
+                tracing::warn!(
+                    "stopping before other members have taken over all zones of this one"
+                );
             }
         };
-        tracing::info!("serving");
-        let clients = self.cluster.clients();
-        follower.is_leading.send_replace(true);
-        let shutdown = async {
-            ending().await;
-            follower.is_leading.send_replace(false);
-        };
-        tokio::select! {
-            biased;
-            () = nexus_server::serve_relayed(clients, app, services, shutdown) => {}
-            () = async { tokio::time::sleep(ending().await).await } => tracing::warn!("aborting requests that are still in progress"),
+        let emptied = pin!(emptied);
+        let emptied = emptied.shared();
+        loop {
+            let term = tokio::select! {
+                biased;
+                () = emptied.clone() => break,
+                term = self.cluster.term() => term,
+            };
+            match Box::pin(self.lead(&*term, gateway, stores, emptied.clone())).await {
+                Err(error) if term.confirm().await.is_ok() => return Err(error),
+                Err(error) => tracing::debug!(
+                    ?error,
+                    "the root zone did not close cleanly because the term had ended"
+                ),
+                Ok(()) => {}
+            }
         }
-        node.close().await
+        self.cluster.hand_over().await;
+        Ok(())
+    }
+
+    /// Serves the root zone and coordinates for one term, or until `stop` completes.
+    async fn lead(
+        &self,
+        term: &dyn Term,
+        gateway: &Gateway,
+        stores: &Arc<ZoneStores>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<()> {
+        let mut node = OpenNode::open_with(
+            stores.environment.clone(),
+            None,
+            Some(Arc::clone(&stores.rates)),
+        )
+        .await?;
+        let served = async {
+            let (app, mut services, coordinator) = node
+                .start_coordinating(&gateway.member, term.number())
+                .await?;
+            services.cluster = Some(Arc::clone(&self.cluster).admin(Arc::clone(&gateway.member)));
+            gateway.begin_term(app, services);
+            tracing::info!("serving");
+            tokio::select! {
+                never = coordinator.run() => match never {},
+                () = term.ended() => {}
+                () = stop => {}
+            }
+            gateway.end_term().await;
+            Ok(())
+        };
+        let served = Box::pin(served).await;
+        served.and(node.close().await)
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
+use nexus_placement::{Coordinator, Term};
 use nexus_platform::data_folder::DataFolder;
+use nexus_server::member::MemberZones;
 use nexus_server::{App, Services, SystemFiles, Zones};
 use nexus_services::identity::Keys;
 use nexus_services::rates::Rates;
@@ -76,6 +78,36 @@ impl OpenNode {
     /// Starts the root zone's services for the protocol front ends, including backups and routing
     /// to the other zones.
     pub async fn start_services(&mut self) -> Result<(App, Services)> {
+        let (app, mut services, list) = Box::pin(self.start_root_services()).await?;
+        let zones = Zones::new(list, self.others.clone(), Arc::clone(&self.others.rates));
+        services.zones = Some(Arc::new(zones));
+        Ok((app, services))
+    }
+
+    /// Like [`start_services`](Self::start_services), for a term in which a cluster member leads the
+    /// root zone.
+    pub(crate) async fn start_coordinating(
+        &mut self,
+        member: &Arc<MemberZones>,
+        term: u64,
+    ) -> Result<(App, Services, Arc<Coordinator>)> {
+        let (app, mut services, list) = Box::pin(self.start_root_services()).await?;
+        let list = Arc::new(list);
+        let listed = Arc::clone(&list);
+        let term = Term {
+            node: member.id,
+            number: term,
+            rows: Arc::clone(&self.root.stores.stores.metastore),
+            origin: self.root.origin().await?.0,
+            listed: Box::new(move || listed.all()),
+        };
+        let zones = Zones::coordinated(list, Arc::clone(member), term).await?;
+        let coordinator = zones.coordinator()?;
+        (services.zones, services.member) = (Some(Arc::new(zones)), Some(Arc::clone(member)));
+        Ok((app, services, coordinator))
+    }
+
+    async fn start_root_services(&mut self) -> Result<(App, Services, ZoneList)> {
         let (others, root) = (&self.others, &mut self.root);
         let (mut app, mut services) = root.start_services(&others.environment).await?;
         let backups = Box::pin(NodeBackups::open(Arc::clone(others), root)).await?;
@@ -87,9 +119,7 @@ impl OpenNode {
                 tracing::warn!(zone, "`cluster.copies` names a zone that does not exist");
             }
         }
-        let zones = Zones::new(list, others.clone(), Arc::clone(&others.rates));
-        services.zones = Some(Arc::new(zones));
-        Ok((app, services))
+        Ok((app, services, list))
     }
 
     /// Removes the zones that have no folder from the list, as is needed after only the root zone

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nexus_api::ROOT_ZONE;
 use nexus_automation::{Automation, Hooks, ZoneContext};
 use nexus_fs::Zone;
-use nexus_kernel::Result;
+use nexus_kernel::{Result, Timestamp};
 use nexus_knowledge::Knowledge;
 use nexus_platform::managed::Monitor;
 use nexus_server::{App, Federation, Jobs, Limits, Services};
@@ -41,7 +41,7 @@ pub(crate) struct OpenZone {
     /// The dependencies that the zone's services share.
     pub parts: KeyParts,
     pub zone: Zone,
-    stores: OpenStores,
+    pub stores: OpenStores,
     /// The folder for the audit log of denied requests. `None` on a follower, which keeps no such
     /// log.
     folder: Option<PathBuf>,
@@ -177,8 +177,7 @@ impl OpenZone {
             if let Some(shared) = &environment.storage.records
                 && self.parts.zone == ROOT_ZONE
             {
-                // The edits of an update are read on demand, so this reads only the mark.
-                shared.identify(source.update(None).await?.mark.zone);
+                shared.identify(self.origin().await?);
             }
             let records = Arc::new(Records::start(source, store, by_key));
             // The tables are closed before the stores that they read.
@@ -202,6 +201,12 @@ impl OpenZone {
             closing: CancellationToken::new(),
         };
         Ok((app, services))
+    }
+
+    /// Returns the creation time of the zone.
+    pub(crate) async fn origin(&self) -> Result<Timestamp> {
+        // The edits of an update are read on demand, so this reads only the mark.
+        Ok(self.zone.record_source(&[]).update(None).await?.mark.zone)
     }
 
     pub(crate) fn is_moving(&self) -> bool {

@@ -18,6 +18,9 @@ pub trait SharedZones: Send + Sync + 'static {
     /// Opens the stores of a zone.
     async fn open(&self, id: &str, name: &str) -> Result<SharedZone>;
 
+    /// Lets another node open a zone that this one has closed.
+    async fn release(&self, _id: &str) {}
+
     /// Removes the stores of a zone.
     async fn erase(&self, id: &str) -> Result<()>;
 

@@ -15,7 +15,7 @@ use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::KeyParts;
 use nexus_services::zones::ListedZone;
-use nexus_store_api::{CacheStore, DerivedStore, Managed, RecordStore};
+use nexus_store_api::{CacheStore, DerivedStore, Managed, Metric, RecordStore};
 
 use crate::shared_records::SharedRecords;
 use crate::shared_zones::{BarrierGate, SharedZone, SharedZones};
@@ -57,6 +57,11 @@ pub trait Drivers: Send + Sync + 'static {
         zone: &SharedZone,
     ) -> Result<Opened<dyn ObjectStore>> {
         Ok((Arc::clone(&zone.stores.objects), None))
+    }
+
+    /// Returns the metrics of the bucket that the shared zones use.
+    fn shared_metrics(&self) -> Vec<Metric> {
+        Vec::new()
     }
 
     /// Deletes the contents that a destroyed shared zone has in the configured bucket.

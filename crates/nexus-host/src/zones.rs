@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use nexus_api::RestoreReport;
 use nexus_fs::{Stores, Zone};
-use nexus_kernel::{ByteStream, Error, Kind, Result};
+use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_platform::folders::{ZONES, make_folder, missing, remove_folder, zone_folder};
 use nexus_platform::managed::Monitor;
 use nexus_server::{App, Services, ZoneHost};
@@ -67,6 +67,24 @@ impl ZoneStores {
         }
     }
 
+    async fn open_one(&self, zone: &ListedZone) -> Result<(App, Services)> {
+        let (environment, storage) = (&self.environment, &self.environment.storage);
+        let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
+        if let (Some(records), false) = (&storage.records, stores.is_read_only) {
+            stores.records = Some(records.zone(&zone.id));
+        }
+        let mut open = OpenZone::open(stores, Some(zone), rates, environment).await?;
+        let served = open.start_services(environment).await?;
+        self.open.lock().await.insert(zone.id.clone(), open);
+        Ok(served)
+    }
+
+    async fn release(&self, zone: &ListedZone) {
+        if let Some(shared) = &self.environment.storage.shared {
+            shared.release(&zone.id).await;
+        }
+    }
+
     async fn close_one(&self, zone: &ListedZone) {
         let open = self.open.lock().await.remove(&zone.id);
         if let Some(open) = open
@@ -97,26 +115,22 @@ impl ZoneHost for ZoneStores {
     }
 
     async fn open(&self, zone: &ListedZone) -> Result<(App, Services)> {
-        let (environment, storage) = (&self.environment, &self.environment.storage);
         let is_closed = self.is_closed.read().await;
         if *is_closed {
             return Err(Error::unavailable(
                 "the node is stopping; retry after it has restarted",
             ));
         }
-        match storage.folder_of(Some(zone)) {
+        match self.environment.storage.folder_of(Some(zone)) {
             _ if self.is_replicated() => self.close_one(zone).await,
             Some(folder) if !folder.is_dir() => return Err(missing(&zone.id)),
             _ => {}
         }
-        let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
-        if let (Some(records), false) = (&storage.records, stores.is_read_only) {
-            stores.records = Some(records.zone(&zone.id));
+        let opened = Box::pin(self.open_one(zone)).await;
+        if opened.is_err() {
+            self.release(zone).await;
         }
-        let mut open = OpenZone::open(stores, Some(zone), rates, environment).await?;
-        let served = open.start_services(environment).await?;
-        self.open.lock().await.insert(zone.id.clone(), open);
-        Ok(served)
+        opened
     }
 
     fn idle_max(&self) -> Option<Duration> {
@@ -137,6 +151,13 @@ impl ZoneHost for ZoneStores {
 
     async fn close_unused(&self, zone: &ListedZone) {
         self.close_one(zone).await;
+        self.release(zone).await;
+    }
+
+    fn identify(&self, origin: Timestamp) {
+        if let Some(records) = &self.environment.storage.records {
+            records.identify(origin);
+        }
     }
 
     async fn import(
@@ -161,7 +182,9 @@ impl ZoneHost for ZoneStores {
             Ok(report)
         };
         let report = Box::pin(report).await;
-        open.close_after(report).await
+        let report = open.close_after(report).await;
+        self.release(staged).await;
+        report
     }
 
     async fn replicate(&self, staged: &ListedZone) -> Result<()> {

@@ -7,8 +7,20 @@ use std::time::Duration;
 mod admin;
 #[cfg_attr(not(feature = "driver-raft"), path = "cluster/absent.rs")]
 mod commands;
+mod member;
+pub(crate) mod on_database;
 
 pub(crate) use commands::{run, start};
+
+/// A member that has begun to serve.
+pub(crate) struct Started {
+    /// Runs until the member is stopped, or has logged a fatal error.
+    pub serving: tokio::task::JoinHandle<()>,
+    /// The fingerprint of its TLS certificate.
+    pub fingerprint: Option<String>,
+    /// The first admin key, if this member has created it.
+    pub admin_key: Option<nexus_service_api::CreatedKey>,
+}
 
 /// A subcommand that manages the cluster to which a data folder belongs.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -61,8 +73,8 @@ pub enum ClusterCommand {
         /// The member's id or address.
         node: String,
     },
-    /// Prepare a member to be stopped. It hands over leadership, and neither leads nor accepts new
-    /// clients until it is restarted.
+    /// Prepare a member to be stopped. It hands over the zones that it leads, and neither leads nor
+    /// accepts new clients until it is restarted.
     Drain {
         /// The member's id or address.
         node: String,

@@ -1,38 +1,66 @@
-//! Acquires exclusive use of a PostgreSQL database that holds the zones. One node serves them while
-//! the others stand by.
+//! Gets access to a PostgreSQL database that holds the zones. A node with `cluster.address` works
+//! beside other such nodes. Any other needs the database to itself, and stands by until it has it.
 
 use std::time::Duration;
 
 use nexus_kernel::{Error, Kind, Result};
 
 use crate::config::Config;
-use crate::drivers::{self, Database};
+use crate::drivers::{self, Database, Joined};
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// Acquires the database without waiting. Returns `None` if the zones are not stored in a database.
+pub(crate) enum Access {
+    /// The node serves all zones, from the database if it has one.
+    Alone(Option<Database>),
+    Joined(Joined),
+}
+
+/// Acquires exclusive use of the database without waiting. Returns `None` if the zones are not stored
+/// in a database.
 pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     if !drivers::is_database(&config.stores.metastore) {
         return Ok(None);
     }
     drivers::check(config)?;
-    let taken = drivers::take_database(config).await?;
-    taken.map(Some).ok_or_else(|| {
-        Error::unavailable(
-            "another node is serving the zones in this database; stop that node and any \
-             standby nodes first",
-        )
-        .with("store", &config.stores.metastore)
+    drivers::take_database(config)
+        .await?
+        .map(Some)
+        .ok_or_else(|| in_use(config))
+}
+
+/// Gets the access with which the node serves, without waiting.
+pub(crate) async fn access(config: &Config) -> Result<Access> {
+    drivers::check(config)?;
+    attempt(config).await?.ok_or_else(|| in_use(config))
+}
+
+async fn attempt(config: &Config) -> Result<Option<Access>> {
+    Ok(match &config.member.address {
+        Some(address) => drivers::join_database(config, address)
+            .await?
+            .map(Access::Joined),
+        None if drivers::is_database(&config.stores.metastore) => drivers::take_database(config)
+            .await?
+            .map(|it| Access::Alone(Some(it))),
+        None => Some(Access::Alone(None)),
     })
 }
 
-/// Waits until this node has acquired the database.
-pub(crate) async fn wait_for(config: &Config) -> Result<Database> {
+fn in_use(config: &Config) -> Error {
+    Error::unavailable(
+        "another node is serving the zones in this database; stop that node and any standby nodes first",
+    )
+    .with("store", &config.stores.metastore)
+}
+
+/// Waits until this node has access to the database.
+pub(crate) async fn wait_for(config: &Config) -> Result<Access> {
     let mut told = String::new();
     loop {
-        let why = match drivers::take_database(config).await {
-            Ok(Some(database)) => return Ok(database),
-            Ok(None) => "another node serves the zones".to_owned(),
+        let why = match attempt(config).await {
+            Ok(Some(access)) => return Ok(access),
+            Ok(None) => "another node serves the zones; nodes work together only if all set `cluster.address`".to_owned(),
             Err(error) if error.kind() == Kind::Unavailable => error.to_string(),
             Err(error) => return Err(error),
         };

@@ -28,7 +28,7 @@ mod azure;
 #[cfg_attr(not(feature = "bucket"), path = "drivers/no_bucket.rs")]
 mod bucket;
 pub(crate) mod buffers;
-#[cfg(feature = "driver-postgres")]
+#[cfg_attr(not(feature = "driver-postgres"), path = "drivers/no_database.rs")]
 mod database;
 #[cfg(feature = "driver-folder")]
 mod folder;
@@ -180,6 +180,7 @@ pub(crate) fn derived_store(config: &Config, folder: &Path) -> Option<Arc<dyn De
 /// Returns `Unsupported`, naming the required feature, if a driver is missing. Returns
 /// `InvalidArgument` for a malformed URI.
 pub(crate) fn check(config: &Config) -> Result<()> {
+    config.check_member(is_database(&config.stores.metastore))?;
     let stores = &config.stores;
     if stores.metastore.scheme() == "raft" {
         return Err(Error::unsupported(
@@ -331,18 +332,15 @@ pub(crate) struct Database {
     pub(crate) lost: CancellationToken,
 }
 
-#[cfg(feature = "driver-postgres")]
-pub(crate) use database::{probe as probe_database, take as take_database};
-
-#[cfg(not(feature = "driver-postgres"))]
-pub(crate) async fn take_database(config: &Config) -> Result<Option<Database>> {
-    Err(KNOWN.missing(&config.stores.metastore, StoreRole::Metastore))
+/// A database that holds all zones, on which this node works beside others.
+pub(crate) struct Joined {
+    pub(crate) cluster: Arc<dyn nexus_host::Cluster>,
+    /// Whether this node has the root zone, because no other was running.
+    pub(crate) is_first: bool,
+    pub(crate) leave: futures::future::BoxFuture<'static, ()>,
 }
 
-#[cfg(not(feature = "driver-postgres"))]
-pub(crate) async fn probe_database(config: &Config) -> Result<std::time::Duration> {
-    Err(KNOWN.missing(&config.stores.metastore, StoreRole::Metastore))
-}
+pub(crate) use database::{join as join_database, probe as probe_database, take as take_database};
 
 /// The object store, and its drivers in the order in which they must be closed.
 type Contents = (Arc<dyn ObjectStore>, Vec<Arc<dyn Managed>>);

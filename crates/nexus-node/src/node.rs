@@ -19,8 +19,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, ClusterCommand};
+use crate::cluster::{self, ClusterCommand, on_database};
 use crate::config::{Config, MountConfig};
+use crate::database::Access;
 use crate::drivers::{self, Database, StoreOpener};
 use crate::environment::environment;
 use crate::frontends::{self, Mount};
@@ -55,7 +56,7 @@ pub struct MountedZone {
 impl Node {
     /// Starts a node like [`start`](Self::start), but as a standby if the zones are in a database.
     /// In that case it waits, without listening, until the database is reachable and no other node
-    /// is using it. Returns `None` if `stop` completes first.
+    /// has it to itself. Returns `None` if `stop` completes first.
     ///
     /// # Errors
     ///
@@ -64,15 +65,15 @@ impl Node {
         config: Config,
         stop: impl Future<Output = ()>,
     ) -> Result<Option<RunningNode>> {
-        let mut database = None;
+        let mut access = Access::Alone(None);
         if drivers::is_database(&config.stores.metastore) {
-            database = tokio::select! {
+            access = tokio::select! {
                 biased;
-                taken = stand_by(&config) => Some(taken?),
+                taken = stand_by(&config) => taken?,
                 () = stop => return Ok(None),
             };
         }
-        start_on(config, database).await.map(Some)
+        start_on(config, access).await.map(Some)
     }
 
     /// Runs a `nexus-node cluster` subcommand for the data folder, and returns the text to print.
@@ -95,8 +96,8 @@ impl Node {
     /// Returns `Unsupported` if a driver is not in this build or the data was written by a newer
     /// version, `Unavailable` if the address or the data is in use, and any error from the stores.
     pub async fn start(config: Config) -> Result<RunningNode> {
-        let database = database::take(&config).await?;
-        start_on(config, database).await
+        let access = database::access(&config).await?;
+        start_on(config, access).await
     }
 
     /// Opens the data and mounts the root zone, without listening on the network.
@@ -312,18 +313,22 @@ impl MountedZone {
 /// Waits until this node has acquired the database. Problems that would prevent a takeover are
 /// reported immediately.
 #[compile_once]
-async fn stand_by(config: &Config) -> Result<Database> {
+async fn stand_by(config: &Config) -> Result<Access> {
     Node::check(config)?;
     listen(config.listen).await?;
     database::wait_for(config).await
 }
 
 #[compile_once]
-async fn start_on(config: Config, database: Option<Database>) -> Result<RunningNode> {
+async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
     // Bind before touching the data, so that a failure to listen cannot lose a newly created first
     // admin key.
     let (listener, address) = listen(config.listen).await?;
     tls::check(&config)?;
+    let (database, joined) = match access {
+        Access::Alone(database) => (database, None),
+        Access::Joined(joined) => (None, Some(joined)),
+    };
     let lost = database.as_ref().map(|database| &database.lost);
     let mut node = RunningNode {
         address,
@@ -336,13 +341,19 @@ async fn start_on(config: Config, database: Option<Database>) -> Result<RunningN
         deadline: config.shutdown_deadline,
     };
     let data = drivers::needs_data_folder(&config).then_some(config.data.as_path());
-    if data.is_some_and(DataFolder::is_of_member) {
+    if joined.is_some() || data.is_some_and(DataFolder::is_of_member) {
         // A member needs extra time after its last request to hand over leadership and close its
         // stores.
         node.deadline += Duration::from_secs(10);
-        let started = cluster::start(config, listener, address, node.stop.clone());
-        let (serving, fingerprint) = Box::pin(started).await?;
-        (node.serving, node.fingerprint) = (Some(serving), fingerprint);
+        let stop = node.stop.clone();
+        let started = match joined {
+            Some(joined) => {
+                Box::pin(on_database::start(joined, config, listener, address, stop)).await?
+            }
+            None => Box::pin(cluster::start(config, listener, address, stop)).await?,
+        };
+        (node.serving, node.fingerprint) = (Some(started.serving), started.fingerprint);
+        node.admin_key = started.admin_key;
     } else if config.requires_cluster {
         let message = "`cluster.required` is set but this data folder does not belong to a cluster \
              member; run `nexus-node cluster join` first";

@@ -12,7 +12,8 @@ use http::request::Parts;
 use http_body_util::Limited;
 use nexus_api::{AgentState, CALL_HEADER, MOUNT_DEPTH_MAX, ROOT_ZONE, VIA_HEADER};
 use nexus_app::{
-    GUEST_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential, is_root_administrator, zone_of_key,
+    GUEST_HEADER, MEMBER_CALLER_HEADER, ROOT_ADMINISTRATOR_SUFFIX, is_peer_credential,
+    is_root_administrator, zone_of_key,
 };
 use nexus_dispatch::Idempotency;
 use nexus_kernel::{Error, Result, Timestamp};
@@ -24,7 +25,7 @@ use percent_encoding::percent_decode;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::observe::RequestId;
 use crate::protocol::Protocol;
-use crate::shared::{Shared, Via};
+use crate::shared::{FromMember, Shared, Via};
 use crate::{audit, tickets};
 
 /// The maximum length of a session name or a request id, in bytes.
@@ -112,8 +113,27 @@ async fn peer_context(shared: &Shared, parts: &Parts, credential: &str) -> Resul
     with_headers(shared, parts, context)
 }
 
+/// Returns the context of a caller for whom another member of the cluster vouches.
+async fn member_context(shared: &Shared, parts: &Parts) -> Result<Context> {
+    // A request for a zone that has just been destroyed arrives in the root zone.
+    refuse_other_zone(shared, &parts.headers)?;
+    let caller = parts
+        .headers
+        .get(MEMBER_CALLER_HEADER)
+        .and_then(|value| value.to_str().ok());
+    let context = shared
+        .site()?
+        .authenticate_member(caller.unwrap_or_default())
+        .await?;
+    audit::note_caller(&context.principal);
+    with_headers(shared, parts, context)
+}
+
 async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
     let headers = &parts.headers;
+    if parts.extensions.get::<FromMember>().is_some() {
+        return Box::pin(member_context(shared, parts)).await;
+    }
     if let Some(credential) = bearer(headers).filter(|secret| is_peer_credential(secret)) {
         return Box::pin(peer_context(shared, parts, credential)).await;
     }
@@ -188,11 +208,7 @@ async fn apply_rate_limit(headers: &HeaderMap, admit: impl Fn() -> Result<()>) -
 /// Returns the context of an anonymous caller on a route that needs no key. The caller belongs to
 /// no zone, and therefore has no access.
 fn anonymous_context(shared: &Shared, headers: &HeaderMap) -> Result<Context> {
-    if let Some(zone) = other_zone(shared, headers)? {
-        return Err(
-            Error::not_found("there is no such zone; check the URL").with("zone", shown(zone))
-        );
-    }
+    refuse_other_zone(shared, headers)?;
     Ok(Context::new(Arc::new(Principal {
         kind: PrincipalKind::User,
         id: "stranger".into(),
@@ -213,12 +229,12 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
             )
         })?,
     };
-    match (zone_of_key(secret), shared.root(), &shared.services.people) {
-        (Some(ROOT_ZONE), Some(root), _) => Ok(as_root_administrator(
-            root.app.keys.authenticate(secret).await?,
+    match (zone_of_key(secret), &shared.services.people) {
+        (Some(ROOT_ZONE), _) if !shared.is_root() => Ok(as_root_administrator(
+            shared.authenticate_in_root(secret).await?,
             shared,
         )),
-        (None, _, Some(people)) if people.has_provider() => {
+        (None, Some(people)) if people.has_provider() => {
             Box::pin(people.authenticate(secret)).await
         }
         _ => shared.app.keys.authenticate(secret).await,
@@ -245,6 +261,15 @@ fn check_zone(shared: &Shared, principal: &Principal, headers: &HeaderMap) -> Re
              requested zone",
         )
         .with("zone", shown(requested))),
+        None => Ok(()),
+    }
+}
+
+fn refuse_other_zone(shared: &Shared, headers: &HeaderMap) -> Result<()> {
+    match other_zone(shared, headers)? {
+        Some(zone) => {
+            Err(Error::not_found("there is no such zone; check the URL").with("zone", shown(zone)))
+        }
         None => Ok(()),
     }
 }

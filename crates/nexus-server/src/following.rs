@@ -26,19 +26,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
-use crate::protocol::ERROR_HEADER;
-use crate::read_barrier::{as_member, has_failed_as};
+use crate::protocol::{ERROR_HEADER, Protocol};
+use crate::read_barrier::{as_member, has_failed_as, reject_unhandled};
 use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
 use crate::router::routes;
 use crate::serve::builder;
 use crate::shared::Shared;
 use crate::tls::Stream;
-use crate::{App, Relay, Services, health};
-
-mod upstream;
-
-pub(crate) use upstream::Upstream;
+use crate::upstream::Upstream;
+use crate::{App, Relay, Services};
 
 /// A read is buffered so that it can be resent to the leader, unless its body is larger or slower
 /// than these limits.
@@ -48,7 +45,7 @@ const KEPT_WITHIN: Duration = Duration::from_secs(1);
 /// Serves read requests from a zone that is open read-only. Cloning is cheap.
 #[derive(Clone)]
 pub struct Reader {
-    root: Shared,
+    pub(crate) root: Shared,
     router: Router,
 }
 
@@ -56,7 +53,10 @@ impl Reader {
     /// Creates a reader, which serves until [`App::closing`] is cancelled.
     #[must_use]
     pub fn new(app: App, services: Services) -> Self {
-        let root = Shared::new(app, services);
+        Self::of(Shared::new(app, services))
+    }
+
+    pub(crate) fn of(root: Shared) -> Self {
         root.start_closing_idle_zones();
         Self {
             router: routes(root.clone()),
@@ -65,7 +65,7 @@ impl Reader {
     }
 
     /// Serves a read, or returns the request so that it can be forwarded to the leader.
-    async fn answer(self, request: Request) -> Result<Response, Box<Request>> {
+    pub(crate) async fn answer(self, request: Request) -> Result<Response, Box<Request>> {
         let (head, body) = request.into_parts();
         let body = match kept(body).await {
             Ok(body) => body,
@@ -123,24 +123,20 @@ pub(crate) async fn serve(
         let reader = (class == RequestClass::Read)
             .then(|| relay.reader())
             .flatten();
-        let probed = health::is_probe(&request).then(|| relay.health()).flatten();
         async move {
-            if let Some((member, reader)) = probed {
-                let (uri, reads) = (
-                    request.uri().clone(),
-                    reader.as_ref().map(|it| &*it.root.metrics),
-                );
-                return Ok(as_member(
-                    health::of_member(uri.path(), member, reads).await,
-                ));
-            }
             if let Some(reader) = reader {
                 match Box::pin(reader.answer(request)).await {
                     Ok(answer) => return Ok(answer),
                     Err(unanswered) => request = *unanswered,
                 }
             }
-            Ok::<_, Infallible>(leader.forward(request, class).await)
+            let (protocol, forwarded) = (
+                Protocol::of(request.uri().path()),
+                leader.forward(request, class).await,
+            );
+            Ok::<_, Infallible>(
+                forwarded.unwrap_or_else(|it| as_member(reject_unhandled(protocol, &it.1))),
+            )
         }
     });
     let (builder, client) = (

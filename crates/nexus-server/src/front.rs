@@ -14,7 +14,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use http_body_util::BodyExt;
 use nexus_api::{ROOT_ZONE, split_zone};
-use nexus_app::{OpenZone, zone_of_key};
+use nexus_app::{ConsistencyLevel, OpenZone, ServedZone, zone_of_key};
 use nexus_kernel::{Error, Result};
 use tower::ServiceExt;
 
@@ -25,7 +25,7 @@ use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, check_response, reject_unhandled};
 use crate::request_class::{RequestClass, consistency_of};
 use crate::router::routes;
-use crate::shared::Shared;
+use crate::shared::{Common, Shared};
 
 /// Routes a request to its zone. `class` is the request's class, if the caller has already computed
 /// it.
@@ -75,25 +75,49 @@ async fn enter(
         Some((zones, name)) => zones.enter(root, &name, consistency).await?,
         None => None,
     };
-    // Keep the zone in use even if the request is cancelled before it has a response.
-    let _in_use = open.as_ref().map(|open| open.in_use(Duration::ZERO));
-    let (zone, router) = match &open {
-        Some(open) => {
-            let router = open.attachment(|| routes(root.beside(open.zone.clone())));
-            (&open.zone, router.clone())
-        }
-        None => (&root.zone, router),
-    };
+    Ok(match open {
+        Some(open) => serve_in_other(&root.common, open, request, consistency).await,
+        None => serve_in(root, router, request, consistency).await,
+    })
+}
+
+/// Serves a request that has passed the zone's read barrier, if the zone has one.
+pub(crate) async fn serve_in(
+    zone: &ServedZone,
+    router: Router,
+    request: Request,
+    consistency: Option<ConsistencyLevel>,
+) -> Response {
     let protocol = Protocol::of(request.uri().path());
     let Ok(answer) = router.oneshot(request).await;
-    let (Some(consistency), Some(barrier)) = (consistency, &zone.services.gate) else {
-        return Ok(answer);
-    };
-    let answer = check_response(consistency, &**barrier, protocol, answer).await;
-    Ok(match &open {
-        Some(open) => keep_open_for(open, protocol, answer),
+    match (consistency, &zone.services.gate) {
+        (Some(consistency), Some(barrier)) => {
+            check_response(consistency, &**barrier, protocol, answer).await
+        }
+        _ => answer,
+    }
+}
+
+/// Like [`serve_in`], for a zone other than the root zone.
+pub(crate) async fn serve_in_other(
+    common: &Common,
+    open: OpenZone,
+    request: Request,
+    consistency: Option<ConsistencyLevel>,
+) -> Response {
+    // Keep the zone in use even if the request is cancelled before it has a response.
+    let (_in_use, protocol) = (
+        open.in_use(Duration::ZERO),
+        Protocol::of(request.uri().path()),
+    );
+    let router = open
+        .attachment(|| routes(common.with(open.zone.clone())))
+        .clone();
+    let answer = serve_in(&open.zone, router, request, consistency).await;
+    match consistency {
+        Some(_) => keep_open_for(&open, protocol, answer),
         None => answer,
-    })
+    }
 }
 
 /// Keeps the zone open until the response has been sent, and longer for MCP, whose connections
@@ -105,16 +129,21 @@ fn keep_open_for(zone: &OpenZone, protocol: Protocol, answer: Response) -> Respo
             false => Duration::ZERO,
         },
     );
+    holding(answer, in_use)
+}
+
+/// Keeps a value until the response has been sent.
+pub(crate) fn holding(answer: Response, held: impl Send + 'static) -> Response {
     answer.map(|body| {
         Body::new(body.map_err(move |error| {
-            let _held = &in_use;
+            let _held = &held;
             error
         }))
     })
 }
 
 /// Moves the zone name from the URL prefix `/zone:NAME` into a header.
-fn take_zone_from_address(request: &mut Request) -> Result<()> {
+pub(crate) fn take_zone_from_address(request: &mut Request) -> Result<()> {
     let address = request.uri().path_and_query();
     let Some((zone, rest)) = address.and_then(|address| split_zone(address.as_str())) else {
         return Ok(());
@@ -133,7 +162,7 @@ fn take_zone_from_address(request: &mut Request) -> Result<()> {
     Ok(())
 }
 
-fn zone_of(request: &Request) -> Option<&str> {
+pub(crate) fn zone_of(request: &Request) -> Option<&str> {
     let (path, headers) = (request.uri().path(), request.headers());
     let own = match path {
         credential::CALLBACK => credential::zone_of_attempt(headers),

@@ -1,6 +1,5 @@
 //! The routes `/health`, `/ready` and `/metrics`. They need no key and reveal no secrets.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -21,7 +20,7 @@ use crate::shared::Shared;
 /// How long the stores may take to respond before the node is reported as not ready.
 const READY_WITHIN: Duration = Duration::from_secs(2);
 
-/// What a cluster member reports about itself while another member serves its clients.
+/// What a cluster member reports about itself.
 pub trait MemberHealth: Gauges {
     /// Fails with the reason if clients should use another member.
     fn check_ready(&self) -> Result<Revision>;
@@ -33,18 +32,16 @@ pub(crate) fn is_probe<B>(request: &Request<B>) -> bool {
         && matches!(request.uri().path(), "/health" | "/ready" | "/metrics")
 }
 
-/// Answers a probe on a member that is not the leader. `reads` are the metrics of the reads that it
-/// serves, which include the member's own.
+/// Answers a probe on a cluster member.
 pub(crate) async fn of_member(
     path: &str,
-    member: Arc<dyn MemberHealth>,
-    reads: Option<&Metrics>,
+    ready: impl FnOnce() -> Result<Revision>,
+    metrics: &Metrics,
 ) -> Response {
-    match (path, reads) {
-        ("/health", _) => health().await.into_response(),
-        ("/ready", _) => readiness(member.check_ready()),
-        (_, Some(reads)) => scraped(reads),
-        (_, None) => scraped(&Metrics::new(member)),
+    match path {
+        "/health" => health().await.into_response(),
+        "/ready" => readiness(ready()),
+        _ => scraped(metrics),
     }
 }
 
@@ -99,7 +96,7 @@ fn readiness(checked: Result<Revision>) -> Response {
 }
 
 async fn metrics(State(shared): State<Shared>) -> Response {
-    scraped(&shared.metrics)
+    scraped(&shared.common.metrics)
 }
 
 fn scraped(metrics: &Metrics) -> Response {

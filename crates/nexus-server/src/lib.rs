@@ -18,6 +18,8 @@ mod cross_origin;
 pub mod error_table;
 mod following;
 mod front;
+#[doc(hidden)]
+pub mod gateway;
 mod grpc;
 mod handshake_timeout;
 mod health;
@@ -41,6 +43,7 @@ mod shared_memory;
 mod stopwatch;
 mod tickets;
 mod tls;
+mod upstream;
 
 use nexus_app::audit;
 use nexus_service_api::wrong_json;
@@ -54,7 +57,7 @@ pub use nexus_app::{
     ServedZones, Services, SystemFiles, Tls, Tracer, Watching, ZoneHost, Zones,
 };
 #[doc(hidden)]
-pub use nexus_app::{ClusterAdmin, ClusterChange};
+pub use nexus_app::{ClusterAdmin, ClusterChange, member};
 #[doc(hidden)]
 pub use nexus_app::{Federation, NewRouter, keep_revocations};
 pub use relay::{Relay, relay};

@@ -91,6 +91,7 @@ pub(crate) async fn observe<F: Future<Output = Response>>(
         tracer.end(&span, actor.as_deref(), &outcome);
     }
     shared
+        .common
         .metrics
         .request(protocol, operation, outcome, elapsed);
     response

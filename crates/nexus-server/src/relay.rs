@@ -1,5 +1,5 @@
-//! A listener that forwards its connections to be served elsewhere, as on a cluster member that is
-//! not the leader.
+//! A listener that forwards its connections to be served elsewhere, for programs that embed a
+//! cluster in which one member serves all zones. A node uses the [gateway](crate::gateway) instead.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,16 +16,17 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::Limits;
-use crate::following::{self, Reader, Upstream};
-use crate::health::MemberHealth;
+use crate::following::{self, Reader};
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, reject_unhandled};
 use crate::serve::{accept, builder};
 use crate::tls::{self, Stream, Tls};
+use crate::upstream::Upstream;
 
 /// How long a connection that cannot be served is kept open to return the error. The client then
 /// reconnects, and may succeed.
 const REFUSED_FOR: Duration = Duration::from_millis(500);
+const PIPE_BYTES: usize = 128 << 10;
 
 /// Forwards connections to the server that handles them.
 #[async_trait]
@@ -41,13 +42,6 @@ pub trait Relay: Send + Sync + 'static {
 
     /// Returns the reader that serves those reads, if one is open.
     fn reader(&self) -> Option<Reader> {
-        None
-    }
-
-    /// Returns what answers `/health`, `/ready` and `/metrics` on those connections, and the reader
-    /// whose metrics to include. By default, these routes are forwarded.
-    #[doc(hidden)]
-    fn health(&self) -> Option<(Arc<dyn MemberHealth>, Option<Reader>)> {
         None
     }
 }
@@ -106,20 +100,22 @@ async fn follow(
 ) -> Result<(), BoxError> {
     let (relay, refused) = (Arc::clone(&to), CancellationToken::new());
     let closes = refused.clone();
-    let leader = Upstream::new(move |stream| {
+    let leader = Upstream::new(Box::new(move || {
+        let (own, other) = tokio::io::duplex(PIPE_BYTES);
         let (relay, refused) = (Arc::clone(&relay), refused.clone());
         tokio::spawn(async move {
-            if let Err((stream, why)) = relay.pass_on(stream).await {
+            if let Err((stream, why)) = relay.pass_on(Box::new(other)).await {
                 refused.cancel();
                 // The client gets an error even if this internal connection fails.
                 drop(refuse(stream, why, silence_max).await);
             }
         });
-    });
+        Box::pin(ok(Box::new(own) as Box<dyn Stream>))
+    }));
     following::serve(client, to, leader, until, closes, silence_max).await
 }
 
-async fn refuse(
+pub(crate) async fn refuse(
     stream: Box<dyn Stream>,
     why: Error,
     silence_max: Duration,

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use http::Extensions;
-use nexus_app::{App, ServedZone, Services};
+use nexus_app::{App, Gauges, Limits, ServedZone, Services};
 use nexus_dispatch::{Dispatcher, Idempotency, ZoneClient};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Context;
@@ -17,6 +17,10 @@ use crate::shared_memory::Regions;
 #[derive(Clone)]
 pub(crate) struct Via(pub(crate) Vec<u64>);
 
+/// Marks a request that another member of the cluster has made itself, as a request extension.
+#[derive(Clone, Copy)]
+pub(crate) struct FromMember;
+
 /// A zone, together with the server state that all zones share.
 #[derive(Clone)]
 pub(crate) struct Shared(Arc<Inner>);
@@ -25,34 +29,42 @@ pub(crate) struct Shared(Arc<Inner>);
 pub(crate) struct Inner {
     pub(crate) zone: ServedZone,
     pub(crate) dispatcher: Arc<dyn Dispatcher>,
+    pub(crate) common: Common,
+}
+
+/// The metrics and the limits on memory, which all zones of a node share.
+#[derive(Clone)]
+pub(crate) struct Common {
     pub(crate) metrics: Arc<Metrics>,
     /// The memory budget for buffered request bodies, with one permit per byte.
     pub(crate) buffers: Arc<Semaphore>,
     pub(crate) regions: Arc<Regions>,
 }
 
+impl Common {
+    pub(crate) fn new(gauges: Arc<dyn Gauges>, limits: Limits) -> Self {
+        Self {
+            metrics: Arc::new(Metrics::new(gauges)),
+            buffers: Arc::new(Semaphore::new(limits.buffered_bytes_max)),
+            regions: Arc::default(),
+        }
+    }
+
+    /// Creates the state of a zone.
+    pub(crate) fn with(&self, zone: ServedZone) -> Shared {
+        Shared(Arc::new(Inner {
+            dispatcher: zone.dispatcher(),
+            common: self.clone(),
+            zone,
+        }))
+    }
+}
+
 impl Shared {
     /// Creates the state of the root zone.
     pub(crate) fn new(app: App, services: Services) -> Self {
         let zone = ServedZone::new(app, services);
-        Self(Arc::new(Inner {
-            dispatcher: zone.dispatcher(),
-            metrics: Arc::new(Metrics::new(zone.gauges())),
-            buffers: Arc::new(Semaphore::new(zone.app.limits.buffered_bytes_max)),
-            regions: Arc::default(),
-            zone,
-        }))
-    }
-
-    /// Creates the state of another zone, which shares the metrics and the limits on memory.
-    pub(crate) fn beside(&self, zone: ServedZone) -> Self {
-        Self(Arc::new(Inner {
-            dispatcher: zone.dispatcher(),
-            metrics: Arc::clone(&self.metrics),
-            buffers: Arc::clone(&self.buffers),
-            regions: Arc::clone(&self.regions),
-            zone,
-        }))
+        Common::new(zone.gauges(), zone.app.limits).with(zone)
     }
 
     /// Returns a client for the zone, with the rights of `context`.

@@ -105,6 +105,7 @@ fn a_follower_goes_by_the_keys_and_roles_of_now_in_every_zone() {
     let cluster = Cluster::of(2);
     let cli = cluster.cli(0);
     patiently(&cli, "zone create other");
+    cluster.move_zone("other", &[cluster.leader(0)]);
     for zone in ["", "/zone:other"] {
         let admins = [cluster.http(1), cluster.http(0)];
         let target = format!("{zone}{}", file("/f"));

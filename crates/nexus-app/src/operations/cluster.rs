@@ -1,19 +1,19 @@
-//! Handlers for the operations on a cluster's membership.
+//! Handlers for the operations on a cluster's members and on the placement of its zones.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::{
-    DrainNode, GetCluster, InviteNode, NodeInvitation, RemoveNode, RotateClusterKeys,
-    TransferLeadership,
+    DrainNode, GetCluster, GetPlacement, InviteNode, MoveZone, NodeInvitation, ROOT_ZONE,
+    RemoveNode, RotateClusterKeys, TransferLeadership,
 };
 use nexus_kernel::{Error, Result};
 
 use super::Table;
-use crate::app::offered;
 use crate::audit::note_wait;
+use crate::errors::offered;
 use crate::local::Call;
-use crate::{ClusterAdmin, ClusterChange};
+use crate::{ClusterAdmin, ClusterChange, ServedZone, Zones};
 
 const VALID_SECONDS: u64 = 3600;
 const VALID_SECONDS_MAX: u64 = 24 * 3600;
@@ -38,6 +38,21 @@ pub(super) fn serve(table: &mut Table) {
     table.serve(|call, it: TransferLeadership| change(call, ClusterChange::Transfer(it.node)));
     table.serve(|call, it: DrainNode| change(call, ClusterChange::Drain(it.node)));
     table.serve(|call, _: RotateClusterKeys| change(call, ClusterChange::RotateKeys));
+    table.serve(|call, _: GetPlacement| async move {
+        Ok(permitted(&call).await?.1.coordinator()?.placement())
+    });
+    table.serve(|call, request: MoveZone| async move {
+        let (root, zones) = permitted(&call).await?;
+        let (coordinator, actor) = (zones.coordinator()?, call.context().principal.actor());
+        if request.name == ROOT_ZONE {
+            return Err(Error::invalid(
+                "the root zone is on every node; change its leader with `nexus cluster transfer`",
+            ));
+        }
+        tracing::info!(actor, ?request, "the move of a zone was requested");
+        note_wait(true);
+        root.until_closing(coordinator.move_zone(request)).await
+    });
 }
 
 async fn change(call: Call, change: ClusterChange) -> Result<nexus_api::ClusterInfo> {
@@ -52,8 +67,8 @@ async fn change(call: Call, change: ClusterChange) -> Result<nexus_api::ClusterI
     .await
 }
 
-/// Returns the cluster, if the caller may administer it.
-async fn cluster(call: &Call) -> Result<Arc<dyn ClusterAdmin>> {
+/// Returns the zones, if the caller may administer the cluster.
+async fn permitted(call: &Call) -> Result<(ServedZone, Arc<Zones>)> {
     let (root, zones) = call.zone()?.zones()?;
     let permitted = zones.entries().permit_life_cycle(call.context()).await;
     permitted.map_err(|_| {
@@ -62,8 +77,12 @@ async fn cluster(call: &Call) -> Result<Arc<dyn ClusterAdmin>> {
              use such a key, without --zone",
         )
     })?;
+    Ok((root, zones))
+}
+
+async fn cluster(call: &Call) -> Result<Arc<dyn ClusterAdmin>> {
     offered(
-        root.services.cluster.clone(),
+        permitted(call).await?.0.services.cluster.clone(),
         "this node is not a member of a cluster; create one with `nexus-node cluster init`",
     )
 }

@@ -47,13 +47,13 @@ pub(super) fn serve(table: &mut Table) {
 fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
     let (zone, who) = (call.zone()?, &call.context().principal);
     let root = zone.root().unwrap_or_else(|| zone.clone());
-    let sandboxes = crate::app::offered(
+    let sandboxes = crate::errors::offered(
         root.services.sandboxes.clone(),
         "sandboxes are disabled, because they run code on the node's machine; enable them \
          with the setting `sandboxes.for`",
     )?;
     // The administrator of a zone other than the root zone has no rights on the machine.
-    let is_of_root = zone.root().is_none() || is_root_administrator(who);
+    let is_of_root = zone.is_root() || is_root_administrator(who);
     if who.rights < sandboxes.least || sandboxes.least == Rights::Admin && !is_of_root {
         return Err(Error::denied(
             "this key may not use sandboxes; the node's setting `sandboxes.for` controls \

@@ -12,8 +12,9 @@ pub(super) fn serve(table: &mut Table) {
         |call, _: ListZones| async move { call.zone()?.zones()?.1.list(call.context()).await },
     );
     table.serve(|call, request: DescribeZone| async move {
-        let (root, zones) = call.zone()?.zones()?;
-        zones.describe(&root, call.context(), &request.name).await
+        call.zone()?
+            .describe_zone(call.context(), &request.name)
+            .await
     });
     table.serve(|call, request| async move {
         let (_, zones) = call.zone()?.zones()?;

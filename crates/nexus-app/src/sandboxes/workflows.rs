@@ -54,7 +54,7 @@ fn offered(shared: &ServedZone) -> Result<Arc<Sandboxes>> {
         .ok_or_else(|| {
             Error::unsupported(
                 "this node does not run workflow commands for this zone; enable them with the \
-             setting `sandboxes.for` (not available in a cluster)",
+             setting `sandboxes.for`",
             )
         })
 }

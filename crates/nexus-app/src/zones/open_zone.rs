@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use nexus_services::zones::ListedZone;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -18,6 +19,8 @@ const OPENINGS: u32 = 20;
 pub struct OpenZone {
     /// The zone.
     pub zone: ServedZone,
+    /// Its entry when it was opened.
+    pub(crate) listed: Arc<ListedZone>,
     attachment: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
     used_until: Arc<Mutex<Instant>>,
 }
@@ -29,10 +32,11 @@ struct UsageGuard {
 }
 
 impl OpenZone {
-    pub(super) fn new(zone: ServedZone, opened_in: Duration) -> Self {
+    pub(super) fn new(zone: ServedZone, listed: Arc<ListedZone>, opened_in: Duration) -> Self {
         let used_until = Arc::new(Mutex::new(Instant::now() + opened_in * OPENINGS));
         Self {
             zone,
+            listed,
             attachment: Arc::default(),
             used_until,
         }
@@ -69,23 +73,33 @@ impl OpenZone {
         UsageGuard { until, outlasts_by }
     }
 
-    pub(super) fn is_idle_for(&self, time: Duration) -> bool {
-        let sandboxes = self
-            .zone
-            .root()
-            .and_then(|root| root.services.sandboxes.clone());
-        let jobs = self.zone.services.jobs.as_ref();
-        Arc::strong_count(&self.used_until) == 1
-            && sandboxes.is_none_or(|sandboxes| !sandboxes.has_any_in(&self.zone.app.zone_id))
-            && self.used_until.lock().elapsed() >= time
-            && self.zone.handles.is_unused()
-            && !self
-                .zone
+    /// Returns whether the zone has state that exists only on this node, and ends when it closes.
+    pub(crate) fn has_local_work(&self) -> bool {
+        let (zone, root) = (&self.zone, self.zone.root());
+        let sandboxes = &root.as_ref().unwrap_or(zone).services.sandboxes;
+        sandboxes
+            .as_ref()
+            .is_some_and(|all| all.has_any_in(&zone.app.zone_id))
+            || zone.requests.is_held()
+            || !zone.handles.is_unused()
+            || zone
                 .services
-                .automation
+                .jobs
                 .as_ref()
-                .is_some_and(|it| it.workflows.are_busy())
-            && jobs.is_none_or(|jobs| !jobs.is_busy())
+                .is_some_and(|jobs| jobs.is_busy())
+            || zone
+                .services
+                .federation
+                .as_ref()
+                .is_some_and(|it| it.is_busy())
+    }
+
+    pub(super) fn is_idle_for(&self, time: Duration) -> bool {
+        let automation = self.zone.services.automation.as_ref();
+        Arc::strong_count(&self.used_until) == 1
+            && self.used_until.lock().elapsed() >= time
+            && !self.has_local_work()
+            && !automation.is_some_and(|it| it.workflows.are_busy())
             && self.zone.app.zone.stats().feeds == 0
     }
 }

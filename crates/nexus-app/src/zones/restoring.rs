@@ -26,7 +26,7 @@ impl Zones {
     ) -> Result<RestoreReport> {
         run_to_completion(async move {
             let staged = self.list.stage(&who, &request, self.host.bucket()).await?;
-            let _guard = self.zone_lock(&staged.name).await;
+            let _guard = self.open.lock(&staged.name).await;
             let filled = self
                 .fill(&root, &who, &staged, &request.name, archive)
                 .await;
@@ -52,11 +52,17 @@ impl Zones {
         name: &str,
         archive: ByteStream,
     ) -> Result<RestoreReport> {
-        let present = self.enter(root, name, None).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so \
-                 its revocations of keys and links are not carried over");
-            None
-        });
+        let present = match self.enter(root, name, None).await {
+            Ok(present) => present,
+            // It works on another node, and could not be brought here.
+            Err(error) if root.describe_zone(who, name).await.is_ok() => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so \
+                     its revocations of keys and links are not carried over");
+                None
+            }
+        };
+        let _stays_here = present.as_ref().map(|open| open.zone.requests.hold());
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
         let report = self.host.import(staged, name, archive, replaced).await?;
         if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
@@ -68,6 +74,7 @@ impl Zones {
         }
         if self.host.is_replicated() {
             self.list.announce(who, staged).await?;
+            self.publish().await?;
             self.host.replicate(staged).await?;
         }
         Ok(report)
@@ -76,9 +83,10 @@ impl Zones {
     /// Replaces the zone's stores with the staged ones. New requests wait for the zone's lock, and
     /// then open the restored stores.
     async fn swap(&self, who: &Context, staged: &ListedZone, request: &ImportZone) -> Result<()> {
-        let _guard = self.zone_lock(&request.name).await;
-        self.shut(&request.name).await;
-        self.list.swap(who, staged, request).await
+        let _guard = self.open.lock(&request.name).await;
+        self.open.shut(&request.name).await;
+        self.list.swap(who, staged, request).await?;
+        self.publish().await
     }
 
     /// Erases the stores of a failed restore, or those that a restore has replaced.

@@ -1,21 +1,22 @@
 //! Keeps the background work of replicated zones running, whichever node serves them.
 //!
 //! A zone that is closed as idle gets a record in the root zone that says until when it may stay
-//! closed. The record is removed before the zone is opened again. A node that takes over therefore
-//! opens exactly the zones that may have work, however many others there are.
+//! closed; in a cluster it is part of the zone's assignment. The record is removed before the
+//! zone is opened again. A node that takes over therefore opens exactly the zones that may have
+//! work, however many others there are.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use nexus_fs::{ProgressEdits, ProgressRecords};
-use nexus_kernel::{Durability, Result, Timestamp};
+use nexus_fs::ProgressEdits;
+use nexus_kernel::{Durability, Result};
+use nexus_placement::Closed;
 use nexus_service_api::Context;
 use nexus_services::zones::ListedZone;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::Zones;
+use super::Owner;
 use crate::{ConsistencyLevel, ServedZone};
 
 /// How often the zones that should be open are checked.
@@ -34,95 +35,124 @@ fn record_of(zone: &ListedZone) -> String {
     format!("closed-zones/{}", zone.id)
 }
 
-/// Returns the time until which an idle zone may stay closed.
-pub(super) async fn may_sleep_until(idle: &ServedZone) -> Result<Timestamp> {
-    Ok(
-        match idle.files(Context::system()).retention().await?.is_empty() {
-            true => Timestamp(i64::MAX),
-            false => idle.app.clock.now().plus_nanos(RETENTION_EVERY_NS),
-        },
-    )
-}
-
-impl Zones {
-    /// Returns where the records are kept, unless zones never close or this node only reads them.
-    fn sleep_records(&self, root: &ServedZone) -> Option<ProgressRecords> {
-        let does_work = self.host.is_replicated() && root.services.automation.is_some();
-        does_work.then(|| root.app.zone.journal())
+impl Owner {
+    /// Returns how long an idle zone may stay closed.
+    pub(super) async fn sleep_of(&self, idle: &ServedZone) -> Result<Closed> {
+        let until = match idle.files(Context::system()).retention().await?.is_empty() {
+            true => i64::MAX,
+            false => idle.app.clock.now().plus_nanos(RETENTION_EVERY_NS).0,
+        };
+        Ok(Closed {
+            until,
+            store: self.registry().host.contents_store(),
+        })
     }
 
     /// Stores or removes a zone's record. The caller must hold the zone's lock.
-    pub(super) async fn note_sleep(
-        &self,
-        root: &ServedZone,
-        zone: &ListedZone,
-        until: Option<Timestamp>,
-    ) -> Result<()> {
-        let Some(records) = self.sleep_records(root) else {
-            return Ok(());
+    pub(super) async fn note_sleep(&self, zone: &ListedZone, closed: Option<Closed>) -> Result<()> {
+        let records = match self {
+            Self::Member(member) => return member.note_sleep(zone, closed).await,
+            Self::Root(root, zones)
+                if zones.opens_on_demand() && root.services.automation.is_some() =>
+            {
+                root.app.zone.journal()
+            }
+            // The zones never close, or this node only reads them.
+            Self::Root(..) => return Ok(()),
         };
         let (name, mut edits) = (record_of(zone), ProgressEdits::default());
-        match until {
-            Some(until) => {
-                let store = self.host.contents_store();
-                edits.put(
-                    &name,
-                    [&until.0.to_be_bytes(), store.as_bytes()].concat().into(),
-                );
-            }
+        match closed {
+            Some(Closed { until, store }) => edits.put(
+                &name,
+                [&until.to_be_bytes(), store.as_bytes()].concat().into(),
+            ),
             None if records.get(&name).await?.is_none() => return Ok(()),
             None => edits.remove(&name),
         }
         records.commit(edits, Durability::Sync).await
     }
 
-    /// Opens the zones that may have work, and reopens those whose stores have ended.
-    pub(crate) async fn keep_awake(self: Arc<Self>, root: ServedZone) {
-        let Some(records) = self.sleep_records(&root) else {
-            return;
-        };
-        let mut awake = BTreeSet::new();
-        for round in (0..ROUNDS_PER_SCAN).cycle() {
-            if round == 0 {
-                awake.extend(self.list.all().iter().map(|zone| zone.name.clone()));
+    async fn may_stay_closed(&self, zone: &ListedZone) -> Result<bool> {
+        let (closed, clock) = match self {
+            Self::Member(member) => (member.led(&zone.name)?.at.closed, &member.clock),
+            Self::Root(root, _) => {
+                let record = root
+                    .app
+                    .zone
+                    .journal()
+                    .get(&record_of(zone))
+                    .await?
+                    .unwrap_or_default();
+                let closed = record.split_first_chunk().map(|(until, store)| Closed {
+                    until: i64::from_be_bytes(*until),
+                    store: String::from_utf8_lossy(store).into_owned(),
+                });
+                (closed, &root.app.clock)
             }
-            awake.extend(self.open.read().keys().cloned());
-            let waking = stream::iter(awake).map(|name| self.wake(&root, &records, name));
+        };
+        Ok(closed.is_some_and(|it| {
+            it.until > clock.now().0 && it.store == self.registry().host.contents_store()
+        }))
+    }
+
+    /// Opens the zones that may have work, and reopens those whose stores have ended.
+    #[nexus_macros::compile_once]
+    pub(crate) async fn keep_awake(self) {
+        let (registry, mut awake) = (self.registry(), BTreeSet::new());
+        for round in (0..ROUNDS_PER_SCAN).cycle() {
+            match &self {
+                _ if round > 0 => {}
+                Self::Root(_, zones) => {
+                    awake.extend(zones.list.all().iter().map(|it| it.name.clone()));
+                }
+                Self::Member(member) => awake.extend(member.zone_names()),
+            }
+            awake.extend(registry.zones.read().keys().cloned());
+            awake.append(&mut registry.arrivals.lock());
+            let waking = stream::iter(awake).map(|name| self.wake(name));
             let waking = waking.buffer_unordered(ZONES_AT_ONCE);
             awake = waking.filter_map(std::future::ready).collect().await;
-            sleep(ROUND).await;
+            drop(timeout(ROUND, registry.has_arrivals.notified()).await);
         }
     }
 
     /// Opens a zone unless it may stay closed. Returns its name if it should be open.
-    async fn wake(
-        self: &Arc<Self>,
-        root: &ServedZone,
-        records: &ProgressRecords,
-        name: String,
-    ) -> Option<String> {
-        let zone = self.list.find(&name).ok().filter(|zone| !zone.unfinished)?;
+    async fn wake(&self, name: String) -> Option<String> {
+        let (registry, zone) = (
+            self.registry(),
+            self.find(&name).ok().filter(|zone| !zone.unfinished)?,
+        );
         let is_awake = async {
-            if !self.open.read().contains_key(&name) {
+            if registry.get(&name).is_none() {
                 // A zone that is just being closed has no record yet.
-                drop(self.zone_lock(&name).await);
-                let record = records.get(&record_of(&zone)).await?.unwrap_or_default();
-                if let Some((until, store)) = record.split_first_chunk()
-                    && i64::from_be_bytes(*until) > root.app.clock.now().0
-                    && store == self.host.contents_store().as_bytes()
-                {
+                drop(registry.lock(&name).await);
+                if self.may_stay_closed(&zone).await? {
                     return Ok(false);
                 }
-                if self.open.read().len() > MANY_OPEN {
+                if registry.zones.read().len() > MANY_OPEN {
                     sleep(ROUND / 4).await;
                 }
             }
+            if let Self::Member(member) = self
+                && member.led(&name)?.at.closed.is_some()
+            {
+                // The notice of an earlier closing may have reached the coordinator late.
+                let _guard = registry.lock(&name).await;
+                match registry.get(&name) {
+                    Some(_) => self.note_sleep(&zone, None).await?,
+                    None if self.may_stay_closed(&zone).await? => return Ok(false),
+                    None => {}
+                }
+            }
             // At this level, the read barrier sends no message to other members.
-            let open = self.enter(root, &name, Some(ConsistencyLevel::of_change()));
-            open.await.map(|open| open.is_some())
+            self.enter(&name, Some(ConsistencyLevel::of_change()))
+                .await
+                .map(|_| true)
         };
         let is_awake = is_awake.await.unwrap_or_else(|error| {
-            tracing::warn!(%error, zone = name, "cannot open a zone for its background work; will retry");
+            if !crate::errors::is_turned_away(&error) {
+                tracing::warn!(%error, zone = name, "cannot open a zone for its background work; will retry");
+            }
             true
         });
         is_awake.then_some(name)

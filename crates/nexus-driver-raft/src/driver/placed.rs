@@ -87,6 +87,25 @@ impl Cluster {
         self.host.assignments_complete();
     }
 
+    /// Records how many zones still need a replica from one of the `considered` members. After the first
+    /// call, only such a member finishes joining, and only while no zone needs one.
+    pub fn note_lacking(&self, zones: usize, considered: Vec<u64>) {
+        self.host.root.placement.lock().lacking = Some((zones as u64, considered));
+    }
+
+    /// Waits until `member` has nearly all entries of a zone that this member leads.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` after five seconds.
+    pub async fn until_caught_up(&self, zone: &str, member: u64) -> Result<()> {
+        self.host
+            .replica(zone)
+            .await?
+            .until(move |group| Ok(group.is_near(member)))
+            .await
+    }
+
     /// Works like [`found_zone`](Self::found_zone), but only on `members`, which include this one.
     ///
     /// # Errors

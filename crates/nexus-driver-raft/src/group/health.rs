@@ -18,6 +18,8 @@ pub struct Health {
     pub is_drained: bool,
     /// Whether it has finished joining, is fetching no snapshot, and has a disk that responds.
     pub is_caught_up: bool,
+    /// Whether its disk has pending work, and has completed none for ten seconds.
+    pub is_stalled: bool,
     /// The Raft term.
     pub term: u64,
     /// The number of members.
@@ -72,6 +74,7 @@ impl Group {
             is_drained: self.is_drained,
             is_caught_up: self.is_fit()
                 && (raft.promotable() || members.get(raft.id).is_some_and(|own| own.is_spare)),
+            is_stalled: self.is_stalled(),
             term: raft.term,
             members: members.members.len() as u64,
             voters: members.voters().count() as u64,

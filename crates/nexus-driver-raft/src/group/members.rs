@@ -147,7 +147,7 @@ impl Group {
 
     /// Returns whether member `id` has nearly caught up. Under load, even a healthy member is
     /// always a few entries behind.
-    pub(super) fn is_near(&self, id: u64) -> bool {
+    pub(crate) fn is_near(&self, id: u64) -> bool {
         let committed = self.raw.raft.raft_log.committed.saturating_sub(100);
         let compacted = self.raw.store().head.compacted_index;
         self.matched(id) >= committed.max(compacted).max(self.members().index)

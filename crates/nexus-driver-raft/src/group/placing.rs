@@ -46,7 +46,8 @@ impl Group {
     pub(super) fn accept_learner(&mut self) {
         let has_seat = self.members().voters().count() < VOTERS_MAX;
         let is_due = |it: &Member| {
-            (it.is_joining() || it.is_spare && has_seat)
+            (it.is_joining() && self.out.placement.lock().is_equipped(it.id)
+                || it.is_spare && has_seat)
                 && self.answers(it.id)
                 && self.is_near(it.id)
         };
@@ -71,12 +72,15 @@ impl Group {
         let placement = self.out.placement.lock();
         let leaving = self.members().leaving();
         let needs = Vec::from_iter(leaving.map(|id| (id, placement.count_needing(id) as u64)));
-        let tables = placement.tables;
+        let (tables, lacking) = (
+            placement.tables,
+            placement.lacking.as_ref().map_or(0, |it| it.0),
+        );
         drop(placement);
         let Some(leading) = &mut self.leading else {
             return;
         };
-        leading.alignment.zones_behind = needs.iter().map(|(_, zones)| zones).sum();
+        leading.alignment.zones_behind = lacking.max(needs.iter().map(|(_, zones)| zones).sum());
         let is_current = tables > leading.departure.stale_tables;
         let unneeded = needs
             .iter()

@@ -54,4 +54,7 @@ fn system_calls_work_below_a_local_mount() {
 #[test]
 fn system_calls_work_below_a_remote_mount() {
     rerun(Place::RemoteMount);
+    if widened(1) > 1 {
+        rerun(Place::MemberMount);
+    }
 }

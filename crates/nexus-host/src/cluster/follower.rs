@@ -8,20 +8,16 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result};
-use nexus_platform::managed::Monitor;
-use nexus_server::{MemberHealth, Reader, Relay, Stream};
+use nexus_server::Reader;
+use nexus_server::gateway::{Gateway, Readers};
 use nexus_services::rates::Rates;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::gauges::MemberGauges;
 use super::{Cluster, Member};
 use crate::environment::Environment;
-use crate::metrics::DriverGauges;
 use crate::open_node::OpenNode;
 use crate::shared_zones::{SharedZone, SharedZones};
 
@@ -35,33 +31,15 @@ pub(super) struct Follower {
     answers_reads: bool,
     open: Mutex<Option<Reader>>,
     wanted: Notify,
-    health: Arc<MemberGauges>,
-    /// Whether this member is serving as the leader, which takes new connections directly.
-    pub(super) is_leading: watch::Sender<bool>,
 }
 
-#[async_trait]
-impl Relay for Follower {
-    async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)> {
-        self.cluster.pass_on(connection).await
-    }
-
-    async fn follows(&self) -> Option<BoxFuture<'static, ()>> {
-        let mut is_leading = self.is_leading.subscribe();
-        let follows = !*is_leading.borrow();
-        follows.then(|| async move { drop(is_leading.wait_for(|it| *it).await) }.boxed())
-    }
-
-    fn health(&self) -> Option<(Arc<dyn MemberHealth>, Option<Reader>)> {
-        Some((self.health.clone(), self.open.lock().clone()))
-    }
-
-    fn reader(&self) -> Option<Reader> {
+impl Readers for Follower {
+    fn reader(&self, is_wanted: bool) -> Option<Reader> {
         if !self.answers_reads || !self.cluster.may_serve_reads() {
             return None;
         }
         let open = self.open.lock().clone();
-        if open.is_none() {
+        if open.is_none() && is_wanted {
             self.wanted.notify_one();
         }
         open
@@ -70,25 +48,24 @@ impl Relay for Follower {
 
 impl Follower {
     pub(super) fn new(member: &Member) -> Self {
-        let machine = DriverGauges(Monitor::of(&[]), member.environment.storage.data.clone());
         Self {
             cluster: Arc::clone(&member.cluster),
             answers_reads: member.follower_reads,
-            health: MemberGauges::beside(&member.cluster, Arc::new(machine)),
-            is_leading: watch::Sender::new(false),
             open: Mutex::default(),
             wanted: Notify::new(),
         }
     }
 
-    pub(super) async fn keep_open(&self, environment: &Environment) -> Result<Infallible> {
-        self.wanted.notified().await;
-        // Keep the rate limit counters of API keys when the zones are reopened.
-        let (cache, _open) = environment.storage.drivers.open_cache().await?;
-        let rates = Arc::new(Rates::new(environment.rate, cache));
+    pub(super) async fn keep_open(
+        &self,
+        environment: &Environment,
+        gateway: &Gateway,
+        rates: Arc<Rates>,
+    ) -> Infallible {
         loop {
+            self.wanted.notified().await;
             let mut took = Duration::ZERO;
-            let served = self.serve(environment.clone(), Arc::clone(&rates), &mut took);
+            let served = self.serve(environment.clone(), gateway, Arc::clone(&rates), &mut took);
             if let Err(error) = Box::pin(served).await {
                 tracing::debug!(
                     ?error,
@@ -96,7 +73,6 @@ impl Follower {
                 );
             }
             sleep(REST + took * REST_OPENINGS).await;
-            self.wanted.notified().await;
         }
     }
 
@@ -105,32 +81,31 @@ impl Follower {
     async fn serve(
         &self,
         mut environment: Environment,
+        gateway: &Gateway,
         rates: Arc<Rates>,
         took: &mut Duration,
     ) -> Result<()> {
         let ((root, ended), begun) = (self.cluster.follow("").await?, Instant::now());
         environment.storage.data = None;
+        // This member may have no replica of a mounted zone, so mounts lead to the zone's leader.
+        environment.services.member = Some(Arc::clone(&gateway.member));
         environment.storage.shared = Some(Arc::new(Replicas {
             cluster: Arc::clone(&self.cluster),
             root,
             resting: Mutex::default(),
         }));
         let mut node = OpenNode::open_with(environment, None, Some(rates)).await?;
-        let (mut app, services) = node.start_services().await?;
-        app.gauges = self.health.clone();
+        let (app, services) = node.start_services().await?;
         *took = begun.elapsed();
         let _closing = app.closing.clone().drop_guard();
-        *self.open.lock() = Some(Reader::new(app, services));
-        tokio::select! {
-            () = ended => {}
-            _ = self.cluster.term() => {}
-        }
+        *self.open.lock() = Some(gateway.reader(app, services));
+        ended.await;
         *self.open.lock() = None;
         node.close().await
     }
 }
 
-/// This member's replicas of all zones.
+/// This member's replicas.
 struct Replicas {
     cluster: Arc<dyn Cluster>,
     root: SharedZone,

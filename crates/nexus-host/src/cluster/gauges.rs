@@ -3,25 +3,45 @@
 use std::sync::Arc;
 
 use nexus_kernel::{Result, Revision};
+use nexus_platform::managed::Monitor;
 use nexus_server::{Gauges, MemberHealth, Sample};
+use nexus_store_api::Managed;
 
-use super::Cluster;
-use crate::metrics::sample;
+use super::{Cluster, Member};
+use crate::environment::Environment;
+use crate::metrics::{AutomationCounts, DriverGauges, sample};
 
-/// A member's view of its cluster, after other metrics.
-pub(super) struct MemberGauges(Arc<dyn Cluster>, Arc<dyn Gauges>);
+/// A member's view of its cluster, and the metrics that do not belong to one zone.
+pub(super) struct MemberGauges(Arc<dyn Cluster>, DriverGauges, Environment);
 
 impl MemberGauges {
-    pub(super) fn beside(cluster: &Arc<dyn Cluster>, others: Arc<dyn Gauges>) -> Arc<Self> {
-        Arc::new(Self(Arc::clone(cluster), others))
+    pub(super) fn new(member: &Member, drivers: &[Arc<dyn Managed>]) -> Self {
+        let machine = DriverGauges(
+            Monitor::of(drivers),
+            member.environment.storage.data.clone(),
+        );
+        Self(
+            Arc::clone(&member.cluster),
+            machine,
+            member.environment.clone(),
+        )
     }
 }
 
 impl Gauges for MemberGauges {
     fn sample(&self) -> Vec<Sample> {
-        let mut all = self.1.sample();
-        all.extend(self.0.metrics().into_iter().map(sample));
-        all
+        let Self(cluster, machine, environment) = self;
+        let automation = AutomationCounts(Arc::clone(&environment.automation.counts));
+        let others = [
+            cluster.metrics(),
+            automation.metrics(),
+            environment.storage.drivers.shared_metrics(),
+        ];
+        machine
+            .sample()
+            .into_iter()
+            .chain(others.into_iter().flatten().map(sample))
+            .collect()
     }
 }
 

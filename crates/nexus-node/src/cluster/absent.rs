@@ -3,7 +3,6 @@
 
 use nexus_kernel::{Error, Result};
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterCommand;
@@ -22,6 +21,6 @@ pub(crate) async fn start(
     _: TcpListener,
     _: std::net::SocketAddr,
     _: CancellationToken,
-) -> Result<(JoinHandle<()>, Option<String>)> {
+) -> Result<super::Started> {
     Err(absent())
 }

@@ -88,6 +88,7 @@ fn describe(member: MemberStatus, leader: Option<&str>) -> ClusterMember {
         true if member.is_witness => "witness",
         true => "voter",
         false if member.is_leaving => "leaving",
+        false if member.is_spare => "member",
         false => "learner",
     };
     ask!(ClusterMember {

@@ -7,71 +7,64 @@ use std::sync::Arc;
 
 use nexus_api::ROOT_ZONE;
 use nexus_driver_raft::{Cluster, Credentials, Recovery, found, join, reports};
-use nexus_host::{Environment, Member, OpenNode};
+use nexus_host::{Environment, OpenNode};
 use nexus_kernel::{Error, Result};
 use nexus_platform::data_folder::{DataFolder, member};
 use nexus_server::{ClusterAdmin, ClusterChange};
 use nexus_service_api::SystemEntropy;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::ClusterCommand;
 use super::admin::Admin;
+use super::member::{add_node_services, spawn};
+use super::{ClusterCommand, Started};
 use crate::config::Config;
 use crate::drivers::member_disk::MemberDisk;
 use crate::drivers::raft::Raft;
 use crate::drivers::{self, clock};
 use crate::environment::environment;
 
-/// Starts a member. Returns the serving task and the fingerprint of the TLS certificate, if any.
-/// The task runs until `stop` is cancelled or until it has logged a fatal error.
+/// Starts a member of a Raft cluster.
 pub(crate) async fn start(
     config: Config,
     listener: TcpListener,
     address: SocketAddr,
     stop: CancellationToken,
-) -> Result<(JoinHandle<()>, Option<String>)> {
+) -> Result<Started> {
     check(&config)?;
-    let environment = environment(&config)?;
+    let mut environment = environment(&config)?;
     let folder = DataFolder::open_of_member(&config.data)?;
-    let tls = crate::tls::open(&config, Some(folder.path()))?;
-    let fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
+    add_node_services(&mut environment, &config, address).await?;
     if let Err(error) = member::leave_marker(&config.data)
         && !config.requires_cluster
     {
         tracing::warn!(%error, "cannot write a marker beside the data folder; set `cluster.required = true`, or this \
              node would start as an empty single node if it lost the folder");
     }
-    let sandboxes =
-        crate::sandboxes::open(&config, Some(folder.path()), address, tls.as_ref()).await?;
     let admin = Arc::new(Admin(config.data.clone()));
     let (credentials, disk) = (admin.credentials()?, Arc::new(MemberDisk::open(&config)?));
     tracing::info!(node = credentials.id(), "a member of a cluster");
     let cluster = Cluster::start(credentials, disk.clone(), clock(), &SystemEntropy);
     let cluster = Arc::new(Box::pin(cluster).await?);
-    let member = Member {
-        follower_reads: config.member.follower_reads,
-        shutdown_deadline: config.shutdown_deadline,
-        cluster: Arc::new(Raft {
-            cluster: Arc::clone(&cluster),
-            config: config.member,
-        }),
-        environment,
-        tls,
+    let raft = Arc::new(Raft::new(
+        Arc::clone(&cluster),
+        Arc::clone(&disk),
+        config.member.clone(),
         admin,
-        sandboxes,
-        stop,
-    };
-    let serving = async move {
-        let served = member.serve(listener).await;
+    ));
+    let close = async move {
+        let _locked = folder;
         cluster.stop().await;
-        if let Err(error) = served.and(disk.close_all().await) {
-            tracing::error!(?error, "this member stopped serving because of an error");
-        }
-        drop(folder);
+        disk.close_all().await
     };
-    Ok((tokio::spawn(serving), fingerprint))
+    Ok(spawn(
+        &config,
+        environment,
+        raft,
+        listener,
+        stop,
+        Box::pin(close),
+    ))
 }
 
 /// Returns the text to print.

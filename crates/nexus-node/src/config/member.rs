@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 
 use super::values::{self, Parsed};
-use super::{RawConfig, set};
+use super::{Config, RawConfig, set};
 
 /// The settings of a cluster member.
 #[derive(Clone, Debug)]
@@ -20,6 +20,14 @@ pub struct MemberConfig {
     pub lease_reads: bool,
     /// How long a zone may be idle before the member closes it.
     pub zone_idle: Duration,
+    /// How many members store each zone, or `None` for the default.
+    pub replicas: Option<usize>,
+    /// The member's failure domain, which may be empty.
+    pub domain: String,
+    /// How long a member may be away before its replicas are replaced.
+    pub replace_after: Duration,
+    /// The address at which other nodes on the same database reach this one.
+    pub address: Option<String>,
     /// Whether writes wait for all members, by zone name. The empty name holds the default for
     /// other zones.
     on_all: BTreeMap<String, bool>,
@@ -31,6 +39,10 @@ impl MemberConfig {
             follower_reads: raw.read(&set::CLUSTER_FOLLOWER_READS, values::boolean)?,
             lease_reads: raw.read(&set::CLUSTER_LEASE_READS, values::boolean)?,
             zone_idle: raw.read(&set::CLUSTER_ZONE_IDLE, values::interval)?,
+            replicas: raw.read(&set::CLUSTER_REPLICAS, replicas)?,
+            domain: raw.read(&set::CLUSTER_DOMAIN, word)?,
+            replace_after: raw.read(&set::CLUSTER_REPLACE_AFTER, values::interval)?,
+            address: Some(raw.read(&set::CLUSTER_ADDRESS, word)?).filter(|it| !it.is_empty()),
             on_all: raw.read(&set::CLUSTER_COPIES, copies)?,
         })
     }
@@ -46,6 +58,60 @@ impl MemberConfig {
     pub fn waits_for_all(&self, zone: &str) -> bool {
         self.on_all.get(zone).or(self.on_all.get("")) == Some(&true)
     }
+}
+
+impl Config {
+    /// Refuses the settings that do not apply to the kind of cluster that the metastore implies.
+    pub(crate) fn check_member(&self, is_database: bool) -> Result<()> {
+        let (setting, message) = match (is_database, &self.member) {
+            (
+                false,
+                MemberConfig {
+                    address: Some(_), ..
+                },
+            ) => (
+                "cluster.address",
+                "this setting is for nodes on a PostgreSQL metastore; a Raft member gets its address from \
+                 `nexus-node cluster init` or `join`",
+            ),
+            (
+                true,
+                MemberConfig {
+                    replicas: Some(_), ..
+                },
+            ) => (
+                "cluster.replicas",
+                "zones in PostgreSQL have no replicas of their own; remove this setting, and replicate the database",
+            ),
+            (
+                true,
+                MemberConfig {
+                    address: Some(_), ..
+                },
+            ) if self.mount.is_some() => (
+                "mount.directory",
+                "a cluster member supports no mount of its own; remove this setting, and use `nexus mount`",
+            ),
+            _ => return Ok(()),
+        };
+        Err(Error::invalid(message).with("setting", setting))
+    }
+}
+
+fn replicas(text: &str) -> Parsed<Option<usize>> {
+    match text.parse() {
+        Ok(count @ 1..=9) => Ok(Some(count)),
+        _ if text.eq_ignore_ascii_case("auto") => Ok(None),
+        _ => Err("expected auto, or a whole number from 1 to 9"),
+    }
+}
+
+fn word(text: &str) -> Parsed<String> {
+    let is_word =
+        text.len() <= 300 && !text.contains(|c: char| c.is_whitespace() || c.is_control());
+    is_word
+        .then(|| text.to_owned())
+        .ok_or("expected at most 300 characters without spaces")
 }
 
 fn copies(text: &str) -> Parsed<BTreeMap<String, bool>> {

@@ -65,10 +65,21 @@ settings! {
     CLUSTER_COPIES: "cluster.copies" = "quorum";
     /// How long a zone may be idle before a cluster member closes it, from 1s to 24h.
     CLUSTER_ZONE_IDLE: "cluster.zone_idle" = "30s";
+    /// How many members of a Raft cluster store each zone, from 1 to 9. With auto it is three, but a
+    /// zone that was on more members before an upgrade keeps that number.
+    CLUSTER_REPLICAS: "cluster.replicas" = "auto";
+    /// The failure domain of this cluster member, such as its rack or availability zone. The replicas
+    /// of a zone are spread over as many domains as possible.
+    CLUSTER_DOMAIN: "cluster.domain" = "";
+    /// How long a cluster member may be down or drained before other members replace its replicas,
+    /// from 1s to 24h.
+    CLUSTER_REPLACE_AFTER: "cluster.replace_after" = "10m";
+    /// With a PostgreSQL metastore, the HOST:PORT at which the other nodes reach this one. If it is
+    /// set, all nodes on the database work; otherwise one serves and the others stand by.
+    CLUSTER_ADDRESS: "cluster.address" = "";
     /// The store for names, attributes, history and small file contents: redb:FILE (in the data
     /// folder if FILE is omitted), postgresql://ROLE:PASSWORD@HOST:PORT/DATABASE (needs the build
-    /// feature driver-postgres; of the nodes that share a database, one serves and the others stand
-    /// by) or memory: (lost when the node stops).
+    /// feature driver-postgres; see also cluster.address) or memory: (lost when the node stops).
     METASTORE: "metastore" = "redb:";
     /// The store for larger file contents: local:FOLDER (in the data folder if FOLDER is omitted),
     /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://ACCOUNT/CONTAINER/PREFIX (each needs its driver

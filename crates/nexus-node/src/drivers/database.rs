@@ -18,6 +18,12 @@ use tokio::time::Instant;
 use super::Database;
 use crate::config::{Config, StoreUri};
 
+mod admin;
+mod folders;
+mod member;
+
+pub(crate) use member::join;
+
 /// The file in the data folder with which the node detects a database that has lost commits.
 const POSITION_FILE: &str = "database-position";
 
@@ -27,9 +33,7 @@ struct AcquiredDatabase {
     data: PathBuf,
 }
 
-/// Acquires exclusive use of the database. Returns `None` if another node has it.
-pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
-    let uri = &config.stores.metastore;
+fn position_file(config: &Config) -> Result<PathBuf> {
     let position = config.data.join(POSITION_FILE);
     // A folder can become a data folder only while it is empty. One that is locked already is one.
     if !position.exists()
@@ -38,6 +42,19 @@ pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
     {
         return Err(error);
     }
+    Ok(position)
+}
+
+fn not_in_database(id: &str) -> Error {
+    let message = "the zone is listed but its data is not in the database; import its archive with \
+         --zone, or destroy the zone";
+    Error::unavailable(message).with("id", id)
+}
+
+/// Acquires exclusive use of the database. Returns `None` if another node has it.
+pub(crate) async fn take(config: &Config) -> Result<Option<Database>> {
+    let uri = &config.stores.metastore;
+    let position = position_file(config)?;
     let taken = ZoneDatabase::take_checked(&uri.unmasked(), &position).await;
     let (taken, data) = (
         taken.map_err(|why| why.with("store", uri))?,
@@ -61,9 +78,7 @@ impl SharedZones for AcquiredDatabase {
 
     async fn open(&self, id: &str, _: &str) -> Result<SharedZone> {
         if !id.is_empty() && !self.database.has_zone(id).await? {
-            let message = "the zone is listed but its data is not in the database; import its archive \
-                 with --zone, or destroy the zone";
-            return Err(Error::unavailable(message).with("id", id));
+            return Err(not_in_database(id));
         }
         let folder = zone_folder(&self.data, id);
         if !id.is_empty() && !folder.exists() {

@@ -19,7 +19,9 @@ use nexus_driver_raft::{Credentials, Disk, ROOT, ZoneDisk};
 use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_kernel::{Error, Metastore, ObjectKey, ObjectStore, Result, Revision};
 use nexus_platform::data_folder::member::{self, CLUSTER};
-use nexus_platform::folders::{disk_space, make_folder, missing, remove_folder, zone_folder};
+use nexus_platform::folders::{
+    ZONES, disk_space, make_folder, missing, remove_folder, zone_folder,
+};
 use nexus_services::zones::{ListedZone, SERVICE};
 use nexus_store_api::Managed;
 use tokio::sync::{Mutex, OnceCell};
@@ -89,6 +91,16 @@ impl MemberDisk {
     /// Returns whether the configured metastore file already exists.
     pub(crate) fn is_used(config: &Config) -> bool {
         redb::config(&StoreOpener::root(config)).path.exists()
+    }
+
+    /// Returns the free space beyond what a member keeps in reserve.
+    pub(crate) fn spare_bytes(&self) -> Option<u64> {
+        let data = &self.config.data;
+        let free = [data, &data.join(ZONES)]
+            .into_iter()
+            .filter_map(|it| Some(disk_space(it)?.0))
+            .min()?;
+        Some(free.saturating_sub(self.reserve_bytes.saturating_add(LOG_ROOM_BYTES)))
     }
 
     async fn open_files(&self, zone: &str) -> Result<Arc<ZoneFiles>> {
@@ -165,6 +177,8 @@ impl Disk for MemberDisk {
         };
         let (closed, objects) = (files.close_states().await, Arc::clone(&files.objects));
         drop(files);
+        // A member may have thousands of closed zones.
+        objects.shrink_when_closed();
         closed.and(objects.close().await)
     }
 

@@ -14,6 +14,10 @@ impl SharedContents {
         match *self {}
     }
 
+    pub(super) fn metrics(&self) -> Vec<nexus_store_api::Metric> {
+        match *self {}
+    }
+
     pub(super) async fn erase(&self, _: &str) -> Result<()> {
         match *self {}
     }

@@ -1,32 +1,80 @@
 //! Adapts the Raft driver to the traits through which `nexus-host` runs a cluster member.
 
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use nexus_driver_raft::{Cluster, Following, Leadership, ROOT};
+use nexus_driver_raft::{self as driver, Cluster, Following, Leadership, ROOT};
 use nexus_fs::Stores;
 use nexus_host::{ReadBarrier, SharedZone, SharedZones, Term, for_the_leader};
-use nexus_kernel::{Error, Result, Revision};
-use nexus_server::Stream;
+use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_placement::{Assignment, Member, NodeId};
+use nexus_server::gateway::{Lane, Transport};
+use nexus_server::member::{Condition, MemberZones, Replication};
+use nexus_server::{ClusterAdmin, Stream};
 use nexus_store_api::{Metric, metrics};
-use tokio::time::Instant;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
+use super::member_disk::MemberDisk;
 use crate::config::MemberConfig;
 
-#[derive(Clone)]
 pub(crate) struct Raft {
-    pub cluster: Arc<Cluster>,
-    pub config: MemberConfig,
+    cluster: Arc<Cluster>,
+    disk: Arc<MemberDisk>,
+    config: MemberConfig,
+    admin: Arc<dyn ClusterAdmin>,
+    /// This member's latest term in the root zone, which may have ended.
+    root: Mutex<Option<Leadership>>,
+    /// The epoch and the replicas of each zone that has its own, by id.
+    placed: Mutex<HashMap<String, (u64, Vec<NodeId>)>>,
+}
+
+impl Raft {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        disk: Arc<MemberDisk>,
+        config: MemberConfig,
+        admin: Arc<dyn ClusterAdmin>,
+    ) -> Self {
+        // No member finishes joining before the coordinator has considered it.
+        cluster.note_lacking(0, Vec::new());
+        Self {
+            cluster,
+            disk,
+            config,
+            admin,
+            root: Mutex::default(),
+            placed: Mutex::default(),
+        }
+    }
+
+    fn root(&self) -> Result<Leadership> {
+        self.root.lock().clone().ok_or_else(|| {
+            Error::unavailable("this node does not lead the root zone; retry the request")
+        })
+    }
+
+    async fn lead(&self, id: &str) -> Result<Leadership> {
+        let is_placed = self.placed.lock().contains_key(id);
+        match id {
+            ROOT => self.root(),
+            _ if is_placed => self.cluster.lead_zone(id).await,
+            _ => self.cluster.zone(&self.root()?, id).await,
+        }
+    }
 }
 
 #[async_trait]
 impl nexus_host::Cluster for Raft {
     async fn term(&self) -> Arc<dyn Term> {
-        let (root, raft) = (self.cluster.leadership().await, self.clone());
-        Arc::new(LeaderTerm { raft, root })
+        let root = self.cluster.leadership().await;
+        *self.root.lock() = Some(root.clone());
+        Arc::new(RootTerm(root))
     }
 
     async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
@@ -37,7 +85,14 @@ impl nexus_host::Cluster for Raft {
             barrier: Arc::new(FollowerBarrier(following.clone())),
             is_read_only: true,
         };
-        Ok((zone, Box::pin(async move { following.ended().await })))
+        let cluster = Arc::clone(&self.cluster);
+        let ended = async move {
+            tokio::select! {
+                () = following.ended() => {}
+                _ = cluster.leadership() => {}
+            }
+        };
+        Ok((zone, Box::pin(ended)))
     }
 
     fn may_serve_reads(&self) -> bool {
@@ -64,13 +119,8 @@ impl nexus_host::Cluster for Raft {
         }
     }
 
-    fn clients(&self) -> BoxStream<'static, Box<dyn Stream>> {
-        let clients = self.cluster.clients();
-        clients.map(|client| Box::new(client) as _).boxed()
-    }
-
-    async fn pass_on(&self, connection: Box<dyn Stream>) -> Result<(), (Box<dyn Stream>, Error)> {
-        self.cluster.pass_on(connection).await
+    fn admin(self: Arc<Self>, _: Arc<MemberZones>) -> Arc<dyn ClusterAdmin> {
+        Arc::clone(&self.admin)
     }
 
     async fn failed(&self) -> Error {
@@ -82,38 +132,132 @@ impl nexus_host::Cluster for Raft {
     }
 }
 
-/// The leader's access to all zones, valid for one Raft term of the root zone.
-struct LeaderTerm {
-    raft: Raft,
-    root: Leadership,
+#[async_trait]
+impl Replication for Raft {
+    fn id(&self) -> NodeId {
+        self.cluster.id()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.cluster.leader()
+    }
+
+    fn members(&self) -> Vec<Member> {
+        let members = self.cluster.members().into_iter();
+        members.map(|it| nexus_api::convert!(Member { ..it.{id, address, is_witness, is_joining, is_leaving} })).collect()
+    }
+
+    fn is_drained(&self) -> bool {
+        self.cluster.health().is_drained
+    }
+
+    fn condition(&self) -> Condition {
+        Condition {
+            is_stalled: self.cluster.health().is_stalled,
+            spare_bytes: self.disk.spare_bytes(),
+            damaged: self.cluster.damaged_zones(),
+        }
+    }
+
+    fn is_placed(&self) -> bool {
+        self.cluster.is_placed()
+    }
+
+    async fn begin_placement(&self) -> Result<Vec<NodeId>> {
+        self.cluster.begin_placement(&self.root()?).await
+    }
+
+    fn note_lacking(&self, zones: usize, considered: Vec<NodeId>) {
+        self.cluster.note_lacking(zones, considered);
+    }
+
+    fn assign(&self, changes: &[(&str, Option<&Assignment>)]) {
+        let mut placed = self.placed.lock();
+        for &(id, at) in changes {
+            match at.filter(|at| at.is_placed()) {
+                Some(at) => placed.insert(
+                    id.to_owned(),
+                    (at.epoch, at.replicas.iter().copied().collect()),
+                ),
+                None => placed.remove(id),
+            };
+            let assignment = at.map(|at| driver::Assignment {
+                epoch: at.epoch,
+                leader: at.leader,
+                holders: at.holders.iter().copied().collect(),
+            });
+            self.cluster.assign(id, assignment);
+        }
+        self.cluster.assignments_complete();
+    }
+
+    async fn prepare_successor(&self, zone: &str, successor: NodeId) -> Result<()> {
+        self.cluster.until_caught_up(zone, successor).await
+    }
+
+    async fn replicate(&self, zone: &str, epoch: u64, voters: &[NodeId]) -> Result<()> {
+        self.cluster.set_replicas(zone, epoch, voters).await
+    }
+
+    async fn recover(&self, zone: &str, epoch: u64) -> Result<()> {
+        self.cluster.recover_zone(zone, epoch).await
+    }
 }
 
 #[async_trait]
-impl Term for LeaderTerm {
+impl Transport for Raft {
+    async fn connect(&self, node: NodeId, lane: Lane) -> Result<Box<dyn Stream>> {
+        let lane = match lane {
+            Lane::Clients => driver::Lane::Clients,
+            Lane::Members => driver::Lane::Members,
+        };
+        Ok(Box::new(self.cluster.connect(node, lane).await?))
+    }
+
+    fn connections(&self) -> BoxStream<'static, (Lane, Box<dyn Stream>)> {
+        self.cluster
+            .connections()
+            .map(|(lane, stream)| match lane {
+                driver::Lane::Clients => (Lane::Clients, Box::new(stream) as _),
+                driver::Lane::Members => (Lane::Members, Box::new(stream) as _),
+            })
+            .boxed()
+    }
+}
+
+struct RootTerm(Leadership);
+
+#[async_trait]
+impl Term for RootTerm {
+    fn number(&self) -> u64 {
+        self.0.number()
+    }
+
     async fn confirm(&self) -> Result<()> {
-        self.root.confirm().await
+        self.0.confirm().await
     }
 
     async fn ended(&self) {
-        self.root.ended().await;
+        self.0.ended().await;
     }
 }
 
 #[async_trait]
-impl SharedZones for LeaderTerm {
+impl SharedZones for Raft {
     async fn create(&self, id: &str) -> Result<()> {
-        self.raft.cluster.found_zone(id).await
+        let placed = self.placed.lock().get(id).cloned();
+        match placed {
+            Some((epoch, replicas)) => self.cluster.found_zone_on(id, epoch, &replicas).await,
+            None => self.cluster.found_zone(id).await,
+        }
     }
 
     async fn open(&self, id: &str, name: &str) -> Result<SharedZone> {
-        let term = match id {
-            ROOT => self.root.clone(),
-            _ => self.raft.cluster.zone(&self.root, id).await?,
-        };
+        let term = self.lead(id).await?;
         // Every request passes the read barrier, which confirms the term, so the metastore need not
         // confirm it again.
-        let (metastore, by_lease) = (term.metastore_unconfirmed(), self.raft.config.lease_reads);
-        let objects = match self.raft.config.waits_for_all(name) {
+        let (metastore, by_lease) = (term.metastore_unconfirmed(), self.config.lease_reads);
+        let objects = match self.config.waits_for_all(name) {
             true => term.objects_on_all(),
             false => term.objects(),
         };
@@ -125,7 +269,7 @@ impl SharedZones for LeaderTerm {
     }
 
     async fn erase(&self, id: &str) -> Result<()> {
-        self.raft.cluster.erase_zone(id).await
+        self.cluster.erase_zone(id).await
     }
 
     fn imports_locally(&self) -> bool {
@@ -133,7 +277,18 @@ impl SharedZones for LeaderTerm {
     }
 
     async fn replicate(&self, id: &str) -> Result<()> {
-        self.raft.cluster.replicate_zone(&self.root, id).await
+        let root = self.root()?;
+        self.create(id).await?;
+        loop {
+            match self.lead(id).await {
+                Err(error) if error.kind() == Kind::Unavailable => {
+                    root.confirm().await?;
+                    tracing::info!(id, %error, "waiting for the other members to fetch a restored zone");
+                    sleep(Duration::from_secs(1)).await;
+                }
+                led => return led.map(drop),
+            }
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use nexus_platform::data_folder::DataFolder;
 use nexus_platform::managed::Opened;
 use nexus_platform::store_uri::{StoreUri, location_of, prefix_of};
 use nexus_services::zones::ListedZone;
-use nexus_store_api::{CacheStore, DerivedStore, RecordStore};
+use nexus_store_api::{CacheStore, DerivedStore, Metric, RecordStore};
 
 use super::{StoreOpener, bucket};
 use crate::config::Config;
@@ -137,6 +137,13 @@ impl Drivers for Configured {
             );
         }
         Ok((Arc::clone(&zone.stores.objects), None))
+    }
+
+    fn shared_metrics(&self) -> Vec<Metric> {
+        self.1
+            .iter()
+            .flat_map(bucket::SharedContents::metrics)
+            .collect()
     }
 
     async fn erase_shared_objects(&self, id: &str) -> Result<()> {

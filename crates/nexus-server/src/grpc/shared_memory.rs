@@ -24,6 +24,7 @@ pub(super) async fn share(
         shared.app.entropy.id(),
     );
     shared
+        .common
         .regions
         .offer(&zone.context().principal, socket, memory)?;
     let memory = Bytes::copy_from_slice(&memory.to_be_bytes());
@@ -41,6 +42,7 @@ pub(super) async fn read(
         read,
     } = request.into_inner();
     let memory = shared
+        .common
         .regions
         .get(&zone.context().principal, id("memory", &memory)?)?;
     let read = read.unwrap_or_default();
@@ -63,6 +65,7 @@ pub(super) async fn write(
     let zone = shared.client_of(request.extensions(), None)?;
     let request = request.into_inner();
     let memory = shared
+        .common
         .regions
         .get(&zone.context().principal, id("memory", &request.memory)?)?;
     if request.length as usize > INODES_BYTES_MAX {

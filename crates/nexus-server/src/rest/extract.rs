@@ -207,7 +207,7 @@ pub(crate) async fn whole(
     if let Some(bytes) = declared_length(headers).filter(|bytes| *bytes > limit) {
         return Err(too_large(bytes));
     }
-    let mut whole = Buffered::new(&shared.buffers);
+    let mut whole = Buffered::new(&shared.common.buffers);
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|source| {
             Error::invalid("the request body was interrupted; send it again").because(source)

@@ -69,8 +69,12 @@ pub(crate) async fn forward_to_mount(url: &str, key: &str) -> (Client, String, R
 }
 
 fn rerun(place: Place) {
+    rerun_suites(place, &SUITES);
+}
+
+fn rerun_suites(place: Place, suites: &[&str]) {
     let skips = NOT_FOR_GUESTS.iter().flat_map(|test| ["--skip", test]);
-    place.rerun(&SUITES.into_iter().chain(skips).collect::<Vec<_>>());
+    place.rerun(&suites.iter().copied().chain(skips).collect::<Vec<_>>());
 }
 
 #[test]
@@ -81,4 +85,13 @@ fn the_suites_pass_below_a_local_mount() {
 #[test]
 fn the_suites_pass_below_a_remote_mount() {
     rerun(Place::RemoteMount);
+}
+
+/// Each test creates a replicated zone, so only `cargo xtask wide` runs all of them.
+#[test]
+fn the_suites_pass_below_a_mount_of_another_member() {
+    match nexus_tests::widened(1) {
+        1 => rerun_suites(Place::MemberMount, &["uploads::"]),
+        _ => rerun(Place::MemberMount),
+    }
 }

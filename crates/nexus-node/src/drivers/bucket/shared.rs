@@ -48,6 +48,10 @@ impl SharedContents {
         opening.await.map(|(store, driver)| (store, Some(driver)))
     }
 
+    pub(crate) fn metrics(&self) -> Vec<nexus_store_api::Metric> {
+        self.0.metrics()
+    }
+
     pub(crate) async fn erase(&self, id: &str) -> Result<()> {
         Arc::clone(&self.0).erase(id).await
     }

@@ -1,0 +1,243 @@
+//! [`MemberZones`]: the zones that one member of a cluster leads, and its way to all the others.
+//!
+//! These zones do not depend on who leads the root zone. The member needs the coordinator only to
+//! open a zone, and to check a key of the root zone.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use nexus_client::Client;
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+use nexus_placement::{Coordinator, Entry, NodeId, Policy, Profile, Table, Version};
+use nexus_service_api::Clock;
+use nexus_services::rates::Rates;
+use nexus_services::zones::ListedZone;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::errors::{moving, stopping};
+use crate::handles::SWEEP_EVERY;
+use crate::zones::{Owner, Registry};
+use crate::{App, ServedZone, Services, ZoneHost};
+
+mod calls;
+mod contracts;
+mod orders;
+mod refusals;
+mod root_keys;
+mod routing;
+
+pub use contracts::{Condition, Link, Replication};
+pub use routing::{Entered, Patience, Route};
+
+/// How long the requests in progress have to finish before a zone is handed over.
+const FINISH_WITHIN: Duration = Duration::from_secs(1);
+
+/// What a [`MemberZones`] is made of.
+pub struct MemberParts {
+    /// The driver of the cluster.
+    pub cluster: Arc<dyn Replication>,
+    /// Opens the stores of zones.
+    pub host: Arc<dyn ZoneHost>,
+    /// The rate limits.
+    pub rates: Arc<Rates>,
+    /// The node's clock.
+    pub clock: Arc<dyn Clock>,
+    /// What the member reports about itself.
+    pub profile: Profile,
+    /// The settings that apply while it is the coordinator.
+    pub policy: Policy,
+}
+
+/// The zones that one member of a cluster leads.
+#[derive(nexus_macros::SendSync)]
+pub struct MemberZones {
+    /// This member.
+    pub id: NodeId,
+    /// The driver of the cluster.
+    pub cluster: Arc<dyn Replication>,
+    /// Cancel this when the member stops serving.
+    pub closing: CancellationToken,
+    pub(crate) open: Registry,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) policy: Policy,
+    profile: Profile,
+    link: Weak<dyn Link>,
+    client: OnceLock<Client>,
+    table: watch::Sender<Table>,
+    /// The root zone, while this member leads it.
+    root: watch::Sender<Option<ServedZone>>,
+    root_keys: root_keys::RootKeys,
+    /// When each zone last failed to open, by id.
+    failures: Mutex<HashMap<String, Instant>>,
+    is_drained: AtomicBool,
+}
+
+#[compile_once]
+impl MemberZones {
+    /// Creates a member that leads nothing until the coordinator has sent it the table.
+    #[must_use]
+    pub fn new(parts: MemberParts, link: Weak<dyn Link>) -> Self {
+        Self {
+            id: parts.cluster.id(),
+            cluster: parts.cluster,
+            closing: CancellationToken::new(),
+            open: Registry::new(parts.host, parts.rates),
+            clock: parts.clock,
+            policy: parts.policy,
+            profile: parts.profile,
+            link,
+            client: OnceLock::new(),
+            table: watch::Sender::default(),
+            root: watch::Sender::default(),
+            root_keys: root_keys::RootKeys::default(),
+            failures: Mutex::default(),
+            is_drained: AtomicBool::new(false),
+        }
+    }
+
+    /// Does the background work of the zones, until the future is dropped.
+    pub async fn run(self: Arc<Self>) -> Infallible {
+        let owner = Owner::Member(Arc::clone(&self));
+        let handles = async {
+            loop {
+                sleep(SWEEP_EVERY).await;
+                for zone in self.open.served() {
+                    zone.handles.sweep().await;
+                }
+            }
+        };
+        let mounts = ServedZone::reconcile_mounts(|| self.open.served());
+        tokio::join!(
+            self.recheck_root_keys(),
+            owner.clone().keep_awake(),
+            owner.close_idle(),
+            handles,
+            mounts
+        )
+        .0
+    }
+
+    /// Begins to serve the root zone.
+    pub fn begin_term(&self, root: ServedZone) {
+        self.root.send_replace(Some(root));
+        let table = self.table.borrow();
+        for entry in table.entries().filter(|it| !it.at.is_placed()) {
+            self.open.note_arrival(&entry.zone.name);
+        }
+    }
+
+    /// Stops serving the root zone and the zones that are tied to it. New requests wait for the next
+    /// leader, and those in progress get a moment to finish.
+    pub async fn end_term(self: Arc<Self>) {
+        if let Some(root) = self.root.send_replace(None) {
+            let _paused = tokio::join!(
+                root.requests.pause(FINISH_WITHIN),
+                self.release_unassigned()
+            );
+            root.app.closing.cancel();
+            root.stop().await;
+        }
+    }
+
+    /// Stops serving all zones. The host then closes their stores.
+    pub async fn close(&self) {
+        self.closing.cancel();
+        self.open.shut_all().await;
+    }
+
+    /// Returns whether the member is drained or stopping, so that clients should use another.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::Relaxed) || self.cluster.is_drained()
+    }
+
+    /// Returns the coordinator, while this member leads the root zone.
+    pub fn coordinator(&self) -> Result<Arc<Coordinator>> {
+        self.root
+            .borrow()
+            .as_ref()
+            .ok_or_else(stopping)?
+            .zones()?
+            .1
+            .coordinator()
+    }
+
+    /// Returns the version of this member's placement table.
+    #[must_use]
+    pub fn version(&self) -> Version {
+        self.table.borrow().version
+    }
+
+    /// Returns the number of zones that this member leads, without the root zone.
+    #[must_use]
+    pub fn zones_led(&self) -> usize {
+        self.table
+            .borrow()
+            .entries()
+            .filter(|it| self.leads(it))
+            .count()
+    }
+
+    /// Returns whether this member may have a replica of a zone that another leads.
+    #[must_use]
+    pub fn may_follow(&self, name: &str) -> bool {
+        let table = self.table.borrow();
+        let at = table
+            .find(name)
+            .map(|it| &it.at)
+            .filter(|at| at.is_placed());
+        at.is_none_or(|at| at.leader != self.id && at.replicas.contains(&self.id))
+    }
+
+    fn leads(&self, entry: &Entry) -> bool {
+        entry.at.leader == self.id && (entry.at.is_placed() || self.root.borrow().is_some())
+    }
+
+    /// Returns a zone that this member leads.
+    pub(crate) fn led(&self, name: &str) -> Result<Entry> {
+        self.table
+            .borrow()
+            .find(name)
+            .filter(|it| self.leads(it))
+            .cloned()
+            .ok_or_else(moving)
+    }
+
+    pub(crate) fn zone_names(&self) -> Vec<String> {
+        let table = self.table.borrow();
+        table
+            .entries()
+            .filter(|it| !it.zone.unfinished)
+            .map(|it| it.zone.name.clone())
+            .collect()
+    }
+
+    /// Counts a request against the rate limit of its zone.
+    pub(crate) fn admit(&self, name: &str) -> Result<()> {
+        self.open
+            .admit(&self.table.borrow().find(name).ok_or_else(moving)?.zone)
+    }
+
+    /// Makes a newly opened zone one of this member's. A failure is reported to the coordinator,
+    /// which tries another replica.
+    pub(crate) fn adopt(
+        self: &Arc<Self>,
+        zone: &ListedZone,
+        opened: Result<(App, Services)>,
+    ) -> Result<ServedZone> {
+        match opened.is_err() && self.led(&zone.name).is_ok() {
+            true => self.failures.lock().insert(zone.id.clone(), Instant::now()),
+            false => self.failures.lock().remove(&zone.id),
+        };
+        let (mut app, mut services) = opened?;
+        (app.closing, services.member) = (self.closing.child_token(), Some(Arc::clone(self)));
+        Ok(ServedZone::new(app, services))
+    }
+}

@@ -1,0 +1,140 @@
+//! [`Registry`], the table of the zones that are open on a node.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use nexus_kernel::{Error, Result};
+use nexus_service_api::{RETRY_AFTER_MS, Rate};
+use nexus_services::rates::Rates;
+use nexus_services::zones::ListedZone;
+use parking_lot::RwLock;
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
+use tokio::time::Instant;
+
+use super::{OpenZone, ZoneHost};
+use crate::ServedZone;
+
+pub(crate) struct Registry {
+    pub host: Arc<dyn ZoneHost>,
+    pub rates: Arc<Rates>,
+    /// The open zones, by name.
+    pub(super) zones: RwLock<HashMap<String, OpenZone>>,
+    /// One lock for each zone that is being opened, changed or erased, by name.
+    locks: parking_lot::Mutex<HashMap<String, Arc<Mutex<Failed>>>>,
+    /// The zones that have just come to this node, and may have background work.
+    pub(super) arrivals: parking_lot::Mutex<BTreeSet<String>>,
+    pub(super) has_arrivals: Notify,
+}
+
+/// The time and error of the last failure to open a zone. Requests that waited for that attempt get
+/// the same error; otherwise each would repeat the slow attempt.
+type Failed = Option<(Instant, Error)>;
+
+impl Registry {
+    pub(crate) fn new(host: Arc<dyn ZoneHost>, rates: Arc<Rates>) -> Self {
+        Self {
+            host,
+            rates,
+            zones: RwLock::default(),
+            locks: parking_lot::Mutex::default(),
+            arrivals: parking_lot::Mutex::default(),
+            has_arrivals: Notify::new(),
+        }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<OpenZone> {
+        self.zones.read().get(name).cloned()
+    }
+
+    /// Returns the open zones with their entries, without marking them as used.
+    pub(crate) fn all(&self) -> Vec<(Arc<ListedZone>, ServedZone)> {
+        self.zones
+            .read()
+            .values()
+            .map(|it| (Arc::clone(&it.listed), it.zone.clone()))
+            .collect()
+    }
+
+    pub(crate) fn served(&self) -> Vec<ServedZone> {
+        self.all().into_iter().map(|(_, zone)| zone).collect()
+    }
+
+    pub(crate) fn note_arrival(&self, name: &str) {
+        self.arrivals.lock().insert(name.to_owned());
+        self.has_arrivals.notify_one();
+    }
+
+    /// Takes the zone's life-cycle lock. Requests to an open zone do not wait for this lock.
+    pub(crate) async fn lock(&self, name: &str) -> OwnedMutexGuard<Failed> {
+        let lock = {
+            let mut locks = self.locks.lock();
+            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+            Arc::clone(locks.entry(name.to_owned()).or_default())
+        };
+        lock.lock_owned().await
+    }
+
+    /// Stops serving the zone, and returns its entry if it was open. The caller must hold the zone's
+    /// lock.
+    pub(crate) async fn shut(&self, name: &str) -> Option<Arc<ListedZone>> {
+        let open = self.zones.write().remove(name)?;
+        open.zone.app.closing.cancel();
+        open.zone.stop().await;
+        Some(open.listed)
+    }
+
+    /// Like [`shut`](Self::shut), and closes the zone's stores.
+    pub(crate) async fn close(&self, name: &str) {
+        if let Some(zone) = self.shut(name).await {
+            self.host.close_unused(&zone).await;
+        }
+    }
+
+    pub(crate) async fn shut_all(&self) {
+        for (zone, _) in self.all() {
+            self.shut(&zone.name).await;
+        }
+    }
+
+    /// Counts a request against the rate limit of its zone.
+    pub(crate) fn admit(&self, zone: &ListedZone) -> Result<()> {
+        let Some(per_second) = zone.quota.requests_per_second else {
+            return Ok(());
+        };
+        let rate = Rate {
+            per_second,
+            burst: per_second,
+        };
+        self.rates.admit(&zone.id, Some(rate)).map_err(|refusal| {
+            Error::limit(
+                "the zone's request rate exceeds its quota; wait for retry_after_ms, or ask \
+                 the node's administrator to raise the quota",
+            )
+            .with(
+                RETRY_AFTER_MS,
+                refusal.fact(RETRY_AFTER_MS).unwrap_or_default(),
+            )
+            .with("requests_per_second", per_second)
+        })
+    }
+
+    pub(crate) fn set_quota(&self, zone: &ListedZone) {
+        self.metered(zone, |meter| meter.set_quota(zone.quota));
+    }
+
+    /// Returns the number and the size of a zone's files, if it is open.
+    pub(crate) fn used(&self, zone: &ListedZone) -> Option<(u64, u64)> {
+        self.metered(zone, nexus_fs::Meter::used)
+    }
+
+    fn metered<T>(&self, zone: &ListedZone, with: impl FnOnce(&nexus_fs::Meter) -> T) -> Option<T> {
+        self.zones
+            .read()
+            .get(&zone.name)?
+            .zone
+            .app
+            .zone
+            .meter()
+            .map(with)
+    }
+}

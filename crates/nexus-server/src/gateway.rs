@@ -1,0 +1,180 @@
+//! The server of a cluster member. It accepts every request, and serves it if this member leads the
+//! request's zone. Otherwise it serves a read from its replica, or forwards the request.
+//!
+//! A connection is therefore tied to no zone and to no leader, and survives their changes.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use axum::Router;
+use futures::stream::BoxStream;
+use http::HeaderValue;
+use nexus_app::member::{MemberParts, MemberZones};
+use nexus_app::{App, Gauges, Limits, Sample, SampleValue, ServedZone, Services};
+use nexus_kernel::Result;
+use nexus_placement::{NodeId, shown};
+use parking_lot::RwLock;
+use tokio_util::sync::CancellationToken;
+
+use crate::following::Reader;
+use crate::health::MemberHealth;
+use crate::router::routes;
+use crate::shared::{Common, Shared};
+use crate::tls::Stream;
+
+mod connections;
+mod peers;
+mod requests;
+
+/// The two kinds of connection between members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    /// Forwarded requests of a client, which carry the client's credential.
+    Clients,
+    /// A member's own requests, which are trusted.
+    Members,
+}
+
+/// Connections between members, which the driver of the cluster authenticates and encrypts.
+#[async_trait]
+pub trait Transport: Send + Sync + 'static {
+    /// Connects to a member. Fails with `Unsupported` if it is too old to have this lane.
+    async fn connect(&self, node: NodeId, lane: Lane) -> Result<Box<dyn Stream>>;
+
+    /// Returns the connections from other members. It is called once.
+    fn connections(&self) -> BoxStream<'static, (Lane, Box<dyn Stream>)>;
+}
+
+/// Provides this member's replicas for reading.
+pub trait Readers: Send + Sync + 'static {
+    /// Returns the reader if it is open and may be used. With `is_wanted`, it is opened for later
+    /// requests otherwise.
+    fn reader(&self, is_wanted: bool) -> Option<Reader>;
+}
+
+/// The server of a cluster member.
+#[derive(nexus_macros::SendSync)]
+pub struct Gateway {
+    /// The zones that the member leads.
+    pub member: Arc<MemberZones>,
+    transport: Arc<dyn Transport>,
+    readers: Arc<dyn Readers>,
+    health: Arc<dyn MemberHealth>,
+    id: HeaderValue,
+    limits: Limits,
+    common: Common,
+    /// The root zone, while this member leads it.
+    root: RwLock<Option<(Shared, Router)>>,
+    peers: peers::Peers,
+    /// Ends all connections.
+    cut_off: CancellationToken,
+}
+
+#[nexus_macros::compile_once]
+impl Gateway {
+    /// Creates the server, which does nothing until it [serves](Self::serve).
+    #[must_use]
+    pub fn new(
+        parts: MemberParts,
+        transport: Arc<dyn Transport>,
+        readers: Arc<dyn Readers>,
+        health: Arc<dyn MemberHealth>,
+    ) -> Arc<Self> {
+        let limits = Limits::default();
+        Arc::new_cyclic(|this: &Weak<Self>| Self {
+            id: shown(parts.cluster.id())
+                .try_into()
+                .expect("an id is hexadecimal"),
+            member: Arc::new(MemberZones::new(parts, this.clone())),
+            transport,
+            readers,
+            health,
+            limits,
+            common: Common::new(Arc::new(AllGauges(this.clone())), limits),
+            root: RwLock::default(),
+            peers: peers::Peers::default(),
+            cut_off: CancellationToken::new(),
+        })
+    }
+
+    /// Creates a reader whose requests count in this server's metrics and limits.
+    #[must_use]
+    pub fn reader(&self, app: App, services: Services) -> Reader {
+        Reader::of(self.common.with(ServedZone::new(app, services)))
+    }
+
+    /// Begins to serve the root zone.
+    pub fn begin_term(&self, app: App, services: Services) {
+        let root = self.common.with(ServedZone::new(app, services));
+        *self.root.write() = Some((root.clone(), routes(root.clone())));
+        self.member.begin_term(root.zone.clone());
+        root.start(root.app.closing.clone());
+    }
+
+    /// Stops serving the root zone.
+    pub async fn end_term(&self) {
+        Arc::clone(&self.member).end_term().await;
+        *self.root.write() = None;
+    }
+}
+
+/// The metrics of the root zone if it is open here, of the member, and of the coordinator.
+struct AllGauges(Weak<Gateway>);
+
+impl Gauges for AllGauges {
+    fn sample(&self) -> Vec<Sample> {
+        let Some(gateway) = self.0.upgrade() else {
+            return Vec::new();
+        };
+        let root = gateway.root.read().clone().map(|(root, _)| root);
+        let root = root.or_else(|| Some(gateway.readers.reader(false)?.root));
+        let mut all: Vec<_> = root
+            .iter()
+            .flat_map(|root| root.gauges().sample())
+            .collect();
+        let known: HashSet<_> = all.iter().map(|it| it.name).collect();
+        all.extend(
+            gateway
+                .health
+                .sample()
+                .into_iter()
+                .filter(|it| !known.contains(it.name)),
+        );
+        let mut add = |name, count: usize, help| {
+            all.push(Sample {
+                name,
+                help,
+                figure: SampleValue::Gauge(count as f64),
+            });
+        };
+        add(
+            "cluster_zones_led",
+            gateway.member.zones_led(),
+            "Zones that this member leads, without the root zone",
+        );
+        if let Ok(counts) = gateway.member.coordinator().map(|it| it.counts()) {
+            add(
+                "cluster_zones_without_leader",
+                counts.unavailable,
+                "Zones whose leader or quorum is down",
+            );
+            add(
+                "cluster_zones_lacking_replicas",
+                counts.lacking,
+                "Zones with fewer running replicas than they should have",
+            );
+            add(
+                "cluster_zones_moving",
+                counts.moving,
+                "Zones that are being moved",
+            );
+            add(
+                "cluster_members_differing",
+                counts.differing,
+                "Members whose version or settings differ from those of the root zone's leader",
+            );
+        }
+        all
+    }
+}

@@ -1,0 +1,261 @@
+//! Decides where each request is served. Its body is not read before that, so a request can wait for
+//! a new leader, or follow a zone that has moved, without being buffered or repeated.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use axum::body::to_bytes;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use futures::FutureExt;
+use http::{HeaderName, HeaderValue};
+use nexus_api::{LEADER_HEADER, MEMBER_HEADER, NODE_HEADER, ROOT_ZONE};
+use nexus_app::ConsistencyLevel;
+use nexus_app::member::{Entered, Patience, Route};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_placement::{NodeId, Version};
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::{Gateway, Lane};
+use crate::front::{holding, serve_in, serve_in_other, take_zone_from_address, zone_of};
+use crate::health;
+use crate::protocol::Protocol;
+use crate::read_barrier::{leader_lost, reject_unhandled};
+use crate::request_class::{RequestClass, consistency_of};
+use crate::shared::FromMember;
+use crate::upstream::{Unsent, Upstream};
+
+/// The path of the calls between members, and the maximum size of their messages.
+pub(super) const CALL_PATH: &str = "/member";
+pub(super) const CALL_BYTES_MAX: usize = 512 << 20;
+
+/// Holds `HOPS TERM CHANGE`: how often a request was forwarded, and the version of the table by
+/// which it was. The next member uses a table that is at least as new, so requests do not circle.
+const FORWARDED: HeaderName = HeaderName::from_static("x-nexus-forwarded");
+/// Members may briefly disagree on who leads the root zone.
+const HOPS_MAX: u64 = 8;
+
+/// The state of one incoming connection.
+pub(super) struct Connection {
+    gateway: Arc<Gateway>,
+    lane: Option<Lane>,
+    /// Whether a client opened it after the member was drained.
+    is_unwelcome: bool,
+    /// Closes the connection after its present requests, which takes a client to another member.
+    pub closes: CancellationToken,
+    upstreams: Mutex<HashMap<NodeId, Arc<Upstream>>>,
+}
+
+impl Connection {
+    pub(super) fn new(gateway: Arc<Gateway>, lane: Option<Lane>) -> Self {
+        Self {
+            is_unwelcome: lane.is_none() && gateway.member.is_drained(),
+            closes: gateway.member.closing.child_token(),
+            gateway,
+            lane,
+            upstreams: Mutex::default(),
+        }
+    }
+
+    #[compile_once]
+    pub(super) async fn respond(self: Arc<Self>, mut request: Request) -> Response {
+        let addressed = take_zone_from_address(&mut request);
+        let protocol = Protocol::of(request.uri().path());
+        let answer = match addressed {
+            Err(error) => Err(error),
+            Ok(()) if health::is_probe(&request) => Ok(self.probe(request).await),
+            Ok(()) if self.is_unwelcome => Err(drained()),
+            Ok(()) => self.route(request).await,
+        };
+        let mut answer = answer.unwrap_or_else(|error| match error.kind() {
+            Kind::Unavailable => {
+                self.closes.cancel();
+                reject_unhandled(protocol, &error)
+            }
+            _ => protocol.refuse(error),
+        });
+        let headers = answer.headers_mut();
+        headers
+            .entry(const { HeaderName::from_static(MEMBER_HEADER) })
+            .or_insert(HeaderValue::from_static("member"));
+        if let Some(other) = headers.insert(
+            const { HeaderName::from_static(NODE_HEADER) },
+            self.gateway.id.clone(),
+        ) {
+            headers.entry(LEADER_HEADER).or_insert(other);
+        }
+        answer
+    }
+
+    #[compile_once]
+    async fn probe(&self, request: Request) -> Response {
+        let (gateway, path) = (&self.gateway, request.uri().path().to_owned());
+        let (root, is_drained) = (gateway.root.read().clone(), gateway.member.is_drained());
+        match root {
+            Some((root, router)) if !is_drained => serve_in(&root, router, request, None).await,
+            _ => {
+                let ready = || {
+                    if is_drained {
+                        Err(drained())
+                    } else {
+                        gateway.health.check_ready()
+                    }
+                };
+                health::of_member(&path, ready, &gateway.common.metrics).await
+            }
+        }
+    }
+
+    /// An error means that the request was not served anywhere.
+    async fn route(&self, mut request: Request) -> Result<Response> {
+        let member = &self.gateway.member;
+        if self.lane == Some(Lane::Members) {
+            if request.uri().path() == CALL_PATH {
+                let message = to_bytes(request.into_body(), CALL_BYTES_MAX).await;
+                let message = message.map_err(|why| leader_lost().because(why))?;
+                return Ok(Arc::clone(member).answer(message).await.into_response());
+            }
+            request.extensions_mut().insert(FromMember);
+        }
+        let (class, other) = (
+            RequestClass::of(&request),
+            zone_of(&request).map(str::to_owned),
+        );
+        let (zone, level) = (
+            other.as_deref().unwrap_or(ROOT_ZONE),
+            consistency_of(&request, Some(class))?,
+        );
+        let (hops, version) = self
+            .lane
+            .and_then(|_| forwarded(&request))
+            .unwrap_or_default();
+        if hops > 0 && zone != ROOT_ZONE {
+            Box::pin(member.catch_up(version)).await?;
+        }
+        let (mut patience, mut may_follow) = (
+            Patience::default(),
+            class == RequestClass::Read && self.lane.is_none(),
+        );
+        loop {
+            let next = match member.route(zone, level).await {
+                Ok(Route::Here(entered)) => {
+                    return self.serve(entered, request, class, level).await;
+                }
+                Ok(Route::At(_)) if hops >= HOPS_MAX => Err(leader_lost()),
+                Ok(Route::At(node)) => Ok(node),
+                Err(error) => Err(error),
+            };
+            if std::mem::take(&mut may_follow)
+                && member.may_follow(zone)
+                && let Some(reader) = self.gateway.readers.reader(true)
+            {
+                match Box::pin(reader.answer(request)).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(unanswered) => request = *unanswered,
+                }
+                continue;
+            }
+            let failure;
+            (request, failure) = match next {
+                Ok(node) => match self.forward(node, request, class, hops + 1).await {
+                    Ok(answer) => return Ok(answer),
+                    Err(unsent) => *unsent,
+                },
+                Err(error) => (request, error),
+            };
+            patience.after(member, failure).await?;
+        }
+    }
+
+    async fn serve(
+        &self,
+        entered: Entered,
+        request: Request,
+        class: RequestClass,
+        level: ConsistencyLevel,
+    ) -> Result<Response> {
+        let Entered { zone, open, permit } = entered;
+        let (answer, permit) = match open {
+            Some(open) => {
+                permit
+                    .covering(serve_in_other(
+                        &self.gateway.common,
+                        open,
+                        request,
+                        Some(level),
+                    ))
+                    .await
+            }
+            None => {
+                let router = self
+                    .gateway
+                    .root
+                    .read()
+                    .as_ref()
+                    .ok_or_else(leader_lost)?
+                    .1
+                    .clone();
+                permit
+                    .covering(serve_in(&zone, router, request, Some(level)))
+                    .await
+            }
+        };
+        // A download delays a move too. A watch does not, because it never ends.
+        Ok(if class == RequestClass::Read {
+            holding(answer, permit)
+        } else {
+            answer
+        })
+    }
+
+    #[compile_once]
+    async fn forward(
+        &self,
+        node: NodeId,
+        mut request: Request,
+        class: RequestClass,
+        hops: u64,
+    ) -> Result<Response, Unsent> {
+        let Version { term, change } = self.gateway.member.version();
+        let note = format!("{hops} {term} {change}").try_into();
+        request
+            .headers_mut()
+            .insert(FORWARDED, note.expect("it has only digits and spaces"));
+        let new = || {
+            let (gateway, lane) = (
+                Arc::clone(&self.gateway),
+                self.lane.unwrap_or(Lane::Clients),
+            );
+            Arc::new(Upstream::new(Box::new(move || {
+                Arc::clone(&gateway).tunnel(node, lane).boxed()
+            })))
+        };
+        let upstream = Arc::clone(self.upstreams.lock().entry(node).or_insert_with(new));
+        upstream.forward(request, class).await
+    }
+}
+
+fn forwarded(request: &Request) -> Option<(u64, Version)> {
+    let mut numbers = request
+        .headers()
+        .get(FORWARDED)?
+        .to_str()
+        .ok()?
+        .split(' ')
+        .flat_map(str::parse);
+    Some((
+        numbers.next()?,
+        Version {
+            term: numbers.next()?,
+            change: numbers.next()?,
+        },
+    ))
+}
+
+fn drained() -> Error {
+    Error::unavailable(
+        "this node is drained until it is restarted; use another member of the cluster",
+    )
+}
