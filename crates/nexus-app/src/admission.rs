@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
@@ -16,6 +16,7 @@ pub(crate) struct Admission {
     in_progress: Arc<RwLock<()>>,
     admitted: AtomicU64,
     holds: Arc<()>,
+    is_stopped: AtomicBool,
 }
 
 /// Delays the handover of a zone while a request is in progress.
@@ -27,8 +28,14 @@ impl Admission {
     /// Returns `None` during a pause.
     pub(crate) fn admit(&self) -> Option<Permit> {
         let _in_progress = Arc::clone(&self.in_progress).try_read_owned().ok()?;
+        (!self.is_stopped.load(Ordering::Relaxed)).then_some(())?;
         self.admitted.fetch_add(1, Ordering::Relaxed);
         Some(Permit { _in_progress })
+    }
+
+    /// Admits no more requests.
+    pub(crate) fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
     }
 
     /// Admits no request from now until the guard is dropped. Returns `None`, and ends the pause, if

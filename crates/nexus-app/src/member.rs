@@ -196,6 +196,15 @@ impl MemberZones {
         at.is_none_or(|at| at.leader != self.id && at.replicas.contains(&self.id))
     }
 
+    /// Returns whether this member's table says that it serves a zone.
+    #[must_use]
+    pub fn serves(&self, name: &str) -> bool {
+        self.table
+            .borrow()
+            .find(name)
+            .is_some_and(|it| self.leads(it) && !it.zone.unfinished)
+    }
+
     fn leads(&self, entry: &Entry) -> bool {
         entry.at.leader == self.id && (entry.at.is_placed() || self.root.borrow().is_some())
     }
@@ -236,7 +245,8 @@ impl MemberZones {
             true => self.failures.lock().insert(zone.id.clone(), Instant::now()),
             false => self.failures.lock().remove(&zone.id),
         };
-        let (mut app, mut services) = opened?;
+        let (mut app, mut services) = opened
+            .inspect_err(|error| tracing::warn!(%error, zone = zone.name, "cannot open a zone"))?;
         (app.closing, services.member) = (self.closing.child_token(), Some(Arc::clone(self)));
         Ok(ServedZone::new(app, services))
     }

@@ -210,6 +210,27 @@ impl ServedZone {
         }
     }
 
+    /// Returns whether the zone has state that exists only on this node, and ends when it closes.
+    pub(crate) fn has_local_work(&self) -> bool {
+        let root = self.root();
+        let sandboxes = &root.as_ref().unwrap_or(self).services.sandboxes;
+        sandboxes
+            .as_ref()
+            .is_some_and(|all| all.has_any_in(&self.app.zone_id))
+            || self.requests.is_held()
+            || !self.handles.is_unused()
+            || self
+                .services
+                .jobs
+                .as_ref()
+                .is_some_and(|jobs| jobs.is_busy())
+            || self
+                .services
+                .federation
+                .as_ref()
+                .is_some_and(|it| it.is_busy())
+    }
+
     /// Lets a request begin, unless the zone is passing to another node.
     pub(crate) fn permit(&self) -> Option<Permit> {
         self.requests

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use nexus_api::{CreateZone, DestroyZone, NewKey, RestoreReport, UpdateZone, ZoneInfo};
 use nexus_kernel::{ByteStream, Error, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_placement::{Coordinator, Term};
+use nexus_placement::{Coordinator, RootFacts, Term};
 use nexus_service_api::{Context, Rights};
 use nexus_services::rates::Rates;
 use nexus_services::task::run_to_completion;
@@ -70,9 +70,9 @@ pub trait ZoneHost: Send + Sync + 'static {
         false
     }
 
-    /// Passes on the creation time of the root zone, which another node may be serving.
+    /// Passes on the facts of the root zone, which another node may be serving.
     #[doc(hidden)]
-    fn identify(&self, _origin: Timestamp) {}
+    fn identify(&self, _root: &RootFacts) {}
 
     /// Closes a zone that is idle, or whose read barrier has failed. The zone is reopened at its
     /// next request.
@@ -265,6 +265,10 @@ impl Zones {
                 Some((member, _)) => member.create(&zone.name).await,
                 None => self.owner(&root).create(&zone.name).await,
             };
+            // An unfinished zone cannot move, so it would keep its nodes from being removed.
+            if key.is_err() && self.cluster.is_some() && self.erase(&zone).await.is_ok() {
+                return key;
+            }
             let key = key.map_err(|error| {
                 error.with(
                     "listed",

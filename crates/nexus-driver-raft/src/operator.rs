@@ -48,6 +48,8 @@ pub struct MemberStatus {
     pub votes: bool,
     /// Whether the member has caught up, but does not vote because the root zone has nine voters.
     pub is_spare: bool,
+    /// The number of placed zones that would lose their quorum if the member stopped.
+    pub needed_by_zones: u64,
     /// Whether the member is being removed.
     pub is_leaving: bool,
     /// Whether the member is a witness, which stores the Raft log but no files.
@@ -197,6 +199,7 @@ impl Operator {
             address: member.address,
             votes: member.votes,
             is_spare: member.is_spare,
+            needed_by_zones: one.needed_by_zones,
             is_leaving: member.is_leaving,
             is_witness: member.is_witness,
             is_drained: one.declines
@@ -312,6 +315,11 @@ impl Operator {
             ));
         }
         for member in drained {
+            if let zones @ 1.. = member.needed_by_zones {
+                let message = "some zones would lose their quorum without this node; first start their \
+                     other replicas or move them, see `nexus zones placement`";
+                return Err(Error::conflict(message).with("zones", zones));
+            }
             answered(
                 self.dialer
                     .peer(&member.address, Some(id))

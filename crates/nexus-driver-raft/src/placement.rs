@@ -83,6 +83,18 @@ impl Placement {
         self.assignments.values().filter(needs).count()
     }
 
+    /// Counts, for each of the `running` members, the zones whose quorum depends on it.
+    pub(crate) fn needed_for_quorum(&self, running: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
+        let mut counts = BTreeMap::new();
+        for Assignment { holders, .. } in self.assignments.values() {
+            let present = holders.iter().filter(|id| running.contains(id));
+            if present.clone().count() == holders.len() / 2 + 1 {
+                present.for_each(|id| *counts.entry(*id).or_default() += 1);
+            }
+        }
+        counts
+    }
+
     /// Returns whether a new member has the replicas that zones need from it. An operator may stop
     /// another member as soon as it has joined.
     pub(crate) fn is_equipped(&self, id: u64) -> bool {

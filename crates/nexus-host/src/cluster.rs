@@ -20,6 +20,7 @@ use nexus_server::member::{MemberParts, MemberZones, Replication};
 use nexus_services::rates::Rates;
 use nexus_store_api::Metric;
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -215,13 +216,16 @@ impl Member {
             services.cluster = Some(Arc::clone(&self.cluster).admin(Arc::clone(&gateway.member)));
             gateway.begin_term(app, services);
             tracing::info!("serving");
-            tokio::select! {
-                never = coordinator.run() => match never {},
-                () = term.ended() => {}
-                () = stop => {}
-            }
+            // It has a task of its own, so that planning delays no new connection.
+            let mut coordinating = JoinSet::from_iter([coordinator.run()]);
+            let ended = tokio::select! {
+                Some(Err(why)) = coordinating.join_next() => Err(Error::unavailable("the coordinator has failed").because(why)),
+                () = term.ended() => Ok(()),
+                () = stop => Ok(()),
+            };
+            coordinating.shutdown().await;
             gateway.end_term().await;
-            Ok(())
+            ended
         };
         let served = Box::pin(served).await;
         served.and(node.close().await)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nexus_fs::Zone;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
-use nexus_placement::{Coordinator, Term};
+use nexus_placement::{Coordinator, RootFacts, Term};
 use nexus_platform::data_folder::DataFolder;
 use nexus_server::member::MemberZones;
 use nexus_server::{App, Services, SystemFiles, Zones};
@@ -98,7 +98,10 @@ impl OpenNode {
             node: member.id,
             number: term,
             rows: Arc::clone(&self.root.stores.stores.metastore),
-            origin: self.root.origin().await?.0,
+            root: RootFacts {
+                origin: self.root.origin().await?.0,
+                bucket: self.others.environment.storage.contents_store.clone(),
+            },
             listed: Box::new(move || listed.all()),
         };
         let zones = Zones::coordinated(list, Arc::clone(member), term).await?;

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use nexus_api::ROOT_ZONE;
@@ -50,11 +51,13 @@ pub trait Drivers: Send + Sync + 'static {
     async fn erase_bucket(&self, zone: &ListedZone, folder: &Path) -> Result<()>;
 
     /// Opens the object store of a shared zone: the configured bucket, or else the zone's own store.
-    /// Fails if the zone's contents are in a bucket that is not configured.
+    /// Without `may_move`, the bucket is used only if the zone is already there. Fails if the zone's
+    /// contents are in a bucket that is not configured.
     async fn open_shared_objects(
         &self,
         _id: &str,
         zone: &SharedZone,
+        _may_move: bool,
     ) -> Result<Opened<dyn ObjectStore>> {
         Ok((Arc::clone(&zone.stores.objects), None))
     }
@@ -93,6 +96,9 @@ pub struct Storage {
     pub bucket: Option<StoreUri>,
     /// The URL of the configured bucket without its secrets, or nothing if there is none.
     pub contents_store: String,
+    /// Set while the root zone does not use that bucket. No other zone moves there before it, so that
+    /// one member's setting cannot take a zone out of the others' reach.
+    pub is_bucket_on_hold: Arc<AtomicBool>,
     /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
     /// The database that replaces the zones' own record stores, if they share one.
@@ -117,7 +123,13 @@ impl Storage {
         };
         let (id, name) = zone.map_or(("", ROOT_ZONE), |zone| (&zone.id, &zone.name));
         let shared = shared.open(id, name).await?;
-        let opened = self.drivers.open_shared_objects(id, &shared).await;
+        let may_move = zone.is_none()
+            || shared.is_read_only
+            || !self.is_bucket_on_hold.load(Ordering::Relaxed);
+        let opened = self
+            .drivers
+            .open_shared_objects(id, &shared, may_move)
+            .await;
         let (objects, driver) = opened.map_err(|error| error.with("zone", name))?;
         Ok(OpenStores {
             stores: Stores {

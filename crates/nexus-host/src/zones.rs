@@ -2,12 +2,14 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_api::RestoreReport;
 use nexus_fs::{Stores, Zone};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
+use nexus_placement::RootFacts;
 use nexus_platform::folders::{ZONES, make_folder, missing, remove_folder, zone_folder};
 use nexus_platform::managed::Monitor;
 use nexus_server::{App, Services, ZoneHost};
@@ -138,7 +140,11 @@ impl ZoneHost for ZoneStores {
     }
 
     fn contents_store(&self) -> String {
-        self.environment.storage.contents_store.clone()
+        let storage = &self.environment.storage;
+        match storage.is_bucket_on_hold.load(Ordering::Relaxed) {
+            true => String::new(),
+            false => storage.contents_store.clone(),
+        }
     }
 
     async fn is_moving(&self, zone: &ListedZone) -> bool {
@@ -154,9 +160,13 @@ impl ZoneHost for ZoneStores {
         self.release(zone).await;
     }
 
-    fn identify(&self, origin: Timestamp) {
-        if let Some(records) = &self.environment.storage.records {
-            records.identify(origin);
+    fn identify(&self, root: &RootFacts) {
+        let storage = &self.environment.storage;
+        storage
+            .is_bucket_on_hold
+            .store(root.bucket != storage.contents_store, Ordering::Relaxed);
+        if let Some(records) = &storage.records {
+            records.identify(Timestamp(root.origin));
         }
     }
 

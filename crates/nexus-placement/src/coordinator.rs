@@ -10,12 +10,12 @@ use nexus_services::task::run_to_completion;
 use nexus_services::zones::ListedZone;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::nodes::{NodeId, Nodes, Order, Usage};
 use crate::planner::{Planner, Policy, Replicas, Zone};
 use crate::rows;
-use crate::table::{Assignment, Changes, Closed, Entry, Table, Version};
+use crate::table::{Assignment, Changes, Closed, Entry, RootFacts, Table, Version};
 
 mod heartbeats;
 mod moving;
@@ -37,8 +37,8 @@ pub struct Term {
     pub number: u64,
     /// The root zone's metastore, which refuses commits once the term has ended.
     pub rows: Arc<dyn Metastore>,
-    /// The creation time of the root zone.
-    pub origin: i64,
+    /// What the nodes are told about the root zone.
+    pub root: RootFacts,
     /// Returns the zones that the root zone lists.
     pub listed: Box<dyn Fn() -> Vec<Arc<ListedZone>> + Send + Sync>,
 }
@@ -57,6 +57,8 @@ pub struct Coordinator {
     measured: Mutex<HashMap<String, Measured>>,
     /// The running and recent steps, by zone id.
     progress: Mutex<HashMap<String, Progress>>,
+    /// The leaders that requests are waiting for, and until when, by zone id.
+    called: Mutex<HashMap<String, (NodeId, Instant)>>,
     /// Starts the next round of planning.
     stirred: Notify,
 }
@@ -70,7 +72,7 @@ impl Coordinator {
     /// Any error from the root zone's metastore.
     pub async fn open(term: Term, nodes: Arc<dyn Nodes>, policy: Policy) -> Result<Arc<Self>> {
         let (mut stored, mut table) = (rows::load(&*term.rows).await?, Table::default());
-        (table.version.term, table.origin) = (term.number, term.origin);
+        (table.version.term, table.root) = (term.number, term.root.clone());
         let entries = (term.listed)()
             .into_iter()
             .filter(|it| !it.destroyed)
@@ -98,6 +100,7 @@ impl Coordinator {
             contacts: watch::Sender::default(),
             measured: Mutex::default(),
             progress: Mutex::default(),
+            called: Mutex::default(),
             stirred: Notify::new(),
         });
         coordinator
@@ -206,7 +209,11 @@ impl Coordinator {
             };
             let at = match table.get(id) {
                 Some(old) if is_same(&old.zone) => continue,
-                Some(old) => old.at.clone(),
+                // A restored zone takes over the pin of the one that it replaces.
+                Some(old) => Assignment {
+                    pinned: table.find(&zone.name).unwrap_or(old).at.pinned.clone(),
+                    ..old.at.clone()
+                },
                 None => self.assign_new(table, zone),
             };
             changes.insert(
@@ -231,11 +238,7 @@ impl Coordinator {
                 ..entry.at
             };
         }
-        let new = Zone {
-            entry: &entry,
-            bytes: 0,
-            rate: 0,
-        };
+        let new = Zone::of(&entry);
         // The stores of a restore were filled on this node.
         let nodes = self
             .survey(table)
@@ -292,13 +295,16 @@ impl Coordinator {
     /// Returns a planner for the present state, and the zones that it counts.
     fn survey<'a>(&self, table: &'a Table) -> (Planner, Vec<Zone<'a>>) {
         let nodes = self.node_states();
-        let measured = self.measured.lock();
+        let (measured, mut called) = (self.measured.lock(), self.called.lock());
+        called.retain(|_, (_, until)| *until > Instant::now());
         let zones = table.entries().map(|entry| {
-            let now = measured
-                .get(&entry.zone.id)
-                .map(|it| (it.usage.bytes, it.rate()));
-            let (bytes, rate) = now.unwrap_or((entry.at.bytes, 0));
-            Zone { entry, bytes, rate }
+            let mut zone = Zone::of(entry);
+            zone.called_to = called.get(&entry.zone.id).map(|(node, _)| *node);
+            if let Some(now) = measured.get(&entry.zone.id) {
+                (zone.bytes, zone.rate, zone.is_busy) =
+                    (now.usage.bytes, now.rate(), now.usage.is_busy);
+            }
+            zone
         });
         let zones = Vec::from_iter(zones);
         let root = (self.term.node, measured.get("").map_or(0, Measured::rate));

@@ -24,6 +24,6 @@ mod table;
 mod tests;
 
 pub use coordinator::{Coordinator, Counts, Term};
-pub use nodes::{Member, NodeId, Nodes, Order, Profile, Report, Usage, shown};
+pub use nodes::{BUCKET_SETTING, Member, NodeId, Nodes, Order, Profile, Report, Usage, shown};
 pub use planner::{Policy, Replicas};
-pub use table::{Assignment, Closed, Entry, Table, Update, Version};
+pub use table::{Assignment, Closed, Entry, RootFacts, Table, Update, Version};

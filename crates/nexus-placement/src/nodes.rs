@@ -73,6 +73,9 @@ pub enum Order {
     Recover(u64),
 }
 
+/// The entry of [`Profile::settings`] that names the node's bucket.
+pub const BUCKET_SETTING: &str = "object_store";
+
 /// What does not change while a node runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -114,4 +117,6 @@ pub struct Usage {
     pub bytes: u64,
     /// The number of requests since the previous report.
     pub requests: u64,
+    /// Whether it has state that a change of leader would end, such as open files.
+    pub is_busy: bool,
 }

@@ -66,6 +66,8 @@ pub(crate) struct Node {
     pub is_steady: bool,
     /// Whether it has been away for so long that its replicas are replaced.
     pub is_lost: bool,
+    /// Whether the cluster's contents are in a bucket that the node is not configured with.
+    pub lacks_bucket: bool,
     pub spare_bytes: u64,
     pub failing: BTreeSet<String>,
 }
@@ -81,7 +83,10 @@ impl Node {
     }
 
     fn can_lead(&self, zone: &Zone<'_>) -> bool {
-        self.is_up() && !self.member.is_witness && !self.failing.contains(&zone.entry.zone.id)
+        self.is_up()
+            && !self.member.is_witness
+            && !self.lacks_bucket
+            && !self.failing.contains(&zone.entry.zone.id)
     }
 
     fn shares_domain(&self, other: &Self) -> bool {
@@ -95,6 +100,27 @@ pub(crate) struct Zone<'a> {
     pub entry: &'a Entry,
     pub bytes: u64,
     pub rate: u64,
+    /// The leader that a request is waiting for.
+    pub called_to: Option<NodeId>,
+    /// Whether its leader would decline an optional handover.
+    pub is_busy: bool,
+}
+
+impl<'a> Zone<'a> {
+    /// Returns a zone that is closed.
+    pub(crate) fn of(entry: &'a Entry) -> Self {
+        Self {
+            entry,
+            bytes: entry.at.bytes,
+            rate: 0,
+            called_to: None,
+            is_busy: false,
+        }
+    }
+
+    fn wanted_leader(&self) -> Option<NodeId> {
+        self.called_to.or(self.entry.at.pinned.first().copied())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +132,15 @@ pub(crate) enum Step {
         voters: BTreeSet<NodeId>,
         goal: Vec<NodeId>,
     },
+}
+
+impl Step {
+    pub(crate) const fn lead(to: NodeId) -> Self {
+        Self::Lead {
+            to,
+            is_optional: false,
+        }
+    }
 }
 
 /// The weights of the zones on one node.
@@ -208,7 +243,7 @@ impl Planner {
             };
             (
                 node.spare_bytes == 0,
-                at.pinned.first() != Some(id),
+                zone.wanted_leader() != Some(*id),
                 at.leader != *id,
                 load,
             )
@@ -269,6 +304,7 @@ impl Planner {
                     } else {
                         !node.accepts(zone.bytes)
                     },
+                    zone.called_to != Some(*id),
                     !at.pinned.contains(id),
                     node.member.is_witness,
                     self.in_domain_of(node, &chosen),
@@ -307,12 +343,37 @@ impl Planner {
         {
             return Some(at.goal.clone());
         }
+        if self.obeys_the_rules(zone) {
+            return Some(leader_first(at.leader, &at.replicas));
+        }
         if self.replicas == Replicas::InDatabase {
             return Some(vec![self.best_leader(zone, |_| true)?]);
         }
         let chosen = BTreeSet::from_iter(self.choose(zone, Vec::new(), is_eligible));
         let leader = self.best_leader(zone, |node| chosen.contains(&node))?;
         Some(leader_first(leader, &chosen))
+    }
+
+    /// Recognises most zones that need no change, without looking at every node.
+    fn obeys_the_rules(&self, zone: &Zone<'_>) -> bool {
+        let (at, ids) = (
+            &zone.entry.at,
+            Vec::from_iter(zone.entry.at.replicas.iter().copied()),
+        );
+        let is_fine =
+            |it: &Node| it.can_lead(zone) && it.spare_bytes > 0 && self.in_domain_of(it, &ids) <= 1;
+        zone.wanted_leader().is_none()
+            && ids.len() == self.replicas.wanted(at)
+            && ids.iter().all(|id| self.nodes.get(id).is_some_and(is_fine))
+    }
+
+    /// Returns whether the balancer may move a zone.
+    pub(crate) fn is_free(&self, zone: &Zone<'_>) -> bool {
+        zone.wanted_leader().is_none() && self.is_available(&zone.entry.at)
+    }
+
+    pub(crate) fn knows_all_nodes(&self) -> bool {
+        self.nodes.values().all(|it| it.health != Health::Unknown)
     }
 
     /// Returns the next step towards where a zone should be, if one is needed and possible.
@@ -369,10 +430,11 @@ impl Planner {
                 .is_some_and(|it| it.spare_bytes > 0);
             return Some(Step::Lead {
                 to: goal[0],
-                is_optional: at.pinned.is_empty() && has_room,
+                is_optional: zone.called_to.is_none() && has_room,
             });
         }
-        Some(Step::Replicate { voters, goal })
+        let running = voters.iter().filter(|it| self.is_running(**it)).count();
+        (running > voters.len() / 2).then_some(Step::Replicate { voters, goal })
     }
 }
 

@@ -88,6 +88,15 @@ pub struct Entry {
     pub at: Assignment,
 }
 
+/// What the nodes need to know about the root zone, which only its leader has open.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RootFacts {
+    /// Its creation time, which identifies the cluster.
+    pub origin: i64,
+    /// The bucket that has its contents, or nothing.
+    pub bucket: String,
+}
+
 /// Changed entries by zone id. `None` removes an entry.
 pub(crate) type Changes = BTreeMap<String, Option<Entry>>;
 
@@ -97,7 +106,7 @@ pub struct Update {
     /// The version to which the changes apply, or `None` if they are the whole table.
     pub(crate) base: Option<Version>,
     pub(crate) version: Version,
-    pub(crate) origin: i64,
+    pub(crate) root: RootFacts,
     pub(crate) changes: Changes,
 }
 
@@ -106,8 +115,8 @@ pub struct Update {
 pub struct Table {
     /// The version of this copy.
     pub version: Version,
-    /// The creation time of the root zone, which identifies the cluster.
-    pub origin: i64,
+    /// What all zones must have in common with the root zone.
+    pub root: RootFacts,
     by_id: BTreeMap<String, Entry>,
     ids_by_name: HashMap<String, String>,
     /// The ids of the latest changes, each with the version before it.
@@ -153,7 +162,7 @@ impl Table {
             }
             self.by_id.insert(id.clone(), entry);
         }
-        (self.version, self.origin) = (update.version, update.origin);
+        (self.version, self.root) = (update.version, update.root);
         Some(ids)
     }
 
@@ -164,7 +173,7 @@ impl Table {
         let ids = self.apply(Update {
             base: Some(base),
             version,
-            origin: self.origin,
+            root: self.root.clone(),
             changes,
         });
         self.recent.truncate(CHANGES_KEPT);
@@ -179,7 +188,7 @@ impl Table {
         Update {
             base: is_continued.then_some(known),
             version: self.version,
-            origin: self.origin,
+            root: self.root.clone(),
             changes: match is_continued {
                 true => missed.flat_map(|(_, ids)| ids).map(current).collect(),
                 false => self.by_id.keys().map(current).collect(),

@@ -200,3 +200,38 @@ async fn a_row_of_placement_format_1_is_read() {
     pass(3).await;
     assert_eq!(world.shares(), (vec![0, 0, 0, 1], vec![0, 1, 1, 1]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn zones_that_cannot_be_copied_do_not_keep_the_others_waiting() {
+    let world = World::of("-", Replicas::Auto).with_zones(10).await;
+    world.state.lock().broken = (0..9).map(|number| format!("z{number}")).collect();
+    world.add_node('-');
+    pass(40).await;
+    assert_eq!(world.coordinator().placement().zones[9].replicas.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_waits_for_a_node_instead_of_giving_up_the_quorum() {
+    let world = World::of("---", Replicas::Auto).with_zones(1).await;
+    world.change(2, |node| node.is_down = true);
+    pass(3).await;
+    world.change(3, |node| node.member.is_leaving = true);
+    pass(3).await;
+    assert_eq!(world.shares().1, [1, 1, 1]);
+    world.add_node('-');
+    pass(3).await;
+    assert_eq!(world.shares().1, [1, 1, 0, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zone_that_was_brought_elsewhere_returns_to_its_pin_when_it_is_free() {
+    let world = World::of("----", Replicas::Auto).with_zones(1).await;
+    move_to(&world, "n4 n2 n3", false).await.unwrap();
+    world.state.lock().are_busy = true;
+    world.coordinator().bring("z0", 1).await.unwrap();
+    pass(10).await;
+    assert_eq!(world.shares().0, [1, 0, 0, 0]);
+    world.state.lock().are_busy = false;
+    pass(45).await;
+    assert_eq!(world.shares(), (vec![0, 0, 0, 1], vec![0, 1, 1, 1]));
+}

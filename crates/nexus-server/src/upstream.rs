@@ -123,6 +123,8 @@ impl Upstream {
             return Err(leader_lost());
         }
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
+            // h2 counts the late frames of cancelled requests over the connection's whole life.
+            .max_local_error_reset_streams(None)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES * STREAMS_MAX)
             .handshake(TokioIo::new((self.connect)().await?))

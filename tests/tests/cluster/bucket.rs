@@ -70,12 +70,17 @@ fn a_cluster_moves_to_a_bucket_one_member_at_a_time() {
     cluster.join(0);
     let (store, cli) = (s3.url("p"), cluster.cli_at_any());
     let leader = cluster.leader(0);
+    patiently(&cli, "zone create team");
+    cli.ok(["write", "/zone:team/old", &old]);
     for node in [1, 2, 0].map(|step| (leader + step) % 3) {
         assert!(cluster.take(node).terminate().success());
         cluster.start_with(node, &settings(&store));
         cluster.wait_until_up_to_date(node, node);
         assert!(read(&cluster, node, "/old") == old.as_bytes());
+        assert!(cli.ok(["cat", "/zone:team/old"]) == old);
     }
+    s3.wait_for_blobs("p/zones/", 1);
+    patiently(&cli, "zone destroy team --confirm team");
     s3.wait_for_blobs("p/", 1);
     write(&cluster, 0, "/new", text("OnlyInTheBucket").as_bytes());
     for node in 0..3 {

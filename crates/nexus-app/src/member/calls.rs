@@ -372,12 +372,7 @@ async fn coordinate(root: &ServedZone, call: RootCall) -> Result<Bytes> {
         RootCall::Version => {}
         RootCall::Opening(node, id) => return Ok(to_json(&this.note_opening(node, &id).await?)),
         RootCall::Closed(node, id, closed) => this.note_closed(node, &id, closed).await?,
-        RootCall::Bring(node, name) => {
-            // It pins the zone for a while, and must undo that even if the caller has gone.
-            let root = root.clone();
-            run_to_completion(async move { root.until_closing(this.bring(&name, node)).await })
-                .await?;
-        }
+        RootCall::Bring(node, name) => this.bring(&name, node).await?,
         RootCall::AwaitEvacuation(node) => this.until_evacuated(node).await,
         RootCall::Authenticate(secret) => {
             let who = root.app.keys.authenticate(&secret).await?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use nexus_kernel::{Error, Result, Timestamp};
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_placement::{NodeId, Order, Report, Update, Usage};
 use nexus_services::task::run_to_completion;
@@ -22,11 +22,12 @@ const CATCH_UP_WITHIN: Duration = Duration::from_secs(3);
 impl MemberZones {
     /// Handles a heartbeat.
     pub(super) fn sync(self: &Arc<Self>, update: Update) -> Report {
+        let store = self.open.host.contents_store();
         self.table.send_if_modified(|table| {
             let Some(ids) = table.apply(update) else {
                 return false;
             };
-            self.open.host.identify(Timestamp(table.origin));
+            self.open.host.identify(&table.root);
             let changes = ids.iter().map(|id| (&**id, table.get(id).map(|it| &it.at)));
             self.cluster.assign(&Vec::from_iter(changes));
             for entry in ids
@@ -43,6 +44,16 @@ impl MemberZones {
             let this = Arc::clone(self);
             tokio::spawn(async move { this.release_unassigned().await });
         }
+        // The zones are reopened, so that they move their contents.
+        if store != self.open.host.contents_store() {
+            for (zone, _) in self.open.all() {
+                let close = Order::Release {
+                    successor: None,
+                    is_optional: false,
+                };
+                tokio::spawn(Arc::clone(self).obey(zone.id.clone(), close));
+            }
+        }
         self.report()
     }
 
@@ -58,6 +69,7 @@ impl MemberZones {
                 files,
                 bytes,
                 requests: zone.requests.take_count(),
+                is_busy: zone.has_local_work(),
             }
         };
         let open = self
@@ -71,8 +83,11 @@ impl MemberZones {
             .as_ref()
             .map(|root| (String::new(), usage(root)));
         let (version, condition) = (self.version(), self.cluster.condition());
-        let mut failures = self.failures.lock();
-        failures.retain(|_, at| at.elapsed() < FAILING_FOR);
+        let (table, mut failures) = (self.table.borrow(), self.failures.lock());
+        failures.retain(|id, at| {
+            at.elapsed() < FAILING_FOR || table.get(id).is_some_and(|it| it.at.leader == self.id)
+        });
+        drop(table);
         Report {
             version,
             profile: self.profile.clone(),
@@ -149,7 +164,7 @@ impl MemberZones {
         };
         let check_work = || {
             unless(
-                open.has_local_work(),
+                open.zone.has_local_work(),
                 "it has open files, sandboxes or jobs",
             )
         };
@@ -164,6 +179,9 @@ impl MemberZones {
                 !matches!(prepared, Ok(Ok(()))),
                 "its next leader has not caught up",
             )?;
+        }
+        if !is_optional {
+            open.zone.requests.stop();
         }
         let paused = open.zone.requests.pause(FINISH_WITHIN).await;
         unless(paused.is_none(), "it has a long request in progress")?;

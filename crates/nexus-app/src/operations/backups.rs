@@ -1,5 +1,6 @@
 //! Handlers for the operations on backups and on archives of single zones.
 
+use futures::StreamExt;
 use nexus_api::{GetBackupStatus, RecordBackup};
 use nexus_dispatch::requests::{ExportArchive, ImportArchive};
 use nexus_fs::ExportOptions;
@@ -43,12 +44,14 @@ pub(super) fn serve(table: &mut Table) {
         backups.status().await
     });
     table.handle(|call, request: ExportArchive| async move {
-        match request {
+        let stays_here = call.zone().ok().map(|zone| zone.requests.hold());
+        let archive = match request {
             ExportArchive::Whole { secrets } => {
                 call.files.export_zone(ExportOptions { secrets }).await
             }
             ExportArchive::Rest(progress, blobs) => call.files.export_rest(progress, blobs).await,
-        }
+        };
+        Ok(archive?.inspect(move |_| _ = &stays_here).boxed())
     });
     table.handle(|call, ImportArchive(request, archive)| async move {
         let (backups, zones) = call.zone()?.backups(call.context()).await?;

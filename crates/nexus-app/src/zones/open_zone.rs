@@ -73,32 +73,11 @@ impl OpenZone {
         UsageGuard { until, outlasts_by }
     }
 
-    /// Returns whether the zone has state that exists only on this node, and ends when it closes.
-    pub(crate) fn has_local_work(&self) -> bool {
-        let (zone, root) = (&self.zone, self.zone.root());
-        let sandboxes = &root.as_ref().unwrap_or(zone).services.sandboxes;
-        sandboxes
-            .as_ref()
-            .is_some_and(|all| all.has_any_in(&zone.app.zone_id))
-            || zone.requests.is_held()
-            || !zone.handles.is_unused()
-            || zone
-                .services
-                .jobs
-                .as_ref()
-                .is_some_and(|jobs| jobs.is_busy())
-            || zone
-                .services
-                .federation
-                .as_ref()
-                .is_some_and(|it| it.is_busy())
-    }
-
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
         let automation = self.zone.services.automation.as_ref();
         Arc::strong_count(&self.used_until) == 1
             && self.used_until.lock().elapsed() >= time
-            && !self.has_local_work()
+            && !self.zone.has_local_work()
             && !automation.is_some_and(|it| it.workflows.are_busy())
             && self.zone.app.zone.stats().feeds == 0
     }

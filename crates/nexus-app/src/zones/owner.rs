@@ -102,7 +102,8 @@ impl Owner {
 
     /// Creates the stores of a listed zone, and its first key. The caller must hold the zone's lock.
     pub(crate) async fn create(&self, name: &str) -> Result<nexus_api::NewKey> {
-        self.registry().host.lay_out(&*self.find(name)?).await?;
+        let (host, zone) = (&self.registry().host, self.find(name)?);
+        host.lay_out(&zone).await?;
         let first = NewKey {
             name: "first admin key".into(),
             kind: PrincipalKind::User,
@@ -112,8 +113,12 @@ impl Owner {
             prefix: None,
             expires: None,
         };
-        let open = self.opened(name).await?;
-        open.zone
+        let open = self.opened(name).await;
+        if open.is_err() {
+            host.close_unused(&zone).await;
+        }
+        open?
+            .zone
             .app
             .keys
             .create(&Context::system(), first)

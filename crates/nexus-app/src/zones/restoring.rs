@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use nexus_api::{ImportZone, RestoreReport};
-use nexus_kernel::{ByteStream, Error, Outcome, Result};
+use nexus_kernel::{ByteStream, Error, Kind, Outcome, Result};
 use nexus_service_api::Context;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
@@ -54,8 +54,17 @@ impl Zones {
     ) -> Result<RestoreReport> {
         let present = match self.enter(root, name, None).await {
             Ok(present) => present,
-            // It works on another node, and could not be brought here.
-            Err(error) if root.describe_zone(who, name).await.is_ok() => return Err(error),
+            // Its revocations must be carried over, unless it is beyond repair.
+            Err(error)
+                if error.kind() != Kind::Corrupt
+                    && self.coordinator().is_ok_and(|it| !it.is_lost(name)) =>
+            {
+                let message = "the zone cannot be replaced while it is out of reach; start its nodes, or \
+                     begin to remove them with `nexus cluster remove` if they are lost";
+                return Err(Error::conflict(message)
+                    .with("zone", name)
+                    .with("cause", error));
+            }
             Err(error) => {
                 tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so \
                      its revocations of keys and links are not carried over");

@@ -145,9 +145,11 @@ impl Owner {
                 }
             }
             // At this level, the read barrier sends no message to other members.
-            self.enter(&name, Some(ConsistencyLevel::of_change()))
+            let entering = self.enter(&name, Some(ConsistencyLevel::of_change()));
+            // A slow opening goes on by itself, and must not delay the other zones.
+            timeout(ROUND / 2, entering)
                 .await
-                .map(|_| true)
+                .map_or(Ok(true), |open| open.map(|_| true))
         };
         let is_awake = is_awake.await.unwrap_or_else(|error| {
             if !crate::errors::is_turned_away(&error) {

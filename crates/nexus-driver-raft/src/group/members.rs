@@ -35,7 +35,18 @@ impl Group {
 
     pub(crate) fn status(&self) -> Status {
         let raft = &self.raw.raft;
+        let stays =
+            |it: &&Member| self.answers(it.id) && (it.is_witness || !self.is_declining(it.id));
+        let staying = self
+            .members()
+            .members
+            .iter()
+            .filter(stays)
+            .map(|it| it.id)
+            .collect();
+        let needed = self.out.placement.lock().needed_for_quorum(&staying);
         let status = |member: &Member| MemberStatus {
+            needed_by_zones: needed.get(&member.id).copied().unwrap_or(0),
             member: Some(member.clone()),
             matched: self.matched(member.id),
             answers: self.answers(member.id),

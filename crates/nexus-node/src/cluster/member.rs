@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use nexus_host::{Cluster, Environment, Member};
 use nexus_kernel::Result;
-use nexus_placement::{Policy, Profile, Replicas};
+use nexus_placement::{BUCKET_SETTING, Policy, Profile, Replicas};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -109,7 +109,7 @@ fn profile(config: &Config, environment: &Environment) -> Profile {
         ""
     };
     let derived = [
-        ("object_store", environment.storage.contents_store.clone()),
+        (BUCKET_SETTING, environment.storage.contents_store.clone()),
         ("master_key", master_key.to_owned()),
     ];
     Profile {

@@ -36,6 +36,7 @@ pub(crate) fn storage(config: &Config) -> Storage {
         contents_store: super::bucket_of(config)
             .map(location_of)
             .unwrap_or_default(),
+        is_bucket_on_hold: Arc::default(),
         shared: None,
         records: None,
     }
@@ -122,14 +123,18 @@ impl Drivers for Configured {
         &self,
         id: &str,
         zone: &SharedZone,
+        may_move: bool,
     ) -> Result<Opened<dyn ObjectStore>> {
-        if let Some(bucket) = &self.1 {
+        if let (Some(bucket), true) = (&self.1, may_move) {
             return bucket.open(id, zone).await;
         }
         let rows = &zone.stores.metastore;
         if rows.restoring().await?.is_none()
             && let Some(row) = rows.get(BUCKET_ROW, Freshness::Linearizable).await?
         {
+            if let Some(bucket) = &self.1 {
+                return bucket.open(id, zone).await;
+            }
             let message = "the zone's contents are in a bucket, but this node has none; give all \
                  nodes the same `object_store`";
             return Err(

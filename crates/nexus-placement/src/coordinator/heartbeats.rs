@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_kernel::{Error, Kind, Result};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Coordinator;
-use crate::nodes::{NodeId, Report, Usage, shown};
+use crate::nodes::{BUCKET_SETTING, NodeId, Report, Usage, shown};
 use crate::planner::{Health, Node};
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
@@ -17,6 +17,7 @@ pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
 const DOWN_AFTER: Duration = Duration::from_secs(2);
 /// The additional time that a node gets for each entry of an update.
 const PER_ENTRY: Duration = Duration::from_millis(1);
+const GAP_PER_NODE: Duration = Duration::from_micros(500);
 const STEADY_AFTER: Duration = Duration::from_secs(3);
 /// The time constant of the moving average of a request rate, in seconds.
 const RATE_OVER: f64 = 20.0;
@@ -64,6 +65,8 @@ impl Coordinator {
                 update.version,
                 DOWN_AFTER + PER_ENTRY * update.changes.len() as u32,
             );
+            // Each change wakes all of these tasks, so a larger cluster sends them in larger batches.
+            let next = Instant::now() + GAP_PER_NODE * self.contacts.borrow().len() as u32;
             let report = timeout(within, self.nodes.sync(node, update)).await;
             let report = report.unwrap_or_else(|_| Err(Error::unavailable("it does not respond")));
             known = report.as_ref().ok().map(|report| report.version);
@@ -73,6 +76,7 @@ impl Coordinator {
                 Some(_) => drop(timeout(HEARTBEAT, table.changed()).await),
                 None => sleep(HEARTBEAT).await,
             }
+            sleep_until(next).await;
         }
         self.contacts.send_modify(|all| drop(all.remove(&node)));
     }
@@ -148,7 +152,12 @@ impl Coordinator {
             let (health, lasted) = contact.map_or((Health::Unknown, Duration::ZERO), |it| {
                 (it.health, it.since.elapsed())
             });
+            let (bucket, expected) = (
+                report.and_then(|it| it.profile.settings.get(BUCKET_SETTING)),
+                &self.term.root.bucket,
+            );
             let node = Node {
+                lacks_bucket: !expected.is_empty() && bucket.is_some_and(|it| it != expected),
                 domain: report
                     .map(|it| it.profile.domain.clone())
                     .unwrap_or_default(),

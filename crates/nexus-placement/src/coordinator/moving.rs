@@ -8,7 +8,7 @@ use nexus_api::path::shown as shown_text;
 use nexus_api::{MoveZone, ZonePlacement};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Coordinator;
 use super::heartbeats::HEARTBEAT;
@@ -18,6 +18,8 @@ use crate::planner::Health;
 use crate::table::{Assignment, Entry, Table};
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How long a zone stays where it was called to, so that the caller can begin to use it.
+const CALLED_FOR: Duration = Duration::from_secs(3);
 
 #[compile_once]
 impl Coordinator {
@@ -35,7 +37,12 @@ impl Coordinator {
         if request.recover {
             self.recover(&entry, &to).await?;
         }
-        let moved = self.pin_and_wait(&entry, &to).await;
+        let pins = |at: &mut Assignment| {
+            (at.pinned, at.goal) = (to.clone(), Vec::new());
+            true
+        };
+        self.edit(&entry.zone.id, pins).await?;
+        let moved = self.call_to(&entry, &to).await;
         if moved.is_err() {
             self.unpin(&entry, &to).await?;
         }
@@ -54,17 +61,12 @@ impl Coordinator {
     ///
     /// The errors of [`move_zone`](Self::move_zone).
     pub async fn bring(self: Arc<Self>, name: &str, node: NodeId) -> Result<()> {
-        if self
-            .table
-            .borrow()
-            .find(name)
-            .is_none_or(|it| it.at.leader == node)
-        {
-            return Ok(());
+        let entry = self.table.borrow().find(name).cloned();
+        match entry {
+            Some(entry) if entry.at.is_placed() => self.call_to(&entry, &[node]).await,
+            // Until zones are placed, one node leads all of them.
+            _ => Ok(()),
         }
-        let entry = self.placed(name)?;
-        let moved = self.pin_and_wait(&entry, &[node]).await;
-        self.unpin(&entry, &[node]).await.and(moved)
     }
 
     /// Waits until a drained node leads no zone that another node could lead.
@@ -149,6 +151,9 @@ impl Coordinator {
                 {
                     "the node cannot open this zone; see its log"
                 }
+                Some(node) if place == 0 && node.lacks_bucket => {
+                    "the node does not have the cluster's bucket; give all nodes the same `object_store`"
+                }
                 Some(node) if node.accepts(needed) => continue,
                 Some(node) if node.is_up() => {
                     "the node has too little free disk space for the zone; free some, or choose another node"
@@ -167,24 +172,30 @@ impl Coordinator {
         Ok(())
     }
 
-    async fn pin_and_wait(self: &Arc<Self>, entry: &Entry, to: &[NodeId]) -> Result<()> {
+    /// Waits until the first of these nodes leads a zone, and the others have a replica.
+    async fn call_to(&self, entry: &Entry, to: &[NodeId]) -> Result<()> {
         let id = &entry.zone.id;
         self.progress
             .lock()
             .retain(|other, it| other != id || it.is_copying() || it.is_handing_over());
-        let pins = |at: &mut Assignment| {
-            (at.pinned, at.goal) = (to.to_vec(), Vec::new());
-            true
+        let call = |node: NodeId| (node, Instant::now() + CALLED_FOR);
+        let Some(leader) = to.first() else {
+            self.called.lock().remove(id);
+            return Ok(());
         };
-        self.edit(id, pins).await?;
+        self.called.lock().insert(id.clone(), call(*leader));
         self.stirred.notify_one();
-        while let Some(leader) = to.first() {
+        loop {
             let now = self.placed(&entry.zone.name)?;
             let at = &now.at;
-            if at.pinned != to {
-                return Err(Error::conflict(
-                    "the zone was moved or replaced by another request meanwhile",
-                ));
+            let is_pinned = to.len() == 1 || at.pinned == to;
+            match self.called.lock().get_mut(&now.zone.id) {
+                Some(called) if called.0 == *leader && is_pinned => *called = call(*leader),
+                _ => {
+                    return Err(Error::conflict(
+                        "the zone was moved or replaced by another request meanwhile",
+                    ));
+                }
             }
             let is_settled = at.goal.is_empty() && at.holders == at.replicas;
             if at.leader == *leader && to.iter().all(|it| at.replicas.contains(it)) && is_settled {

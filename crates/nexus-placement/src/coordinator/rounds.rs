@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Coordinator;
 use super::heartbeats::HEARTBEAT;
 use super::steps::Progress;
-use crate::planner::{Health, Node, Step};
+use crate::planner::{Health, Node, Step, Zone};
 use crate::table::{Changes, Table};
 
 /// How many zones may be changing their replicas, and their leader, at once.
@@ -22,21 +22,20 @@ const BALANCING_MOVES_MAX: usize = 4;
 const BALANCE_EVERY: Duration = Duration::from_secs(1);
 /// The interval between rounds while no zone is open and nothing changes.
 const IDLE_ROUND: Duration = Duration::from_secs(60);
-/// The loop rests for this multiple of the time that planning took.
-const REST: u32 = 10;
+/// In a large cluster, the interval of the balancer is this multiple of the time that it takes.
+const REST: u32 = 20;
 
 impl Coordinator {
     /// Sends heartbeats and moves zones, until the future is dropped.
     #[nexus_macros::compile_once]
     pub async fn run(self: Arc<Self>) -> Infallible {
         let (mut tasks, mut seen, mut balanced) = (JoinSet::new(), None, Instant::now());
+        let mut has_news = true;
         loop {
-            let mut has_news = false;
             while let Some(ended) = tasks.try_join_next() {
                 if let Err(Ok(panic)) = ended.map_err(JoinError::try_into_panic) {
                     std::panic::resume_unwind(panic);
                 }
-                has_news = true;
             }
             let mut nodes = self.node_states();
             for (id, node) in &mut nodes {
@@ -57,13 +56,16 @@ impl Coordinator {
                     seen = None;
                 }
                 let begun = Instant::now();
-                balanced = if balances { begun } else { balanced };
                 for (id, epoch, step) in self.plan(balances) {
                     tasks.spawn(self.start(id, epoch, step));
                 }
-                sleep(begun.elapsed() * REST).await;
+                let rest = begun.elapsed() * REST;
+                if balances {
+                    balanced = begun + rest.saturating_sub(BALANCE_EVERY);
+                }
+                sleep(HEARTBEAT.min(rest / 2)).await;
             }
-            drop(timeout(HEARTBEAT, self.stirred.notified()).await);
+            has_news = timeout(HEARTBEAT, self.stirred.notified()).await.is_ok();
         }
     }
 
@@ -107,42 +109,48 @@ impl Coordinator {
         });
         let (mut planner, mut zones) = self.survey(&table);
         zones.retain(|it| it.entry.at.is_placed() && !it.entry.zone.unfinished);
-        zones.sort_by_key(|it| (it.entry.at.goal.is_empty(), it.entry.at.pinned.is_empty()));
         let mut progress = self.progress.lock();
-        progress.retain(|_, it| it.is_recent());
+        progress.retain(|id, it| !it.can_be_forgotten() && table.get(id).is_some());
+        let failures = |it: &Zone<'_>| {
+            progress
+                .get(&it.entry.zone.id)
+                .map_or(0, Progress::failures)
+        };
+        zones.sort_by_cached_key(|it| {
+            (
+                failures(it),
+                it.called_to.is_none(),
+                it.entry.at.goal.is_empty(),
+            )
+        });
         let running = |is: fn(&Progress) -> bool| progress.values().filter(|it| is(it)).count();
         let (mut copies, mut handovers) = (
             running(Progress::is_copying),
             running(Progress::is_handing_over),
         );
-        let is_known = planner
-            .nodes
-            .values()
-            .all(|it| it.health != Health::Unknown);
+        let is_known = planner.knows_all_nodes();
         let (mut steps, mut settled, mut lacking) = (Vec::new(), Vec::new(), 0);
         for zone in zones {
             let (at, recent) = (&zone.entry.at, progress.get(&zone.entry.zone.id));
-            let urgent = planner.successor(&zone).map(|to| Step::Lead {
-                to,
-                is_optional: false,
-            });
-            // A leader that must go does not wait for a copy, which its successor continues.
-            let may_start = recent
-                .is_none_or(|it| it.allows_next() || urgent.is_some() && !it.is_handing_over());
+            let urgent = planner.successor(&zone).map(Step::lead);
+            let is_urgent = urgent.is_some();
             let Some(step) = urgent.or_else(|| is_known.then(|| planner.next_step(&zone))?) else {
                 settled.extend(
-                    (recent.is_none() && at.pinned.is_empty() && planner.is_available(at))
+                    (recent.is_none_or(Progress::has_rested) && planner.is_free(&zone))
                         .then_some(zone),
                 );
                 continue;
             };
-            // A zone that cannot be copied must not keep new members out for good.
-            lacking += usize::from(
-                at.replicas.len() < self.policy.replicas.wanted(at)
-                    && recent.is_none_or(|it| it.failure().is_none()),
-            );
+            // A leader that must go does not wait for a copy, which its successor continues.
+            let may_start =
+                recent.is_none_or(|it| it.allows(&step) || is_urgent && !it.is_handing_over());
+            // A zone that cannot be copied must not keep new members out, or delay other zones.
+            let has_failed = failures(&zone) > 0;
+            lacking +=
+                usize::from(at.replicas.len() < self.policy.replicas.wanted(at) && !has_failed);
             let (count, most) = match step {
                 Step::Lead { .. } => (&mut handovers, HANDOVERS_MAX),
+                Step::Replicate { .. } if has_failed => (&mut copies, COPIES_MAX / 2),
                 Step::Replicate { .. } => (&mut copies, COPIES_MAX),
             };
             if may_start && *count < most {

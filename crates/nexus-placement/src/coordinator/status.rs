@@ -67,8 +67,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a zone fails to open, or most of its replicas are on nodes that are down and
-    /// not expected back.
+    /// Returns whether a zone fails to open although all its nodes are up, or most of its replicas
+    /// are on nodes that are down and not expected back.
     #[must_use]
     pub fn is_lost(&self, name: &str) -> bool {
         let Some(Entry { zone, at }) = self.table.borrow().find(name).cloned() else {
@@ -78,7 +78,9 @@ impl Coordinator {
         let replicas = at.replicas.iter().filter_map(|id| nodes.get(id));
         let is_gone =
             |it: &&Node| it.health == Health::Down && (it.is_lost || it.member.is_leaving);
-        nodes.values().any(|it| it.failing.contains(&zone.id))
+        let fails =
+            |it: &Node| it.is_up() && (it.member.is_witness || it.failing.contains(&zone.id));
+        nodes.get(&at.leader).is_some_and(fails) && replicas.clone().all(fails)
             || at.is_placed() && replicas.filter(|it| !is_gone(it)).count() <= at.replicas.len() / 2
     }
 

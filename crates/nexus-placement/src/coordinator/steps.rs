@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use tokio::time::{Instant, timeout};
 
 use super::Coordinator;
@@ -16,15 +16,21 @@ use crate::table::Assignment;
 /// How long a leader may take to release a zone.
 pub(super) const RELEASE_WITHIN: Duration = Duration::from_secs(10);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
-/// How long the balancer leaves a zone alone after a step, and how long a leader that declined to
-/// release a zone is not asked again.
+/// How long the balancer leaves a zone alone after a step.
 const REST: Duration = Duration::from_secs(20);
+/// Both times double with each failure or refusal, up to this many times.
+const RETRY_DOUBLINGS_MAX: u32 = 5;
+const REST_DOUBLINGS_MAX: u32 = 7;
 
 /// The latest step of one zone.
 #[derive(Clone)]
 pub(super) struct Progress {
     step: Step,
     outcome: Arc<OnceLock<(Instant, Result<()>)>>,
+    /// How many steps have failed directly before this one.
+    failures: u32,
+    /// How often the zone's leader has declined to release it, since one last did.
+    refusals: u32,
 }
 
 impl Progress {
@@ -36,16 +42,60 @@ impl Progress {
         self.outcome.get().is_none() && matches!(self.step, Step::Lead { .. })
     }
 
-    pub(super) fn is_recent(&self) -> bool {
-        self.outcome
-            .get()
-            .is_none_or(|(ended, _)| ended.elapsed() < REST)
+    fn then(&self, step: Step) -> Self {
+        let (failures, refusals) = (self.failures(), self.refusals());
+        Self {
+            step,
+            outcome: Arc::default(),
+            failures,
+            refusals,
+        }
     }
 
-    pub(super) fn allows_next(&self) -> bool {
-        self.outcome.get().is_some_and(|(ended, outcome)| {
-            outcome.is_ok() || self.failure().is_some() && ended.elapsed() >= RETRY_AFTER
-        })
+    pub(super) fn failures(&self) -> u32 {
+        match (self.outcome.get(), self.failure()) {
+            (None, _) => self.failures,
+            (_, Some(_)) => self.failures + 1,
+            (_, None) => 0,
+        }
+    }
+
+    fn refusals(&self) -> u32 {
+        match (&self.step, self.outcome.get()) {
+            (Step::Lead { .. }, Some((_, Ok(())))) => 0,
+            (Step::Lead { .. }, Some(_)) => self.refusals + 1,
+            _ => self.refusals,
+        }
+    }
+
+    fn has_lasted(&self, time: Duration, doublings: u32) -> bool {
+        self.outcome
+            .get()
+            .is_some_and(|(ended, _)| ended.elapsed() >= time * (1 << doublings))
+    }
+
+    /// Returns whether an optional step may start.
+    pub(super) fn has_rested(&self) -> bool {
+        self.has_lasted(REST, self.refusals().min(REST_DOUBLINGS_MAX))
+    }
+
+    pub(super) fn can_be_forgotten(&self) -> bool {
+        let count = self.refusals().max(self.failures().min(2));
+        self.has_lasted(REST, (2 * count).min(REST_DOUBLINGS_MAX + 1))
+    }
+
+    pub(super) fn allows(&self, next: &Step) -> bool {
+        let is_declined = matches!(self.outcome.get(), Some((_, Err(_))));
+        match (self.failures(), next) {
+            (
+                0,
+                Step::Lead {
+                    is_optional: true, ..
+                },
+            ) if is_declined => self.has_rested(),
+            (0, _) => self.outcome.get().is_some(),
+            (failures, _) => self.has_lasted(RETRY_AFTER, (failures - 1).min(RETRY_DOUBLINGS_MAX)),
+        }
     }
 
     /// Returns why the step failed, unless it was optional.
@@ -81,14 +131,17 @@ impl Coordinator {
         epoch: u64,
         step: Step,
     ) -> impl Future<Output = ()> + use<> {
-        let (this, progress) = (
-            Arc::clone(self),
-            Progress {
+        let (this, mut all) = (Arc::clone(self), self.progress.lock());
+        let progress = match all.get(&id) {
+            Some(before) => before.then(step),
+            None => Progress {
                 step,
                 outcome: Arc::default(),
+                failures: 0,
+                refusals: 0,
             },
-        );
-        self.progress.lock().insert(id.clone(), progress.clone());
+        };
+        all.insert(id.clone(), progress.clone());
         async move {
             let outcome = match progress.step {
                 Step::Lead { to, is_optional } => this.hand_over(&id, epoch, to, is_optional).await,
@@ -96,7 +149,14 @@ impl Coordinator {
             };
             if let Err(error) = &outcome {
                 tracing::info!(zone = id, %error, "a zone cannot move now");
-                let gives_up = |at: &mut Assignment| !std::mem::take(&mut at.goal).is_empty();
+                let gives_up = |at: &mut Assignment| {
+                    at.goal.clear();
+                    // The node has refused to recover the zone, and has changed nothing.
+                    if at.is_recovering && at.epoch == epoch + 1 && error.kind() == Kind::Conflict {
+                        at.settle_on(at.holders.clone());
+                    }
+                    true
+                };
                 // If this fails too, the goal stays and the step is retried.
                 drop(this.edit(&id, gives_up).await);
             }

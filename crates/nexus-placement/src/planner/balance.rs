@@ -1,30 +1,48 @@
 //! Finds moves that even out the load. A move must narrow the gap between two nodes by a margin, so
 //! zones do not move back and forth.
 
+use std::collections::HashMap;
+
 use super::{Load, Node, Planner, Replicas, Step, Zone, expected};
 use crate::nodes::NodeId;
+
+/// Only the least loaded nodes are considered as targets.
+const TARGETS_MAX: usize = 12;
+const TARGETS_OF_DOMAIN_MAX: usize = 4;
 
 impl Planner {
     /// Returns the index of the zone whose move helps most, and the first step of that move. Changing
     /// a leader is preferred, because it copies nothing.
     pub(crate) fn balance(&mut self, zones: &[Zone<'_>]) -> Option<(usize, Step)> {
         let (index, goal) = None
-            .or_else(|| self.best_move(zones, Self::change_leader))
-            .or_else(|| self.best_move(zones, Self::move_replica))
-            .or_else(|| self.best_move(zones, Self::move_leader))?;
+            .or_else(|| self.best_move(zones, |it| it.leading, Self::change_leader))
+            .or_else(|| self.best_move(zones, |it| it.storing, Self::move_replica))
+            .or_else(|| self.best_move(zones, |it| it.leading, Self::move_leader))?;
         Some((index, self.step_towards(&zones[index], goal)?))
     }
 
     fn best_move(
         &self,
         zones: &[Zone<'_>],
+        load: fn(Load) -> u64,
         propose: fn(&Self, &Zone<'_>, &Node) -> Option<Proposal>,
     ) -> Option<(usize, Vec<NodeId>)> {
         let targets = self
             .nodes
             .values()
             .filter(|it| it.is_steady && !it.member.is_witness);
-        let proposals = targets.filter(|it| it.accepts(0)).flat_map(|to| {
+        let mut targets = Vec::from_iter(targets.filter(|it| it.accepts(0)));
+        targets.sort_by_key(|it| load(self.load(it.member.id)));
+        // A replica often has to stay in its domain, so each domain offers its own emptiest nodes.
+        let mut taken = HashMap::<&str, usize>::new();
+        targets.retain(|it| {
+            *taken
+                .entry(&it.domain)
+                .and_modify(|count| *count += 1)
+                .or_default()
+                < TARGETS_OF_DOMAIN_MAX
+        });
+        let proposals = targets.into_iter().take(TARGETS_MAX).flat_map(|to| {
             let all = zones.iter().enumerate();
             all.filter_map(move |(index, zone)| Some((index, propose(self, zone, to)?)))
         });
@@ -41,7 +59,7 @@ impl Planner {
 
     fn leading_gain(&self, zone: &Zone<'_>, to: &Node, times: u64) -> Option<u64> {
         let (at, weight) = (&zone.entry.at, times * self.leading_weight(zone.rate));
-        (at.closed.is_none() && to.can_lead(zone)).then_some(())?;
+        (at.closed.is_none() && !zone.is_busy && to.can_lead(zone)).then_some(())?;
         self.gain(|load| load.leading, [at.leader, to.member.id], weight)
     }
 

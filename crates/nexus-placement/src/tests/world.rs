@@ -32,6 +32,8 @@ pub(super) struct State {
     /// The requests of each zone in a heartbeat.
     pub requests: BTreeMap<String, u64>,
     pub are_busy: bool,
+    /// The zones that cannot be copied.
+    pub broken: BTreeSet<String>,
     pub is_placed: bool,
     pub orders: usize,
     pub copies_max: usize,
@@ -96,6 +98,7 @@ impl Nodes for Mutex<State> {
                 entry.zone.id.clone(),
                 Usage {
                     files: 1,
+                    is_busy: false,
                     bytes: 1 << 30,
                     requests,
                 },
@@ -115,6 +118,10 @@ impl Nodes for Mutex<State> {
             Order::Recover(epoch) => (epoch, vec![node]),
         };
         assert!(voters.contains(&node));
+        if self.lock().broken.contains(zone) {
+            sleep(Duration::from_secs(15)).await;
+            return Err(Error::unavailable("broken"));
+        }
         let copying = Arc::clone(&self.lock().copying);
         sleep(Duration::from_millis(300)).await;
         let mut state = self.lock();
@@ -191,7 +198,7 @@ impl World {
             node,
             number: self.terms,
             rows: Arc::clone(&self.rows),
-            origin: 0,
+            root: crate::RootFacts::default(),
             listed,
         };
         let policy = Policy {

@@ -95,6 +95,7 @@ impl Gateway {
             builder
                 .http2()
                 .max_concurrent_streams(MEMBER_STREAMS_MAX)
+                .max_local_error_reset_streams(None)
                 .max_header_list_size(MEMBER_HEADERS_BYTES_MAX)
                 .max_pending_accept_reset_streams(MEMBER_STREAMS_MAX as usize)
                 .initial_stream_window_size(MEMBER_STREAM_WINDOW)

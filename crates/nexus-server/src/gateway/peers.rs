@@ -91,6 +91,7 @@ impl Gateway {
                     .timer(TokioTimer::new())
                     .keep_alive_interval(PING_EVERY)
                     .keep_alive_timeout(PING_WITHIN)
+                    .max_local_error_reset_streams(None)
                     .keep_alive_while_idle(true)
                     .handshake(TokioIo::new(stream))
                     .await

@@ -131,7 +131,7 @@ impl Connection {
             .lane
             .and_then(|_| forwarded(&request))
             .unwrap_or_default();
-        if hops > 0 && zone != ROOT_ZONE {
+        if hops > 0 && zone != ROOT_ZONE && !member.serves(zone) {
             Box::pin(member.catch_up(version)).await?;
         }
         let (mut patience, mut may_follow) = (

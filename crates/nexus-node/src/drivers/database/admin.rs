@@ -51,7 +51,18 @@ impl ClusterAdmin for Admin {
         let id = |node: &str| self.1.coordinator()?.node_named(node);
         match change {
             ClusterChange::Remove(node) => self.0.remove(id(&node)?).await,
-            ClusterChange::Drain(node) => Arc::clone(&self.1).drain(id(&node)?).await,
+            ClusterChange::Drain(node) => {
+                let (node, members) = (id(&node)?, self.status().await?.members);
+                if !members
+                    .iter()
+                    .any(|it| it.answers && !it.drained && it.id != shown(node))
+                {
+                    return Err(Error::conflict(
+                        "no other node could take over; start one first, or restart a drained one",
+                    ));
+                }
+                Arc::clone(&self.1).drain(node).await
+            }
             ClusterChange::Transfer(_) => Err(Error::unsupported(
                 "on a database, the root zone passes to another node only when its leader stops; restart that node",
             )),
