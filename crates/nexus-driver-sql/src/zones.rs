@@ -121,12 +121,12 @@ impl ZoneDatabase {
         }
         create_tables(&mut session).await?;
         let term = position::begin_term(&mut session).await.map_err(failed)?;
-        let readers = Readers::new(address, server, READERS_MAX);
-        Ok(Some(Self::new(Writer::start(session, term, file), readers)))
+        let readers = Arc::new(Readers::new(address, server, READERS_MAX));
+        let writer = Writer::start(session, term, file, Arc::clone(&readers));
+        Ok(Some(Self::new(writer, readers)))
     }
 
-    fn new(writer: Writer, readers: Readers) -> Self {
-        let readers = Arc::new(readers);
+    fn new(writer: Writer, readers: Arc<Readers>) -> Self {
         Self {
             writer,
             lookups: Lookups::start(Arc::clone(&readers)),

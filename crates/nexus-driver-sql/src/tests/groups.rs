@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use nexus_kernel::{Guard, Op, Revision, Txn, TxnId};
+use nexus_kernel::{Commit, Guard, Op, Revision, Txn, TxnId};
 use nexus_testkit::metastore::support::{everything, get, range, rows};
 use nexus_testkit::postgres_server::PostgresServer;
 
@@ -102,4 +102,45 @@ async fn commits_in_a_group_have_the_outcomes_that_they_have_alone() {
     assert_eq!(ids(1), ids(3));
     let shared = "SELECT count(DISTINCT xmin::text) < count(*) FROM nexus_store_ids WHERE zone = 3";
     assert_eq!(server.psql("boss", shared), "t");
+}
+
+#[tokio::test]
+async fn a_group_that_is_read_ahead_sees_the_groups_before_it() {
+    let server = PostgresServer::start();
+    let database = ZoneDatabase::take(&server.uri("nexus"))
+        .await
+        .unwrap()
+        .unwrap();
+    let zone = database.zone("a").await.unwrap().0;
+    // Slow writes give the reads of the later groups time to finish.
+    let slow = "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.2); RETURN NULL; END'; \
+        CREATE TRIGGER slow AFTER UPDATE ON nexus_store_zones EXECUTE FUNCTION slow()";
+    server.psql("nexus", slow);
+    let key = |number: u64| Bytes::from(number.to_string());
+    let link = |number: u64| Txn {
+        id: Some(TxnId(number.into())),
+        guards: match number {
+            1 | 2 => Vec::new(),
+            _ => vec![
+                Guard::RevisionIs(key(number - 1), Revision(number - 1)),
+                Guard::Absent(key(1)),
+            ],
+        },
+        ops: vec![
+            Op::Delete(key(number - 1)),
+            Op::Put(key(number), vec![0; 100_000].into()),
+            Op::Add("count".into(), 1),
+        ],
+        ..Txn::default()
+    };
+    _ = zone.commit(link(1)).await.unwrap();
+    let numbers = [2, 3, 4, 5, 2, 6];
+    let outcomes =
+        tokio::task::unconstrained(join_all(numbers.map(|it| zone.commit(link(it))))).await;
+    let outcomes: Vec<_> = outcomes.into_iter().map(Result::unwrap).collect();
+    assert_eq!(outcomes, numbers.map(|it| Commit::Applied(Revision(it))));
+    assert_eq!(
+        get(&zone, "count").await.unwrap().bytes,
+        6_i64.to_be_bytes()[..]
+    );
 }

@@ -1,14 +1,19 @@
 //! The statements and commits that share one database transaction, and so one flush.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use nexus_kernel::{Commit, Error, Result, Txn};
 use sqlx::postgres::PgRow;
-use sqlx::{Executor, PgConnection, Row};
+use sqlx::{Executor, FromRow, PgConnection, Row};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::error::{copy_of, failed, lost};
-use super::group::Group;
+use super::group::{Earlier, Found, Group};
+use super::readers::Readers;
 use super::statement::Statement;
 use super::transaction;
 use super::writer::Confirmed;
@@ -98,13 +103,36 @@ impl Batch {
         }
     }
 
+    /// Starts the reads of later groups on other connections, so that they overlap with the steps
+    /// before them. That ends at the first step whose changes the node does not know.
+    fn read_ahead(&self, readers: &Arc<Readers>) -> HashMap<usize, JoinHandle<Result<Vec<Found>>>> {
+        let mut reads = HashMap::new();
+        for (place, step) in self.steps.iter().enumerate() {
+            match step {
+                Step::Statement(statement) if statement.is_independent => {}
+                Step::Commits(group) if group.txns().len() > 1 && place == 0 => {}
+                Step::Commits(group) if group.txns().len() > 1 && readers.has_room() => {
+                    let (readers, read) = (Arc::clone(readers), group.read().into_read());
+                    reads.insert(
+                        place,
+                        tokio::spawn(async move { readers.fetch(read.map_err(failed)?).await }),
+                    );
+                }
+                _ => break,
+            }
+        }
+        reads
+    }
+
     /// Runs and commits the steps. The callbacks are left for [`reply`](Self::reply) or
     /// [`fail`](Self::fail).
     pub(super) async fn run(
         &mut self,
         session: &mut PgConnection,
         confirmed: &Confirmed,
+        readers: &Arc<Readers>,
     ) -> Result<Results, Failure> {
+        let mut ahead = self.read_ahead(readers);
         let needs_transaction = match &self.steps[..] {
             [Step::Statement(statement)] => statement.has_pieces(),
             steps => steps.len() > 1,
@@ -116,14 +144,24 @@ impl Batch {
             session,
             confirmed,
             results: Results::default(),
+            earlier: Earlier::default(),
         };
-        for step in std::mem::take(&mut self.steps) {
+        for (place, step) in std::mem::take(&mut self.steps).into_iter().enumerate() {
             match step {
                 Step::Statement(statement) => {
+                    if !statement.is_independent {
+                        run.earlier = Earlier::default();
+                    }
                     let found = run.statement(statement).await?;
                     run.results.rows.push(found.into_iter().next());
                 }
-                Step::Commits(group) => run.group(&group).await?,
+                Step::Commits(group) => {
+                    // The writer never waits for a reader, because it would lose its lock if it were idle.
+                    let found = ahead
+                        .remove(&place)
+                        .and_then(|read| read.now_or_never()?.ok()?.ok());
+                    run.group(&group, found).await?;
+                }
             }
         }
         if needs_transaction {
@@ -156,6 +194,7 @@ struct Run<'a> {
     session: &'a mut PgConnection,
     confirmed: &'a Confirmed,
     results: Results,
+    earlier: Earlier,
 }
 
 impl Run<'_> {
@@ -175,7 +214,7 @@ impl Run<'_> {
         Ok(found)
     }
 
-    async fn group(&mut self, group: &Group) -> Result<(), Failure> {
+    async fn group(&mut self, group: &Group, found: Option<Vec<Found>>) -> Result<(), Failure> {
         // The SQL function applies a single transaction in one round trip instead of two.
         if let [(zone, txn)] = group.txns() {
             let mut found = self.statement(transaction::call(*zone, txn)).await?;
@@ -184,8 +223,17 @@ impl Run<'_> {
                 .push(transaction::outcome(found.pop(), txn));
             return Ok(());
         }
-        let found = self.statement(group.read()).await?;
-        let (outcomes, write) = group.evaluate(&found).map_err(refused)?;
+        let found = match found {
+            Some(found) => found,
+            None => {
+                let rows = self.statement(group.read()).await?;
+                rows.iter()
+                    .map(Found::from_row)
+                    .collect::<sqlx::Result<_>>()
+                    .map_err(refused)?
+            }
+        };
+        let (outcomes, write) = group.evaluate(found, &mut self.earlier).map_err(refused)?;
         self.results.commits.extend(outcomes);
         if let Some(write) = write {
             self.statement(write).await?;

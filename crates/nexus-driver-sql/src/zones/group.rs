@@ -4,13 +4,14 @@
 //! and writes the last value of each key. Nothing can change between the two statements, because
 //! both run on the connection that holds the lock. The outcomes are those that the SQL function
 //! `nexus_store_commit` gives for one transaction after another.
+//!
+//! The read may also run earlier, on another connection, while other groups of the same database
+//! transaction are being written. It misses only their changes, which [`Earlier`] adds.
 
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use nexus_kernel::{Commit, Guard, Op, Restoring, Result, Revision, Txn, Value};
-use sqlx::postgres::PgRow;
-use sqlx::{FromRow, Row};
 
 use super::position::count_write;
 use super::reads::revision;
@@ -60,6 +61,13 @@ fn message_bytes(txn: &Txn) -> usize {
     txn.bytes() + ITEM_BYTES * (txn.guards.len() + txn.ops.len())
 }
 
+/// A row of [`READ`]: its kind, zone, key, value, revision and count of ids.
+pub(super) type Found = (String, i32, Vec<u8>, Vec<u8>, i64, i64);
+
+/// What the previous groups of a database transaction have changed, by zone.
+#[derive(Default)]
+pub(super) struct Earlier(Vec<(i32, ZoneState)>);
+
 /// Transactions that [`accepts`] allows, each with the number of its zone.
 #[derive(Default)]
 pub(super) struct Group {
@@ -108,17 +116,23 @@ impl Group {
     /// there are any.
     pub(super) fn evaluate(
         &self,
-        found: &[PgRow],
+        found: Vec<Found>,
+        earlier: &mut Earlier,
     ) -> sqlx::Result<(Vec<Result<Commit>>, Option<Statement>)> {
         let mut zones = BTreeMap::<i32, ZoneState>::new();
         for row in found {
-            zones.entry(row.try_get(1)?).or_default().load(row)?;
+            zones.entry(row.1).or_default().load(row)?;
+        }
+        for (zone, before) in &earlier.0 {
+            zones.entry(*zone).and_modify(|state| state.follow(before));
         }
         let outcomes = (self.txns.iter())
             .map(|(zone, txn)| zones.entry(*zone).or_default().apply(txn))
             .collect();
         zones.retain(|_, state| state.has_advanced);
-        Ok((outcomes, (!zones.is_empty()).then(|| write(&zones))))
+        let write = (!zones.is_empty()).then(|| write(&zones));
+        earlier.0.extend(zones);
+        Ok((outcomes, write))
     }
 }
 
@@ -155,16 +169,34 @@ struct ZoneState {
 
 impl ZoneState {
     /// Adds a row of [`READ`].
-    fn load(&mut self, row: &PgRow) -> sqlx::Result<()> {
-        let (kind, _, key, value, written, ids): (&str, i32, Vec<u8>, Vec<u8>, i64, i64) =
-            FromRow::from_row(row)?;
+    fn load(&mut self, (kind, _, key, value, written, ids): Found) -> sqlx::Result<()> {
         let (bytes, revision) = (value.into(), revision(written));
-        match kind {
+        match &*kind {
             "zone" => (self.is_writable, self.revision, self.id_count) = (true, written, ids),
-            "id" => _ = self.ids.insert(row.try_get(2)?, revision),
+            "id" => {
+                let id = key[..]
+                    .try_into()
+                    .map_err(|why| sqlx::Error::Decode(Box::new(why)))?;
+                self.ids.insert(id, revision);
+            }
             _ => _ = self.stored.insert(key.into(), Value { bytes, revision }),
         }
         Ok(())
+    }
+
+    /// Adds the changes of an earlier group, unless the read has seen them.
+    fn follow(&mut self, before: &Self) {
+        if before.revision <= self.revision {
+            return;
+        }
+        (self.revision, self.id_count) = (before.revision, before.id_count);
+        self.ids.extend(&before.ids);
+        for (key, row) in &before.changed {
+            match row {
+                Some(row) => self.stored.insert(key.clone(), row.clone()),
+                None => self.stored.remove(key),
+            };
+        }
     }
 
     fn get(&self, key: &Bytes) -> Option<&Value> {

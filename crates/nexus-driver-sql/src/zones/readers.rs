@@ -67,6 +67,11 @@ impl Readers {
         Ok(rows)
     }
 
+    /// Returns whether a read would start at once.
+    pub(super) fn has_room(&self) -> bool {
+        self.places.available_permits() > 0
+    }
+
     /// Opens a dedicated connection outside the pool.
     pub(super) async fn connect(&self) -> Result<PgConnection> {
         let mut session = session::connect(&self.address).await.map_err(failed)?;

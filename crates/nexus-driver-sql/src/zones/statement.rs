@@ -9,8 +9,10 @@
 use std::borrow::Cow;
 
 use sqlx::error::BoxDynError;
-use sqlx::postgres::{PgArguments, PgHasArrayType};
-use sqlx::{Arguments, AssertSqlSafe, Encode, Postgres, Type, TypeInfo};
+use sqlx::postgres::{PgArguments, PgHasArrayType, PgRow};
+use sqlx::{Arguments, AssertSqlSafe, Encode, FromRow, Postgres, Type, TypeInfo};
+
+use super::readers::Read;
 
 /// The size of a piece, which takes two seconds to send at 1 Mbit/s.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
@@ -129,6 +131,15 @@ impl Statement {
         let arguments = self.arguments.map_err(sqlx::Error::Encode)?;
         let last = sqlx::query_with(AssertSqlSafe(self.sql.into_owned()), arguments);
         Ok((self.pieces, last))
+    }
+
+    /// Converts a statement without pieces into one for a reader.
+    pub(super) fn into_read<T: for<'r> FromRow<'r, PgRow>>(self) -> sqlx::Result<Read<'static, T>> {
+        let arguments = self.arguments.map_err(sqlx::Error::Encode)?;
+        Ok(sqlx::query_as_with(
+            AssertSqlSafe(self.sql.into_owned()),
+            arguments,
+        ))
     }
 
     pub(super) fn has_pieces(&self) -> bool {

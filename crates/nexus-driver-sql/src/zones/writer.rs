@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::batch::{Batch, Callback, Failure, Work, in_time};
 use super::error::{lost, superseded};
 use super::position::PositionFile;
+use super::readers::Readers;
 use super::statement::{Statement, query};
 use super::{group, transaction};
 
@@ -52,6 +53,7 @@ impl Writer {
         session: PgConnection,
         term: String,
         position: Option<PositionFile>,
+        readers: Arc<Readers>,
     ) -> Self {
         let (jobs, waiting) = mpsc::channel(QUEUE_MAX);
         let writer = Self {
@@ -68,7 +70,9 @@ impl Writer {
         );
         let stopping = writer.stopping.clone();
         tokio::spawn(async move {
-            let writing = Box::pin(write(session, waiting, &confirmed, &term, position));
+            let writing = Box::pin(write(
+                session, waiting, &confirmed, &term, position, readers,
+            ));
             let written = stopping.run_until_cancelled(writing).await;
             if let Some(Err(error)) = written {
                 tracing::error!(
@@ -180,6 +184,7 @@ async fn write(
     confirmed: &Confirmed,
     term: &str,
     mut position: Option<PositionFile>,
+    readers: Arc<Readers>,
 ) -> Result<()> {
     let mut deferred = None;
     while let Some(mut batch) = next_batch(&mut waiting, &mut deferred).await {
@@ -188,7 +193,7 @@ async fn write(
             continue;
         }
         let began = Instant::now();
-        match batch.run(&mut session, confirmed).await {
+        match batch.run(&mut session, confirmed, &readers).await {
             Ok(results) => {
                 if let Some(position) = &mut position {
                     if let Some(writes) = results.writes {

@@ -96,8 +96,8 @@ impl Term {
         let watcher = Readers::new(node.database.clone(), server.clone(), 1);
         directory::sweep(&watcher, number).await?;
         directory.refresh(&watcher).await?;
-        let writer = Writer::start(session, id, file);
-        let readers = Readers::new(node.database.clone(), server, READERS_MAX);
+        let readers = Arc::new(Readers::new(node.database.clone(), server, READERS_MAX));
+        let writer = Writer::start(session, id, file, Arc::clone(&readers));
         Ok(Some(Arc::new(Self {
             number,
             leases: Leases::default(),
