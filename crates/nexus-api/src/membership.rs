@@ -47,8 +47,8 @@ pub struct ClusterMember {
     pub id: String,
     /// The address at which the other members reach it.
     pub address: String,
-    /// Its role in the root zone: `leader`, `voter`, `witness`, `learner` or `leaving`. Nodes on a
-    /// database are a `leader` or a `member`.
+    /// Its role in the root zone: `leader`, `voter`, `witness`, `learner`, `leaving`, or `member`
+    /// if it does not vote. Nodes on a database are a `leader` or a `member`.
     pub role: String,
     /// Whether the member responds.
     pub answers: bool,
@@ -175,7 +175,6 @@ impl fmt::Display for ClusterInfo {
                  permanently lost, run: nexus-node cluster recover"
             ),
             (_, 0) => writeln!(f, "the loss of one more voter would stop the cluster"),
-            (_, 1) => writeln!(f, "the cluster keeps running if it loses 1 of its voters"),
             (_, spare) => writeln!(
                 f,
                 "the root zone keeps running if it loses {spare} of its voters; for the other \

@@ -53,6 +53,12 @@ pub(crate) fn no_replica() -> Error {
     )
 }
 
+pub(crate) fn zone_lost(zone: &str) -> Error {
+    let message = "no member of the cluster has this zone's data; replace the zone with `nexus \
+         zones restore --replace`, or destroy it";
+    Error::corrupt(message).with("zone", zone)
+}
+
 pub(crate) fn not_assigned() -> Error {
     Error::unavailable("this node is not assigned to lead the zone; retry the request")
 }

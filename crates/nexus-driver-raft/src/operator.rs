@@ -7,6 +7,7 @@ use nexus_kernel::{Error, Kind, Result, Timestamp};
 use nexus_service_api::Entropy;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::config::{ELECTION_TICKS, TICK};
 use crate::credentials::Credentials;
 use crate::disk::ROOT;
 use crate::error::answer;
@@ -292,6 +293,8 @@ impl Operator {
     /// it, `Unavailable` if some of its zones get no other leader.
     pub async fn drain(&self, node: &str) -> Result<()> {
         let id = find(&self.own_status().await?, node)?.id;
+        // The leader needs this long to notice a member that has just stopped.
+        sleep(TICK * (ELECTION_TICKS as u32 + 2)).await;
         let (drained, others): (Vec<_>, Vec<_>) = self
             .status()
             .await?

@@ -294,7 +294,7 @@ impl Coordinator {
 
     /// Returns a planner for the present state, and the zones that it counts.
     fn survey<'a>(&self, table: &'a Table) -> (Planner, Vec<Zone<'a>>) {
-        let nodes = self.node_states();
+        let (nodes, replicas) = (self.node_states(), self.replicas());
         let (measured, mut called) = (self.measured.lock(), self.called.lock());
         called.retain(|_, (_, until)| *until > Instant::now());
         let zones = table.entries().map(|entry| {
@@ -308,10 +308,7 @@ impl Coordinator {
         });
         let zones = Vec::from_iter(zones);
         let root = (self.term.node, measured.get("").map_or(0, Measured::rate));
-        (
-            Planner::new(nodes, self.policy.replicas, &zones, root),
-            zones,
-        )
+        (Planner::new(nodes, replicas, &zones, root), zones)
     }
 
     /// Changes one assignment, and returns the result, unless the zone is gone or `edit` returns false.

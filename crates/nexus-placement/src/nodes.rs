@@ -75,6 +75,8 @@ pub enum Order {
 
 /// The entry of [`Profile::settings`] that names the node's bucket.
 pub const BUCKET_SETTING: &str = "object_store";
+/// The entry that has the number of replicas.
+pub(crate) const REPLICAS_SETTING: &str = "cluster.replicas";
 
 /// What does not change while a node runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ mod balance;
 const REPLICAS: usize = 3;
 /// Sizes and request rates well below these hardly count, so that noise moves nothing.
 const SMALL_BYTES: u64 = 16 << 20;
-const SMALL_RATE: u64 = 1_000;
+const SMALL_RATE: u64 = 20_000;
 /// The weight of a zone for existing. A zone of average size, and one of average load, has as much
 /// again for each.
 const UNIT: u64 = 1_000;
@@ -154,7 +154,7 @@ struct Load {
 
 pub(crate) struct Planner {
     pub nodes: BTreeMap<NodeId, Node>,
-    replicas: Replicas,
+    pub replicas: Replicas,
     /// The loads as they will be after the moves in progress.
     loads: BTreeMap<NodeId, Load>,
     mean_bytes: u64,
@@ -395,11 +395,15 @@ impl Planner {
             .is_some_and(|it| it.health != Health::Down)
     }
 
-    pub(crate) fn running_replicas(&self, at: &Assignment) -> usize {
+    fn running_replicas(&self, at: &Assignment) -> usize {
         at.replicas
             .iter()
             .filter(|it| self.is_running(**it))
             .count()
+    }
+
+    pub(crate) fn lacks_replicas(&self, at: &Assignment) -> bool {
+        self.running_replicas(at) < self.replicas.wanted(at)
     }
 
     pub(crate) fn has_quorum(&self, at: &Assignment) -> bool {

@@ -235,3 +235,34 @@ async fn a_zone_that_was_brought_elsewhere_returns_to_its_pin_when_it_is_free() 
     pass(45).await;
     assert_eq!(world.shares(), (vec![0, 0, 0, 1], vec![0, 1, 1, 1]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn replicas_are_given_up_only_when_all_nodes_agree() {
+    let world = World::of("---", Replicas::Exactly(1));
+    let set = |world: &World, count: &str| {
+        world.change(2, |it| {
+            it.report.profile.settings = [("cluster.replicas".into(), count.into())].into();
+        });
+    };
+    set(&world, "auto");
+    let world = world.with_zones(2).await;
+    pass(10).await;
+    assert_eq!(world.shares().1, [2, 2, 2]);
+    set(&world, "1");
+    pass(10).await;
+    assert_eq!(world.shares().1.iter().sum::<u64>(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pin_forgets_a_removed_node() {
+    let world = World::of("----", Replicas::Auto).with_zones(1).await;
+    move_to(&world, "n4 n2", false).await.unwrap();
+    world.change(4, |node| node.member.is_leaving = true);
+    pass(5).await;
+    world.state.lock().nodes.remove(&4);
+    pass(1).await;
+    assert_eq!(
+        world.coordinator().placement().zones[0].pinned_to,
+        [shown(2)]
+    );
+}

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Host, ZoneRequest};
 use crate::config::TICK;
-use crate::error::{check_epoch, no_zone_leader, not_assigned};
+use crate::error::{check_epoch, no_zone_leader, not_assigned, zone_lost};
 use crate::group::Role;
 use crate::leadership::Leadership;
 use crate::placement::Assignment;
@@ -111,8 +111,24 @@ impl Host {
             return Err(not_assigned());
         }
         self.voters(&[self.id]).await?;
-        let replica = self.ask(zone, ZoneRequest::HoldOrCreate).await?;
-        elect(replica, assignment.map_or(0, |it| it.epoch), for_clients).await
+        let replica = self.ask(zone, ZoneRequest::HoldOrCreate).await;
+        if for_clients
+            && assignment
+                .as_ref()
+                .is_some_and(|it| it.holders.iter().eq([&self.id]))
+        {
+            let is_missing = match &replica {
+                Ok(replica) => replica.members.borrow().members.is_empty(),
+                Err(_) => self
+                    .stored_head(zone)
+                    .await?
+                    .is_some_and(|it| it.is_tombstone),
+            };
+            if is_missing {
+                return Err(zone_lost(zone));
+            }
+        }
+        elect(replica?, assignment.map_or(0, |it| it.epoch), for_clients).await
     }
 
     pub(crate) async fn set_replicas(&self, zone: &str, epoch: u64, ids: &[u64]) -> Result<()> {

@@ -163,7 +163,7 @@ impl ZoneWorker {
         tracing::error!(
             ?error,
             zone = &*self.zone,
-            "a zone's replica is damaged; rebuilding it"
+            "a zone's replica is damaged; rebuilding it from the other members, so you need not repair it"
         );
         self.is_damaged = true;
         Ok(())

@@ -9,8 +9,9 @@ use nexus_kernel::{Error, Kind, Result};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Coordinator;
-use crate::nodes::{BUCKET_SETTING, NodeId, Report, Usage, shown};
-use crate::planner::{Health, Node};
+use crate::nodes::{BUCKET_SETTING, NodeId, REPLICAS_SETTING, Report, Usage, shown};
+use crate::planner::{Health, Node, Replicas};
+use crate::table::Assignment;
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
 /// A node is down when it has been silent for this long, or at once if it refuses connections.
@@ -142,6 +143,24 @@ impl Coordinator {
         };
         let told = contacts.wait_for(|all| nodes.iter().all(|it| all.get(it).is_some_and(is_told)));
         drop(timeout(2 * DOWN_AFTER, told).await);
+    }
+
+    /// Returns the highest number of replicas that a node is configured with, so that a mistake on
+    /// one node erases nothing.
+    pub(super) fn replicas(&self) -> Replicas {
+        let (own, contacts) = (self.policy.replicas, self.contacts.borrow());
+        let reports = contacts.values().filter_map(|it| it.report.as_ref());
+        reports
+            .filter(|_| own != Replicas::InDatabase)
+            .filter_map(|it| it.profile.settings.get(REPLICAS_SETTING))
+            .map(|text| {
+                text.trim()
+                    .parse()
+                    .map_or(Replicas::Auto, Replicas::Exactly)
+            })
+            .chain([own])
+            .max_by_key(|it| (it.wanted(&Assignment::default()), *it == Replicas::Auto))
+            .unwrap_or(own)
     }
 
     pub(super) fn node_states(&self) -> BTreeMap<NodeId, Node> {

@@ -123,7 +123,7 @@ impl Coordinator {
     }
 
     fn check_targets(&self, entry: &Entry, to: &[NodeId]) -> Result<()> {
-        let wanted = self.policy.replicas.wanted(&entry.at);
+        let wanted = self.replicas().wanted(&entry.at);
         if to.len() > wanted || (1..to.len()).any(|at| to[..at].contains(&to[at])) {
             let message = "name each node once, and no more nodes than the zone has replicas";
             return Err(Error::invalid(message).with("replicas", wanted));

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Coordinator;
 use super::heartbeats::HEARTBEAT;
 use super::steps::Progress;
+use crate::nodes::NodeId;
 use crate::planner::{Health, Node, Step, Zone};
 use crate::table::{Changes, Table};
 
@@ -80,7 +81,20 @@ impl Coordinator {
         if begins {
             self.begin_placement().await?;
         }
-        self.change(|table| self.failovers(table)).await
+        self.change(|table| self.failovers(table)).await?;
+        self.change(|table| self.without_stale_pins(table)).await
+    }
+
+    /// Takes former members out of the pins.
+    fn without_stale_pins(&self, table: &Table) -> Changes {
+        let members = self.nodes.members();
+        let stays = |id: &NodeId| members.is_empty() || members.iter().any(|it| it.id == *id);
+        let stale = table.entries().filter(|it| !it.at.pinned.iter().all(stays));
+        let corrected = stale.cloned().map(|mut entry| {
+            entry.at.pinned.retain(stays);
+            (entry.zone.id.clone(), Some(entry))
+        });
+        corrected.collect()
     }
 
     fn failovers(&self, table: &Table) -> Changes {
@@ -146,8 +160,7 @@ impl Coordinator {
                 recent.is_none_or(|it| it.allows(&step) || is_urgent && !it.is_handing_over());
             // A zone that cannot be copied must not keep new members out, or delay other zones.
             let has_failed = failures(&zone) > 0;
-            lacking +=
-                usize::from(at.replicas.len() < self.policy.replicas.wanted(at) && !has_failed);
+            lacking += usize::from(at.replicas.len() < planner.replicas.wanted(at) && !has_failed);
             let (count, most) = match step {
                 Step::Lead { .. } => (&mut handovers, HANDOVERS_MAX),
                 Step::Replicate { .. } if has_failed => (&mut copies, COPIES_MAX / 2),

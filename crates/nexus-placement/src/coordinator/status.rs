@@ -13,7 +13,7 @@ const NAMED_MAX: usize = 5;
 /// The numbers behind the coordinator's metrics.
 #[derive(Clone, Copy, Debug)]
 pub struct Counts {
-    /// The zones whose leader or quorum is down.
+    /// The zones whose leader or quorum is down, or whose leader cannot open them.
     pub unavailable: usize,
     /// The zones with fewer running replicas than they should have.
     pub lacking: usize,
@@ -49,14 +49,16 @@ impl Coordinator {
         let table = self.table.borrow();
         let planner = self.survey(&table).0;
         let placed = table.entries().map(|it| &it.at).filter(|at| at.is_placed());
+        let is_unavailable = |Entry { zone, at }: &&Entry| {
+            let leader = planner.nodes.get(&at.leader);
+            at.is_placed() && !planner.is_available(at)
+                || leader.is_some_and(|it| it.failing.contains(&zone.id))
+        };
         Counts {
-            unavailable: placed
-                .clone()
-                .filter(|at| !planner.is_available(at))
-                .count(),
+            unavailable: table.entries().filter(is_unavailable).count(),
             lacking: placed
                 .clone()
-                .filter(|at| self.lacks_replicas(&planner, at))
+                .filter(|at| planner.lacks_replicas(at))
                 .count(),
             moving: placed.filter(|at| !at.goal.is_empty()).count(),
             differing: planner
@@ -82,10 +84,6 @@ impl Coordinator {
             |it: &Node| it.is_up() && (it.member.is_witness || it.failing.contains(&zone.id));
         nodes.get(&at.leader).is_some_and(fails) && replicas.clone().all(fails)
             || at.is_placed() && replicas.filter(|it| !is_gone(it)).count() <= at.replicas.len() / 2
-    }
-
-    fn lacks_replicas(&self, planner: &Planner, at: &Assignment) -> bool {
-        planner.running_replicas(at) < self.policy.replicas.wanted(at)
     }
 
     fn describe_node(&self, node: &Node, zones: &[Zone<'_>]) -> NodePlacement {
@@ -147,10 +145,10 @@ impl Coordinator {
         );
         warn(
             "these zones have fewer running replicas than `cluster.replicas`; start or add nodes",
-            &|at| self.lacks_replicas(planner, at),
+            &|at| planner.lacks_replicas(at),
         );
         warn(
-            "these zones would not survive the loss of one failure domain; add nodes in other domains",
+            "these zones would not survive the loss of one failure domain; add nodes in other domains, or unpin the zones",
             &|at| {
                 let replicas = Vec::from_iter(at.replicas.iter().copied());
                 let mut nodes = replicas.iter().filter_map(|id| planner.nodes.get(id));
@@ -159,21 +157,34 @@ impl Coordinator {
                 })
             },
         );
+        let name_of = |id: &String| {
+            let mut listed = zones.iter().map(|it| &it.entry.zone);
+            listed
+                .find(|it| it.id == *id)
+                .map_or(id, |it| &it.name)
+                .clone()
+        };
         for (id, progress) in self.progress.lock().iter() {
-            all.extend(
-                progress
-                    .failure()
-                    .map(|error| format!("the zone {id} could not be moved: {error}")),
-            );
+            if let Some(error) = progress.failure() {
+                all.push(format!(
+                    "the zone {} could not be moved: {error}",
+                    name_of(id)
+                ));
+            }
         }
         for node in planner.nodes.values() {
             let address = &node.member.address;
-            all.extend(
-                node.failing
-                    .iter()
-                    .take(NAMED_MAX)
-                    .map(|id| format!("{address} cannot open the zone {id}; see its log")),
-            );
+            for name in node.failing.iter().take(NAMED_MAX).map(name_of) {
+                all.push(format!(
+                    "{address} cannot open the zone {name}; see its log"
+                ));
+            }
+            if node.spare_bytes == 0 && node.member.id == self.term.node {
+                all.push(format!(
+                    "{address} leads the root zone, and its disk is full; free some space, or run \
+                     `nexus cluster transfer`"
+                ));
+            }
         }
         all
     }
