@@ -284,6 +284,10 @@ impl CustomStep for PutEntry {
             let present = tx.inode_mut(dentry.ino).await?;
             let parent = present.parent;
             (record.parent, record.name) = (parent, present.name.clone());
+            if dentry.ino == Ino::ROOT.0 {
+                // This time identifies the zone, for example to its SQL tables.
+                record.created = present.created;
+            }
             *present = record;
             clear_metadata(tx, dentry.ino).await?;
             (dentry.ino, parent, ChangeKind::AttributeChange)
