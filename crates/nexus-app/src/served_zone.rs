@@ -201,6 +201,16 @@ impl ServedZone {
         self.root.is_none() && (self.services.member.is_none() || self.app.zone_id == ROOT_ZONE)
     }
 
+    /// Authenticates a key of this zone, or a token of its identity provider.
+    pub async fn authenticate(&self, secret: &str) -> Result<Principal> {
+        match &self.services.people {
+            Some(people) if people.has_provider() && crate::zone_of_key(secret).is_none() => {
+                Box::pin(people.authenticate(secret)).await
+            }
+            _ => self.app.keys.authenticate(secret).await,
+        }
+    }
+
     /// Authenticates a key of the root zone, for a request in another zone.
     pub async fn authenticate_in_root(&self, secret: &str) -> Result<Principal> {
         match (self.root(), &self.services.member) {

@@ -280,7 +280,8 @@ impl Client {
     /// exceed a rate limit.
     #[must_use]
     pub fn patient(&self) -> Self {
-        self.clone().set_header("x-nexus-patient", Some("true"))
+        self.clone()
+            .set_header(crate::retrying::PATIENT_HEADER, Some("true"))
     }
 
     /// Returns a client on the same connection whose reads may miss changes from the last `age`,
@@ -335,7 +336,7 @@ const NOT_IN_A_HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 /// The headers and deadline that are added to every call.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Credentials {
-    headers: Vec<(&'static str, MetadataValue<Ascii>)>,
+    pub(crate) headers: Vec<(&'static str, MetadataValue<Ascii>)>,
     pub(crate) deadline: Option<Instant>,
 }
 

@@ -1,5 +1,5 @@
-//! Retries calls across a change of leader in a cluster. Calls to a standalone node are never
-//! retried.
+//! Retries calls across a change of leader in a cluster. Calls to a standalone node are retried
+//! only after a rate limit.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connection::Client;
 use crate::error::is_unsent;
 
+pub(crate) const PATIENT_HEADER: &str = "x-nexus-patient";
+
 /// How long a call waits for a leader after its first failure.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
 /// The maximum number of attempts, not counting those that were turned away before any work.
@@ -19,6 +21,8 @@ const TRIES_MAX: usize = 8;
 /// The timeout of a probe. It must exceed the five seconds that a member waits for a leader before
 /// it reports that there is none.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(7);
+/// How long a patient call waits for the rate limit of a mounted zone.
+const RATE_WAIT: Duration = Duration::from_secs(600);
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -72,13 +76,21 @@ impl Client {
         let name = (retry == Retry::WithKey).then(|| self.calls.next_call_id());
         let client = self.clone().set_header(CALL_HEADER, name.as_deref());
         let (mut tries, mut until, mut is_in_doubt) = (0, None, false);
-        let mut pause = FIRST_PAUSE;
+        let (mut pause, mut patience) = (FIRST_PAUSE, RATE_WAIT);
         loop {
             let error = match call(client.clone()).await {
                 Err(error) if error.kind() == Kind::Unavailable => error,
                 // The node can reject a retry before it checks the idempotency key, so the earlier
                 // attempt may still have been applied.
                 Err(error) if is_in_doubt => return Err(error.outcome_unknown()),
+                Err(error) => match self.wait_for_rate(&error).filter(|it| *it <= patience) {
+                    Some(wait) if retry != Retry::Never && can_repeat() => {
+                        patience -= wait;
+                        Box::pin(sleep(wait)).await;
+                        continue;
+                    }
+                    _ => return Err(error),
+                },
                 answer => return answer,
             };
             is_in_doubt |= error.outcome() == Outcome::Unknown;
@@ -99,6 +111,19 @@ impl Client {
                 });
             }
         }
+    }
+
+    /// Returns how long a patient client waits after a call exceeded a rate limit. The node itself
+    /// waits only for the limits of the caller's key and zone, not for those behind a mount.
+    fn wait_for_rate(&self, error: &Error) -> Option<Duration> {
+        let ms: u64 = error.fact("retry_after_ms")?.parse().ok()?;
+        let is_patient = self
+            .credentials
+            .headers
+            .iter()
+            .any(|(name, _)| *name == PATIENT_HEADER);
+        (is_patient && error.kind() == Kind::LimitExceeded && error.outcome() != Outcome::Unknown)
+            .then(|| FIRST_PAUSE.max(Duration::from_millis(ms)))
     }
 
     /// Waits until the cluster serves requests again. Returns false immediately for a standalone

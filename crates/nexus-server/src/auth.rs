@@ -25,6 +25,7 @@ use percent_encoding::percent_decode;
 use crate::credential::{bearer, checked_session, needs_no_key};
 use crate::observe::RequestId;
 use crate::protocol::Protocol;
+use crate::recheck::Recheck;
 use crate::shared::{FromMember, Shared, Via};
 use crate::{audit, tickets};
 
@@ -58,9 +59,15 @@ pub(crate) async fn require_key<F: Future<Output = Response>>(
     } else {
         context(shared, &parts).await
     };
-    match context.and_then(|context| attach(shared, &mut parts, context)) {
-        Ok(()) => crate::request_headers::check(Request::from_parts(parts, body), next).await,
-        Err(error) => Protocol::of(parts.uri.path()).refuse(error),
+    if let Err(error) = context.and_then(|context| attach(shared, &mut parts, context)) {
+        return Protocol::of(parts.uri.path()).refuse(error);
+    }
+    let request = Request::from_parts(parts, body);
+    let recheck = Recheck::of(shared, &request);
+    let answer = crate::request_headers::check(request, next).await;
+    match recheck {
+        Some(recheck) => answer.map(|body| recheck.during(body)),
+        None => answer,
     }
 }
 
@@ -229,16 +236,11 @@ async fn principal(shared: &Shared, parts: &Parts) -> Result<Principal> {
             )
         })?,
     };
-    match (zone_of_key(secret), &shared.services.people) {
-        (Some(ROOT_ZONE), _) if !shared.is_root() => Ok(as_root_administrator(
-            shared.authenticate_in_root(secret).await?,
-            shared,
-        )),
-        (None, Some(people)) if people.has_provider() => {
-            Box::pin(people.authenticate(secret)).await
-        }
-        _ => shared.app.keys.authenticate(secret).await,
+    if zone_of_key(secret) == Some(ROOT_ZONE) && !shared.is_root() {
+        let who = shared.authenticate_in_root(secret).await?;
+        return Ok(as_root_administrator(who, shared));
     }
+    shared.authenticate(secret).await
 }
 
 /// Makes an administrator of the root zone an administrator of this zone, under an id with the

@@ -24,6 +24,7 @@ use nexus_kernel::Kind;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use crate::credential::bearer;
 use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::{ERROR_HEADER, Protocol};
@@ -66,6 +67,10 @@ impl Reader {
 
     /// Serves a read, or returns the request so that it can be forwarded to the leader.
     pub(crate) async fn answer(self, request: Request) -> Result<Response, Box<Request>> {
+        // Only the leader ends a peer's download when its share is revoked.
+        if bearer(request.headers()).is_some_and(nexus_app::is_peer_credential) {
+            return Err(Box::new(request));
+        }
         let (head, body) = request.into_parts();
         let body = match kept(body).await {
             Ok(body) => body,

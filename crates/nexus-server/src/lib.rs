@@ -29,6 +29,7 @@ mod metrics;
 mod observe;
 mod protocol;
 mod read_barrier;
+mod recheck;
 mod refusal;
 mod relay;
 mod request_body;

@@ -63,6 +63,9 @@ pub(crate) fn log(error: &Error) {
         Kind::Unavailable if crate::audit::waits_on_purpose() => {
             tracing::warn!(?error, "a waiting request was ended");
         }
+        Kind::Unavailable if crate::refusal::retry_after(error).is_some() => {
+            tracing::warn!(?error, "a request was turned away, and can be retried");
+        }
         Kind::Corrupt | Kind::Unavailable => tracing::error!(?error, "request failed"),
         _ => tracing::debug!(?error, "request refused"),
     }

@@ -1,10 +1,11 @@
 //! Error responses, in the format of each protocol, for requests that are rejected before their
 //! handler or whose handler panics.
 
+use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use http::StatusCode;
+use http::HeaderName;
 use http::header::RETRY_AFTER;
-use nexus_kernel::{Error, Kind};
+use nexus_kernel::Error;
 use nexus_service_api::RETRY_AFTER_MS;
 
 use crate::protocol::Protocol;
@@ -13,19 +14,12 @@ use crate::{grpc, rest, rpc};
 impl Protocol {
     /// Returns the response to a request that is rejected before it reaches its handler.
     pub(crate) fn refuse(self, error: Error) -> Response {
-        let wait = error.fact(RETRY_AFTER_MS).and_then(|ms| ms.parse().ok());
-        let mut response = match (self, wait) {
-            (Self::Grpc, _) => grpc::status(error).into_http(),
-            (_, Some(_)) if error.kind() == Kind::LimitExceeded => {
-                rest::Problem(error).with_status(StatusCode::TOO_MANY_REQUESTS)
+        match self {
+            Self::Grpc => {
+                (retry_after(&error), grpc::status(error).into_http::<Body>()).into_response()
             }
             _ => rest::Problem(error).into_response(),
-        };
-        if let Some(ms) = wait {
-            let seconds = u64::div_ceil(ms, 1000);
-            response.headers_mut().insert(RETRY_AFTER, seconds.into());
         }
-        response
     }
 
     /// Returns the response to a request whose handler failed unexpectedly. The outcome is reported
@@ -37,4 +31,10 @@ impl Protocol {
             Self::Rest | Self::Mcp | Self::Plain => rest::internal(),
         }
     }
+}
+
+/// Returns the `Retry-After` header of an error that says when to retry.
+pub(crate) fn retry_after(error: &Error) -> Option<[(HeaderName, u64); 1]> {
+    let ms: u64 = error.fact(RETRY_AFTER_MS)?.parse().ok()?;
+    Some([(RETRY_AFTER, ms.div_ceil(1000))])
 }

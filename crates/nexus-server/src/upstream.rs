@@ -1,6 +1,7 @@
 //! Forwards one client's requests to another node, over a connection that is opened on demand and
 //! uses the client's HTTP version.
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
@@ -66,6 +67,14 @@ impl Upstream {
         };
         Ok(match answer {
             Ok(answer) => answer.map(Body::new),
+            Err(why)
+                if why
+                    .source()
+                    .is_some_and(<dyn std::error::Error>::is::<axum::Error>) =>
+            {
+                let error = Error::invalid("the request body was interrupted; send it again");
+                protocol.refuse(error.because(why))
+            }
             Err(why) if class == RequestClass::Read => as_member(protocol.refuse(lost(why))),
             Err(why) => as_member(protocol.refuse(lost(why).outcome_unknown())),
         })

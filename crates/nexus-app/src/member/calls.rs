@@ -16,6 +16,7 @@ use nexus_macros::compile_once;
 use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update};
 use nexus_proto::Wire;
 use nexus_proto::v1::{ErrorDetail, Fact};
+use nexus_service_api::Principal;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::ListedZone;
 use prost::Message;
@@ -49,6 +50,8 @@ enum ZoneCall {
     /// The payload is a message from another zone about mounts.
     Site,
     Describe,
+    /// Returns the holder of a key or token.
+    Authenticate(String),
     AdoptRefusals(Vec<Refusal>),
     Root(RootCall),
 }
@@ -64,8 +67,6 @@ pub(super) enum RootCall {
     /// Makes the node the leader of the zone with this name.
     Bring(NodeId, String),
     AwaitEvacuation(NodeId),
-    /// Returns the holder of a key.
-    Authenticate(String),
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {
@@ -113,6 +114,13 @@ impl MemberZones {
             outcome_unknown: error.outcome() == Outcome::Unknown,
         };
         [vec![ending], detail.encode_to_vec()].concat().into()
+    }
+
+    /// Asks the present leader of a zone for the holder of one of its keys or tokens.
+    pub async fn authenticate_in(self: Arc<Self>, zone: &str, secret: &str) -> Result<Principal> {
+        let call = ZoneCall::Authenticate(secret.to_owned());
+        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
+            .map(SentPrincipal::into_principal)
     }
 
     /// Drains a member until it is restarted, and waits until others lead its zones.
@@ -204,6 +212,10 @@ impl MemberZones {
                 let zone = self.led(name)?.zone;
                 Ok(info(&zone, self.open.used(&zone)).encode())
             }
+            ZoneCall::Authenticate(secret) => {
+                let who = entered.zone.authenticate(&secret).await?;
+                Ok(to_json(&SentPrincipal::from(&who)))
+            }
             ZoneCall::AdoptRefusals(all) => refusals::adopt(&entered.zone, all)
                 .await
                 .map(|()| Bytes::new()),
@@ -254,10 +266,7 @@ impl MemberZones {
         }
     }
 
-    pub(super) async fn call_root<T: DeserializeOwned>(
-        self: &Arc<Self>,
-        call: RootCall,
-    ) -> Result<T> {
+    async fn call_root<T: DeserializeOwned>(self: &Arc<Self>, call: RootCall) -> Result<T> {
         from_json(
             &self
                 .call_zone(ROOT_ZONE, ZoneCall::Root(call), Bytes::new())
@@ -374,10 +383,6 @@ async fn coordinate(root: &ServedZone, call: RootCall) -> Result<Bytes> {
         RootCall::Closed(node, id, closed) => this.note_closed(node, &id, closed).await?,
         RootCall::Bring(node, name) => this.bring(&name, node).await?,
         RootCall::AwaitEvacuation(node) => this.until_evacuated(node).await,
-        RootCall::Authenticate(secret) => {
-            let who = root.app.keys.authenticate(&secret).await?;
-            return Ok(to_json(&SentPrincipal::from(&who)));
-        }
     }
     Ok(to_json(&coordinator.version()))
 }

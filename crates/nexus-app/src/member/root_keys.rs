@@ -10,14 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use nexus_federation::SentPrincipal;
+use nexus_api::ROOT_ZONE;
 use nexus_kernel::{Kind, Result};
 use nexus_service_api::Principal;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::MemberZones;
-use super::calls::RootCall;
 use crate::errors::turned_away;
 
 const RECHECK_EVERY: Duration = Duration::from_millis(250);
@@ -62,12 +61,9 @@ impl MemberZones {
     /// Updates the answer, and ends the requests that rely on the previous one if it has changed.
     async fn ask_again(self: &Arc<Self>, secret: &str, answer: &mut Answer) -> Result<Principal> {
         let asked = Instant::now();
-        let now = match self
-            .call_root(RootCall::Authenticate(secret.to_owned()))
-            .await
-        {
+        let now = match Arc::clone(self).authenticate_in(ROOT_ZONE, secret).await {
             Err(error) if error.kind() == Kind::Unavailable => return Err(error),
-            now => now.map(SentPrincipal::into_principal),
+            now => now,
         };
         let who = match (answer.take(), now) {
             (Some((_, before)), Ok(now)) if before == now => before,

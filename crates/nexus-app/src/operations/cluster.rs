@@ -46,7 +46,8 @@ pub(super) fn serve(table: &mut Table) {
         let (coordinator, actor) = (zones.coordinator()?, call.context().principal.actor());
         if request.name == ROOT_ZONE {
             return Err(Error::invalid(
-                "the root zone is on every node; change its leader with `nexus cluster transfer`",
+                "the root zone is on every node; to change its leader, use `nexus cluster transfer`, \
+                 or on a database, restart that leader",
             ));
         }
         tracing::info!(actor, ?request, "the move of a zone was requested");
@@ -83,6 +84,7 @@ async fn permitted(call: &Call) -> Result<(ServedZone, Arc<Zones>)> {
 async fn cluster(call: &Call) -> Result<Arc<dyn ClusterAdmin>> {
     offered(
         permitted(call).await?.0.services.cluster.clone(),
-        "this node is not a member of a cluster; create one with `nexus-node cluster init`",
+        "this node is not a member of a cluster; create one with `nexus-node cluster init`, or \
+         set `cluster.address` on nodes that share a database",
     )
 }

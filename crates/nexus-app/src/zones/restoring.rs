@@ -59,8 +59,9 @@ impl Zones {
                 if error.kind() != Kind::Corrupt
                     && self.coordinator().is_ok_and(|it| !it.is_lost(name)) =>
             {
-                let message = "the zone cannot be replaced while it is out of reach; start its nodes, or \
-                     begin to remove them with `nexus cluster remove` if they are lost";
+                let message = "the zone cannot be replaced, because the leader of the root zone cannot \
+                     open it; fix the cause, or if the zone's nodes are permanently lost, run `nexus \
+                     cluster remove` first";
                 return Err(Error::conflict(message)
                     .with("zone", name)
                     .with("cause", error));

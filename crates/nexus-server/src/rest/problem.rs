@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use crate::error_table::codes;
 use crate::protocol::{self, ERROR_HEADER};
+use crate::refusal::retry_after;
 
 /// An error returned by a REST handler.
 #[derive(Debug)]
@@ -107,7 +108,11 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let status = codes(self.0.kind()).http;
-        self.with_status(status)
+        let wait = retry_after(&self.0);
+        let status = match self.0.kind() {
+            Kind::LimitExceeded if wait.is_some() => StatusCode::TOO_MANY_REQUESTS,
+            kind => codes(kind).http,
+        };
+        (wait, self.with_status(status)).into_response()
     }
 }
