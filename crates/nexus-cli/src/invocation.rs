@@ -33,6 +33,10 @@ impl Cli {
         crate::commands::cluster::move_global_options(&mut command, &mut words);
         let (matches, zone) = zones::read(&mut command, words);
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        // A flag overrides the environment.
+        if matches.value_source("key_file") > matches.value_source("key") {
+            cli.connection.key = None;
+        }
         let extras = Extras {
             fingerprint: matches
                 .get_one::<Option<Fingerprint>>("fingerprint")

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use nexus_client::{AcquireOptions, Lease, LockMode, LockQuery, LockState, Result};
+use nexus_client::{AcquireOptions, Client, Kind, Lease, LockMode, LockQuery, LockState, Result};
+use tokio::time::{Instant, sleep};
 
 use crate::app::App;
 use crate::format;
@@ -13,6 +14,8 @@ use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
 mod run;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -75,6 +78,20 @@ struct LeaseOptions {
 }
 
 impl LeaseOptions {
+    /// Acquires a lease. If the zone moves to another node meanwhile, it waits on there.
+    async fn acquire(&self, client: &Client, resource: &str, wait: Duration) -> Result<Lease> {
+        let (begun, mut left) = (Instant::now(), wait);
+        loop {
+            let error = match client.acquire_lock(resource, self.options(left)).await {
+                Err(error) if error.kind() == Kind::Unavailable && !left.is_zero() => error,
+                outcome => return outcome,
+            };
+            sleep(RETRY_AFTER).await;
+            client.whoami().await.map_err(|_| error)?;
+            left = wait.saturating_sub(begun.elapsed());
+        }
+    }
+
     fn options(&self, wait: Duration) -> AcquireOptions {
         AcquireOptions {
             mode: match self.permits {
@@ -162,8 +179,10 @@ impl Lock {
 impl Acquire {
     async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let options = self.wanted.options(self.wait);
-        let lease = client.acquire_lock(&self.resource, options).await?;
+        let lease = self
+            .wanted
+            .acquire(&client, &self.resource, self.wait)
+            .await?;
         app.out.show_value(&lease, |_| lease.fence().to_string())
     }
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use nexus_api::ListWebhooks;
+use nexus_api::{GetCluster, ListWebhooks};
 use nexus_client::{Client, Error, Kind, ReadOptions, Result};
 
 use super::{Check, Risk};
 use crate::app::App;
+use crate::report::note;
 
 /// A follower opens the zone at its first read, and forwards reads to the leader until then.
 const FOLLOWER_TRIES: usize = 25;
@@ -25,6 +26,12 @@ pub(super) async fn risks(app: &mut App) -> Result<Vec<Risk>> {
             Err(error) => risks.push(unchecked(url, error)?),
         }
     }
+    if nodes.len() > 1 && is_on_a_database(&nodes[0].1).await {
+        note(
+            "only the settings of the root zone's leader are checked; `nexus zones placement` lists the nodes that differ",
+        );
+        nodes.truncate(1);
+    }
     if let Some((one, other)) = answered_by_one_node(&nodes).await? {
         risks.push(Check::Settings.risk(
             format!(
@@ -39,6 +46,12 @@ pub(super) async fn risks(app: &mut App) -> Result<Vec<Risk>> {
         risks.extend(settings_of(node, url, !webhooks.is_empty()).await?);
     }
     Ok(risks)
+}
+
+/// Nodes on a database have no log, and none of them serves reads as a follower.
+async fn is_on_a_database(node: &Client) -> bool {
+    let cluster = node.call(GetCluster::default()).await;
+    cluster.is_ok_and(|it| it.leader.is_some() && it.members.iter().all(|it| it.behind.is_none()))
 }
 
 fn unchecked(url: &str, error: Error) -> Result<Risk> {

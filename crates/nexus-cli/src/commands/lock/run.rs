@@ -46,8 +46,10 @@ pub(super) struct Run {
 impl Run {
     pub(super) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
-        let options = self.wanted.options(self.wait);
-        let lease = client.acquire_lock(&self.resource, options).await?;
+        let lease = self
+            .wanted
+            .acquire(&client, &self.resource, self.wait)
+            .await?;
         let ended = self.hold(app, &client, &lease).await;
         let released = client.release_lock(&lease.resource, lease.token, Durability::Sync);
         let released = released.await;

@@ -1,7 +1,7 @@
 //! `nexus mount --daemon`: starts the mount as a background process.
 
 use std::env;
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -21,6 +21,20 @@ const STANDARD_ERROR: i32 = 2;
 /// opens has the flag, so a descriptor without it was inherited.
 const CLOSES_ON_EXEC: u32 = 0o2_000_000;
 
+/// Returns this program's arguments without `--daemon`, and without the key file, which the child
+/// may be unable to read.
+fn arguments_of_child() -> Vec<OsString> {
+    let (mut own, mut kept) = (env::args_os().skip(1), Vec::new());
+    while let Some(argument) = own.next() {
+        match argument.as_encoded_bytes() {
+            b"--key-file" => drop(own.next()),
+            flag if flag == b"--daemon" || flag.starts_with(b"--key-file=") => {}
+            _ => kept.push(argument),
+        }
+    }
+    kept
+}
+
 /// Starts the same command without `--daemon`, and waits until it has mounted the zone. The child
 /// logs to a file and inherits no descriptor that the caller might wait to see closed.
 pub(super) async fn start(app: &mut App, directory: &Path) -> Result<()> {
@@ -33,9 +47,8 @@ pub(super) async fn start(app: &mut App, directory: &Path) -> Result<()> {
     let program = env::current_exe()
         .map_err(|error| io_error("could not find the path of the nexus executable", &error))?;
     let mut command = std::process::Command::new(program);
-    let arguments = env::args_os().skip(1);
     command
-        .args(arguments.filter(|argument| argument != OsStr::new("--daemon")))
+        .args(arguments_of_child())
         .envs(key.map(|key| ("NEXUS_API_KEY", key)))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

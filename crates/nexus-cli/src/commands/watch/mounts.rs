@@ -7,7 +7,7 @@ use nexus_api::{WatchTree, ask};
 use nexus_client::{Client, Error, Result};
 use tokio::time::Instant;
 
-use super::{Watch, exec, log};
+use super::{Watch, exec, log, resuming};
 use crate::app::App;
 use crate::exit::Exit;
 use crate::report::warn;
@@ -28,12 +28,8 @@ pub(super) async fn watch(
         .patterns
         .first()
         .map(|it| format!("/{}", it.trim_start_matches('/')));
-    let mut events = client
-        .stream(ask!(WatchTree {
-            path,
-            cursor: watch.resume
-        }))
-        .await?;
+    let cursor = watch.resume;
+    let mut events = resuming::watch_tree(client, ask!(WatchTree { path, cursor })).await?;
     let mut time_is_up = pin!(exec::at(
         watch.timeout.map(|timeout| Instant::now() + timeout)
     ));
@@ -48,7 +44,10 @@ pub(super) async fn watch(
         };
         let Some(event) = event else { break };
         if let Some(problem) = &event.problem {
-            warn(&format!("{} is not being followed: {problem}", event.mount));
+            warn(&format!(
+                "{} is not being followed: {problem} (this watch retries by itself, and misses nothing)",
+                event.mount
+            ));
         }
         let text = |style| event.record.as_ref().map(|record| log::text(record, style));
         app.out
