@@ -140,6 +140,36 @@ fn a_quota_is_kept_in_the_commit() {
     refused(&node.cli(), "zone export a", "takes a file");
 }
 
+#[test]
+fn a_rate_limit_behind_a_mount_makes_clients_wait() {
+    let (home, copy) = (Home::new(), tempfile::tempdir().unwrap());
+    let node = home.start();
+    ok(&node.cli(), "zone create a --at /a");
+    ok(&node.cli(), "write -p /a/d/f text");
+    ok(&node.cli(), "zone set a --rate 2");
+    let refusal = (0..100)
+        .map(|_| node.http().read("/a/d/f"))
+        .find(|it| it.status != 200)
+        .unwrap();
+    assert_eq!((refusal.status, refusal.header("retry-after")), (429, "1"));
+    ok(
+        &node.cli(),
+        &format!("cp -r nx:/a/d {}/d", copy.path().display()),
+    );
+    assert_eq!(std::fs::read(copy.path().join("d/f")).unwrap(), b"text");
+}
+
+#[test]
+fn a_key_file_on_the_command_line_overrides_the_key_in_the_environment() {
+    let (home, file) = (Home::new(), tempfile::NamedTempFile::new().unwrap());
+    let node = home.start();
+    std::fs::write(&file, ok(&node.cli(), "zone create other")).unwrap();
+    let flag = format!("--key-file {}", file.path().display());
+    for line in [format!("{flag} status"), format!("status {flag}")] {
+        assert!(ok(&node.cli(), &line).contains("other"), "{line}");
+    }
+}
+
 /// A zone whose folder is gone says so, and is not served empty.
 #[test]
 fn a_missing_folder_is_no_empty_zone() {

@@ -31,6 +31,7 @@ impl Node {
     /// folder is unusable.
     pub async fn probe(config: &Config) -> Result<Vec<Probe>> {
         drivers::check(config)?;
+        drivers::shared_records(config)?;
         crate::tls::check(config)?;
         drivers::traces::tracer(config)?;
         let folder = probe::lock_folder(&config.data, drivers::needs_data_folder(config))?;

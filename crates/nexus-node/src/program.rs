@@ -108,7 +108,7 @@ fn serve(raw: &RawConfig) -> Result<()> {
         print(&welcome::text(&node))?;
         tokio::select! {
             () = signals.next() => {}
-            () = node.ended() => return Err(Error::unavailable("the node stopped unexpectedly; see its log for the cause")),
+            () = node.ended() => return Err(Error::unavailable("the node has stopped serving; see its log for the cause")),
         }
         tracing::info!("stopping; a second signal stops at once");
         tokio::select! {

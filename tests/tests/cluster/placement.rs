@@ -93,6 +93,12 @@ fn every_node_on_a_database_works_and_none_is_needed() {
     admin.ok("write /team/f old".split(' '));
     watch.wait_for_line("the write", WAIT_MAX, |line| line.find("/f"));
 
+    let tree = Process::start(&mut cluster.cli(2).command("--json watch --mounts /".split(' ')));
+    tree.wait_for_line("the first cursor", WAIT_MAX, |line| line.find("cursor"));
+    let backups = tempfile::tempdir().unwrap();
+    admin.ok(["backup", backups.path().to_str().unwrap(), "--check"]);
+    cluster.move_zone("team", &[1]);
+
     // A paused leader loses its lease, and then answers nothing from before.
     signal(cluster.process(1), Signal::STOP);
     ask(&own, "PUT", "/api/v2/files/f", b"new").ok();
@@ -119,6 +125,8 @@ fn every_node_on_a_database_works_and_none_is_needed() {
     cluster.take(0).kill();
     assert!(cluster.take(1).terminate().success());
     assert_eq!(read(&cluster, 2), "new");
+    patiently(&cluster.cli(2), "write /team/last text");
+    tree.wait_for_line("the last write", WAIT_MAX, |line| line.find("/team/last"));
     patiently(&cluster.cli(2), "zone unmount /team");
     patiently(&cluster.cli(2), "zone destroy team --confirm team");
     assert_eq!(
@@ -136,6 +144,11 @@ fn zones_on_different_members_form_one_tree_and_obey_the_root_zone() {
     cluster.move_zone("outer", &[1]);
     ok("write -p /outer/inner/f needle");
     ok("zone split /outer/inner");
+    assert!(
+        admin
+            .ok(["--zone", "inner", "sql", "SELECT path FROM files"])
+            .contains("/f")
+    );
     cluster.move_zone("inner", &[2]);
     assert_eq!(ok("grep -l needle /"), "/outer/inner/f");
     assert!(
@@ -197,4 +210,49 @@ fn zones_on_different_members_form_one_tree_and_obey_the_root_zone() {
     ok("keys revoke visitor");
     assert!(visitor.fails(["cat", "/zone:inner/f"]).contains("revoked"));
     assert!(!watch.wait_for_end(WAIT_MAX).success());
+}
+
+#[test]
+fn a_wait_for_a_lock_follows_its_zone() {
+    let cluster = Cluster::of(2);
+    let own = Cli::new(
+        &cluster.url(),
+        patiently(&cluster.cli(0), "zone create team").trim(),
+    );
+    cluster.move_zone("team", &[0]);
+    let fence = own.ok("locks acquire name:job --ttl 1h".split(' '));
+    let before = own.ok("--json locks list".split(' '));
+    let waiter =
+        Process::start(&mut own.command("locks run name:job --wait 1h -- true".split(' ')));
+    crate::automation::until(&own, "--json locks list", |now| now != before);
+    cluster.move_zone("team", &[1]);
+    own.ok([
+        "locks",
+        "release",
+        "name:job",
+        fence.split(' ').next().unwrap(),
+    ]);
+    assert!(waiter.wait_for_end(WAIT_MAX).success());
+}
+
+#[test]
+fn a_zone_that_the_survivor_of_a_cluster_lacks_says_so_and_can_be_destroyed() {
+    let mut cluster = Cluster::of(4);
+    let zones = ["a", "b", "c", "d"];
+    for zone in zones {
+        patiently(&cluster.cli(0), &format!("zone create {zone}"));
+        cluster.move_zone(zone, &[1, 2, 3]);
+    }
+    wait_until_stored_on(&cluster, [false, true, true, true]);
+    (0..4).for_each(|node| cluster.take(node).kill());
+    run(&mut cluster.command(0, &["recover", "--apply"]));
+    cluster.start(0);
+    patiently(&cluster.cli(0), "ls /");
+    for zone in zones {
+        let said = cluster.cli(0).fails(["--zone", zone, "ls"]);
+        assert!(said.contains("no member of the cluster has"), "{said}");
+        cluster
+            .cli(0)
+            .ok(["zone", "destroy", zone, "--confirm", zone]);
+    }
 }

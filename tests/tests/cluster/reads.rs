@@ -258,3 +258,56 @@ fn an_upload_that_the_leader_refuses_is_refused_so_by_a_follower() {
     assert_eq!(answered("/nowhere/f"), "404 0");
     assert_eq!(answered("/f"), "200 3145728");
 }
+
+/// Sends the beginning of a request, and returns the connection.
+fn begin(address: &str, key: &str, line: &str, rest: &str) -> BufReader<TcpStream> {
+    let mut socket = TcpStream::connect(address).unwrap();
+    let headers = format!("Host: {address}\r\nConnection: close\r\nAuthorization: Bearer {key}");
+    write!(socket, "{line} HTTP/1.1\r\n{headers}\r\n{rest}").unwrap();
+    BufReader::new(socket)
+}
+
+fn head_of(socket: &mut BufReader<TcpStream>) -> String {
+    socket
+        .lines()
+        .map(Result::unwrap)
+        .take_while(|line| !line.is_empty())
+        .collect()
+}
+
+#[test]
+fn a_download_from_a_follower_ends_with_its_key_after_the_zone_was_reopened() {
+    const BYTES: usize = 24 << 20;
+    let cluster = Cluster::of(2);
+    let (cli, follower) = (cluster.cli_at_any(), cluster.doors(1 - cluster.leader(0)));
+    ask(&cluster.http(0), "PUT", &file("/f"), &vec![7; BYTES]).ok();
+    let polling = nexus_tests::Polling::by_process();
+    let [ann, bob] = ["ann", "bob"].map(|name| {
+        let key = cli.ok(["keys", "create", name, "--rights", "read-only"]);
+        loop {
+            let mut download = begin(&follower, key.trim(), "GET /api/v2/files/f", "\r\n");
+            if head_of(&mut download).contains("follower") {
+                break download;
+            }
+            assert!(polling.pause(), "the follower serves no read");
+        }
+    });
+    cli.ok(["users", "add", "another"]);
+    cli.ok(["keys", "revoke", "ann"]);
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a download may go on for this long"
+    )]
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    let is_whole = |mut download: BufReader<_>| download.read_exact(&mut vec![0; BYTES]).is_ok();
+    assert_eq!([ann, bob].map(is_whole), [false, true]);
+
+    let mut upload = begin(
+        &follower,
+        cluster.key(),
+        "PUT /api/v2/files/g",
+        "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\nbroken\r\n",
+    );
+    let head = head_of(&mut upload);
+    assert!(head.starts_with("HTTP/1.1 400"), "{head}");
+}

@@ -153,7 +153,7 @@ impl Metastore for Rows {
         let mut newest = self.known.newest.subscribe();
         tokio::select! {
             biased;
-            () = self.database.writer.lost.cancelled() => Err(lost()),
+            () = self.database.writer.lost.cancelled() => self.check_held().and(Err(lost())),
             changed = newest.wait_for(|newest| *newest > after) => changed.map(|newest| *newest).map_err(|_| lost()),
         }
     }

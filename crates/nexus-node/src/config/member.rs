@@ -42,7 +42,7 @@ impl MemberConfig {
             replicas: raw.read(&set::CLUSTER_REPLICAS, replicas)?,
             domain: raw.read(&set::CLUSTER_DOMAIN, word)?,
             replace_after: raw.read(&set::CLUSTER_REPLACE_AFTER, values::interval)?,
-            address: Some(raw.read(&set::CLUSTER_ADDRESS, word)?).filter(|it| !it.is_empty()),
+            address: raw.read(&set::CLUSTER_ADDRESS, address)?,
             on_all: raw.read(&set::CLUSTER_COPIES, copies)?,
         })
     }
@@ -63,34 +63,23 @@ impl MemberConfig {
 impl Config {
     /// Refuses the settings that do not apply to the kind of cluster that the metastore implies.
     pub(crate) fn check_member(&self, is_database: bool) -> Result<()> {
-        let (setting, message) = match (is_database, &self.member) {
-            (
-                false,
-                MemberConfig {
-                    address: Some(_), ..
-                },
-            ) => (
+        let (setting, message) = match &self.member.address {
+            Some(_) if !is_database => (
                 "cluster.address",
                 "this setting is for nodes on a PostgreSQL metastore; a Raft member gets its address from \
                  `nexus-node cluster init` or `join`",
             ),
-            (
-                true,
-                MemberConfig {
-                    replicas: Some(_), ..
-                },
-            ) => (
-                "cluster.replicas",
-                "zones in PostgreSQL have no replicas of their own; remove this setting, and replicate the database",
+            Some(address) if address.parse() == Ok(self.listen) => (
+                "cluster.address",
+                "clients use this address, which is that of `listen`; choose another port, such as 2027",
             ),
-            (
-                true,
-                MemberConfig {
-                    address: Some(_), ..
-                },
-            ) if self.mount.is_some() => (
+            Some(_) if self.mount.is_some() => (
                 "mount.directory",
                 "a cluster member supports no mount of its own; remove this setting, and use `nexus mount`",
+            ),
+            _ if is_database && self.member.replicas.is_some() => (
+                "cluster.replicas",
+                "zones in PostgreSQL have no replicas of their own; remove this setting, and replicate the database",
             ),
             _ => return Ok(()),
         };
@@ -103,6 +92,19 @@ fn replicas(text: &str) -> Parsed<Option<usize>> {
         Ok(count @ 1..=9) => Ok(Some(count)),
         _ if text.eq_ignore_ascii_case("auto") => Ok(None),
         _ => Err("expected auto, or a whole number from 1 to 9"),
+    }
+}
+
+fn address(text: &str) -> Parsed<Option<String>> {
+    match text
+        .rsplit_once(':')
+        .map(|(host, port)| (host, port.parse::<u16>()))
+    {
+        Some((host, Ok(1..))) if !host.is_empty() && !host.contains('/') => word(text).map(Some),
+        _ if text.is_empty() => Ok(None),
+        _ => {
+            Err("expected the HOST:PORT at which other nodes reach this one, such as 10.0.0.1:2027")
+        }
     }
 }
 

@@ -91,7 +91,7 @@ impl Drivers for Configured {
         let config = &mut config_of(&self.0, "", None)?;
         config.data = folder.to_owned();
         (config.read_only, config.object_cache.adopts) = (bucket.is_some(), false);
-        config.stores.metastore = uri("redb:")?;
+        (config.stores.metastore, config.member.address) = (uri("redb:")?, None);
         config.stores.objects = bucket.unwrap_or(uri("local:")?);
         config.record_store = Some(uri("none:")?);
         config.object_cache.bytes_max = SCRATCH_CACHE_BYTES_MAX;
