@@ -80,6 +80,11 @@ pub(crate) fn is_signed(keys: &BTreeSet<Bytes>, message: &[u8], signature: &[u8]
     })
 }
 
+/// Each forwarded connection needs a handshake, which is much slower with rcgen's default of P-384.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 fn roots(authority: &[u8]) -> Result<RootCertStore, rustls::Error> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from(authority.to_vec()))?;
@@ -98,7 +103,7 @@ fn trusting(
 impl Credentials {
     /// Creates a certificate authority and the credentials of a new cluster's first member.
     pub(crate) fn first(id: u64, address: &str) -> Result<Self> {
-        let key = KeyPair::generate().map_err(unusable)?;
+        let key = new_key().map_err(unusable)?;
         Ok(Self(wire::Credentials {
             authority: authority()
                 .self_signed(&key)
@@ -122,7 +127,7 @@ impl Credentials {
     }
 
     pub(crate) fn add_key(&mut self, rotation: u64) -> Result<()> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(unusable)?;
+        let key = new_key().map_err(unusable)?;
         self.0.keys.push(key.serialize_der().into());
         self.0.rotation = rotation;
         Ok(())
@@ -146,7 +151,7 @@ impl Credentials {
     /// Returns the key in use, or a temporary one if an older version made the credentials.
     fn key(&self) -> Result<KeyPair, rcgen::Error> {
         let stored = self.0.keys.first();
-        stored.map_or_else(KeyPair::generate, |key| KeyPair::try_from(&key[..]))
+        stored.map_or_else(new_key, |key| KeyPair::try_from(&key[..]))
     }
 
     /// Checks that this machine can listen on `address` as a cluster member.

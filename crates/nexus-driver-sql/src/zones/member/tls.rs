@@ -43,7 +43,7 @@ impl Identity {
         )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = Arc::new(KeyOwner(provider.signature_verification_algorithms));
-        let pair = rcgen::KeyPair::generate()?;
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = rcgen::CertificateParams::new([NAME.to_owned()])?.self_signed(&pair)?;
         let certificate = certificate.der().clone();
         let key = || PrivatePkcs8KeyDer::from(pair.serialize_der()).into();
