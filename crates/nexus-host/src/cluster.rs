@@ -129,14 +129,15 @@ impl Member {
         };
         let (follower, health) = (
             Arc::new(Follower::new(self)),
-            MemberGauges::new(self, &drivers),
+            Arc::new(MemberGauges::new(self, &drivers)),
         );
         let gateway = Gateway::new(
             parts,
             self.cluster.clone(),
             follower.clone(),
-            Arc::new(health),
+            health.clone(),
         );
+        health.zones.get_or_init(|| Arc::clone(&gateway.member));
         let (member, tls) = (&gateway.member, self.environment.services.tls.clone());
         let mut serving = Box::pin(Arc::clone(&gateway).serve(listener, tls));
         let served = tokio::select! {

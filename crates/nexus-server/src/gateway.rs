@@ -11,7 +11,7 @@ use axum::Router;
 use futures::stream::BoxStream;
 use http::HeaderValue;
 use nexus_app::member::{MemberParts, MemberZones};
-use nexus_app::{App, Gauges, Limits, Sample, SampleValue, ServedZone, Services};
+use nexus_app::{App, Gauges, Limits, Sample, ServedZone, Services};
 use nexus_kernel::Result;
 use nexus_placement::{NodeId, shown};
 use parking_lot::RwLock;
@@ -119,7 +119,7 @@ impl Gateway {
     }
 }
 
-/// The metrics of the root zone if it is open here, of the member, and of the coordinator.
+/// The metrics of the root zone if it is open here, and of the member.
 struct AllGauges(Weak<Gateway>);
 
 impl Gauges for AllGauges {
@@ -141,40 +141,6 @@ impl Gauges for AllGauges {
                 .into_iter()
                 .filter(|it| !known.contains(it.name)),
         );
-        let mut add = |name, count: usize, help| {
-            all.push(Sample {
-                name,
-                help,
-                figure: SampleValue::Gauge(count as f64),
-            });
-        };
-        add(
-            "cluster_zones_led",
-            gateway.member.zones_led(),
-            "Zones that this member leads, without the root zone",
-        );
-        if let Ok(counts) = gateway.member.coordinator().map(|it| it.counts()) {
-            add(
-                "cluster_zones_without_leader",
-                counts.unavailable,
-                "Zones whose leader or quorum is down",
-            );
-            add(
-                "cluster_zones_lacking_replicas",
-                counts.lacking,
-                "Zones with fewer running replicas than they should have",
-            );
-            add(
-                "cluster_zones_moving",
-                counts.moving,
-                "Zones that are being moved",
-            );
-            add(
-                "cluster_members_differing",
-                counts.differing,
-                "Members whose version or settings differ from those of the root zone's leader",
-            );
-        }
         all
     }
 }

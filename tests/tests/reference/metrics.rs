@@ -26,8 +26,9 @@ const GENERAL: &str = "\
 
 These metrics are present with any choice of stores.";
 
-/// Each source file that has a `metrics!` list, with the heading and introduction of its section.
-const SECTIONS: [(&str, &str, &str); 10] = [
+/// The beginning of the paths of source files that have `metrics!` lists, with the heading and the
+/// introduction of their section.
+const SECTIONS: [(&str, &str, &str); 12] = [
     (
         "crates/nexus-host/src/metrics/machine.rs",
         "Buffers and the disk",
@@ -36,7 +37,18 @@ const SECTIONS: [(&str, &str, &str); 10] = [
     (
         "crates/nexus-node/src/drivers/raft.rs",
         "Clusters",
-        "Every member of a cluster has these metrics, also while there is no quorum.",
+        "Every member of a Raft cluster has these metrics, also while there is no quorum.",
+    ),
+    (
+        "crates/nexus-node/src/drivers/database/member.rs",
+        "Nodes on a database",
+        "These metrics are present if `cluster.address` is set.",
+    ),
+    (
+        "crates/nexus-host/src/cluster/gauges.rs",
+        "Placement",
+        "In both kinds of cluster, every member has the first of these metrics, and the leader of \
+         the root zone has all.",
     ),
     (
         "crates/nexus-host/src/metrics.rs",
@@ -64,9 +76,9 @@ const SECTIONS: [(&str, &str, &str); 10] = [
         "These metrics are present if `object_store` is a bucket, on a single node.",
     ),
     (
-        "crates/nexus-driver-tiered/src/shared/background.rs",
+        "crates/nexus-driver-tiered/src/shared",
         "Shared buckets",
-        "The node that serves a cluster or a database has these metrics if `object_store` is a bucket. \
+        "Nodes in a cluster or on a database have these metrics if `object_store` is a bucket. \
          The counters cover all zones.",
     ),
     (
@@ -95,7 +107,8 @@ pub(super) fn blocks() -> Vec<String> {
     let mut general = served();
     let mut sections = Vec::new();
     for (path, heading, introduction) in SECTIONS {
-        let rows = lists.remove(path).unwrap_or_default();
+        let found = lists.extract_if(.., |file, _| file.starts_with(path));
+        let rows: Vec<_> = found.flat_map(|(_, rows)| rows).collect();
         assert!(!rows.is_empty(), "{path} has no metrics; update `SECTIONS`");
         general.retain(|served| rows.iter().all(|row| row[0] != served[0]));
         sections.push(format!("## {heading}\n\n{introduction}"));
@@ -173,7 +186,9 @@ fn find_lists(path: &str, lists: &mut BTreeMap<String, Vec<Row>>) {
         return;
     }
     for rest in source(path).split(LIST).skip(1) {
-        let lines = rest.lines().take_while(|line| line.trim() != "}");
+        let lines = rest
+            .lines()
+            .take_while(|line| !line.trim().starts_with('}'));
         let list: String = lines.map(|line| line.trim_end_matches('\\')).collect();
         // An entry is `"name" = Total(value), "help";`, so its quotes divide it into four pieces.
         let pieces: Vec<_> = list.split('"').skip(1).collect();

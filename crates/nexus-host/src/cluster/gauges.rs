@@ -1,52 +1,70 @@
 //! What a member reports about itself at `/ready` and `/metrics`.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nexus_kernel::{Result, Revision};
 use nexus_platform::managed::Monitor;
 use nexus_server::{Gauges, MemberHealth, Sample};
-use nexus_store_api::Managed;
+use nexus_store_api::{Managed, Metric, metrics};
 
-use super::{Cluster, Member};
+use super::{Cluster, Member, MemberZones};
 use crate::environment::Environment;
 use crate::metrics::{AutomationCounts, DriverGauges, sample};
 
 /// A member's view of its cluster, and the metrics that do not belong to one zone.
-pub(super) struct MemberGauges(Arc<dyn Cluster>, DriverGauges, Environment);
+pub(super) struct MemberGauges {
+    cluster: Arc<dyn Cluster>,
+    machine: DriverGauges,
+    environment: Environment,
+    /// Set once the gateway, which owns these gauges, exists.
+    pub zones: OnceLock<Arc<MemberZones>>,
+}
 
 impl MemberGauges {
     pub(super) fn new(member: &Member, drivers: &[Arc<dyn Managed>]) -> Self {
-        let machine = DriverGauges(
-            Monitor::of(drivers),
-            member.environment.storage.data.clone(),
-        );
-        Self(
-            Arc::clone(&member.cluster),
-            machine,
-            member.environment.clone(),
-        )
+        Self {
+            cluster: Arc::clone(&member.cluster),
+            machine: DriverGauges(
+                Monitor::of(drivers),
+                member.environment.storage.data.clone(),
+            ),
+            environment: member.environment.clone(),
+            zones: OnceLock::new(),
+        }
     }
+}
+
+fn placement(zones: &MemberZones) -> Vec<Metric> {
+    let mut all = metrics! {
+        "cluster_zones_led" = Now(zones.zones_led() as u64), "Zones that this member leads, without the root zone";
+    };
+    if let Ok(counts) = zones.coordinator().map(|it| it.counts()) {
+        let of_cluster = metrics! {
+            "cluster_zones_without_leader" = Now(counts.unavailable as u64), "Zones whose leader or quorum is down, or whose leader cannot open them";
+            "cluster_zones_lacking_replicas" = Now(counts.lacking as u64), "Zones with fewer running replicas than they should have";
+            "cluster_zones_moving" = Now(counts.moving as u64), "Zones that are being moved";
+            "cluster_members_differing" = Now(counts.differing as u64), "Members whose version or settings differ from those of the root zone's leader";
+        };
+        all.extend(of_cluster);
+    }
+    all
 }
 
 impl Gauges for MemberGauges {
     fn sample(&self) -> Vec<Sample> {
-        let Self(cluster, machine, environment) = self;
-        let automation = AutomationCounts(Arc::clone(&environment.automation.counts));
         let others = [
-            cluster.metrics(),
-            automation.metrics(),
-            environment.storage.drivers.shared_metrics(),
+            self.cluster.metrics(),
+            self.zones.get().map(|it| placement(it)).unwrap_or_default(),
+            AutomationCounts(Arc::clone(&self.environment.automation.counts)).metrics(),
+            self.environment.storage.drivers.shared_metrics(),
         ];
-        machine
-            .sample()
-            .into_iter()
-            .chain(others.into_iter().flatten().map(sample))
-            .collect()
+        let others = others.into_iter().flatten().map(sample);
+        self.machine.sample().into_iter().chain(others).collect()
     }
 }
 
 impl MemberHealth for MemberGauges {
     fn check_ready(&self) -> Result<Revision> {
-        self.0.check_ready()
+        self.cluster.check_ready()
     }
 }
