@@ -31,6 +31,8 @@ pub struct Policy {
 pub enum Replicas {
     /// Three, or as many as the zone had under an older version if that is more.
     Auto,
+    /// Like `Auto`, but at least this many.
+    AtLeast(usize),
     /// This many.
     Exactly(usize),
     /// None, because the zones are in a database. Any node can lead any zone.
@@ -38,9 +40,20 @@ pub enum Replicas {
 }
 
 impl Replicas {
+    /// Returns what satisfies both this and another node's setting, which is `None` for `Auto`.
+    pub(crate) fn and(self, other: Option<usize>) -> Self {
+        match (self, other) {
+            (Self::Exactly(own), Some(other)) => Self::Exactly(own.max(other)),
+            (Self::AtLeast(own), Some(other)) => Self::AtLeast(own.max(other)),
+            (Self::Exactly(count), None) | (Self::Auto, Some(count)) => Self::AtLeast(count),
+            _ => self,
+        }
+    }
+
     pub(crate) fn wanted(self, at: &Assignment) -> usize {
         match self {
             Self::Auto => REPLICAS.max(at.former_replicas),
+            Self::AtLeast(count) => count.max(Self::Auto.wanted(at)),
             Self::Exactly(count) => count,
             Self::InDatabase => 1,
         }

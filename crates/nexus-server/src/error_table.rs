@@ -1,10 +1,18 @@
 //! The table that maps each error kind to its gRPC code, HTTP status, JSON-RPC code and errno.
 
-use http::StatusCode;
+use http::header::RETRY_AFTER;
+use http::{HeaderName, StatusCode};
 use nexus_jsonrpc::error::code_of;
 pub use nexus_jsonrpc::error::{JSON_RPC_INTERNAL, JSON_RPC_INVALID_PATH, json_rpc_code};
-use nexus_kernel::Kind;
+use nexus_kernel::{Error, Kind};
+use nexus_service_api::RETRY_AFTER_MS;
 use tonic::Code;
+
+/// Returns the `Retry-After` header of an error that says when to retry.
+pub(crate) fn retry_after(error: &Error) -> Option<[(HeaderName, u64); 1]> {
+    let ms: u64 = error.fact(RETRY_AFTER_MS)?.parse().ok()?;
+    Some([(RETRY_AFTER, ms.div_ceil(1000))])
+}
 
 /// The codes of one error kind in each protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

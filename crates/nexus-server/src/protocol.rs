@@ -63,7 +63,7 @@ pub(crate) fn log(error: &Error) {
         Kind::Unavailable if crate::audit::waits_on_purpose() => {
             tracing::warn!(?error, "a waiting request was ended");
         }
-        Kind::Unavailable if crate::refusal::retry_after(error).is_some() => {
+        Kind::Unavailable if crate::error_table::retry_after(error).is_some() => {
             tracing::warn!(?error, "a request was turned away, and can be retried");
         }
         Kind::Corrupt | Kind::Unavailable => tracing::error!(?error, "request failed"),

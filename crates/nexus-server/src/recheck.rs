@@ -22,14 +22,15 @@ use crate::request_class::RequestClass;
 use crate::shared::Shared;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Without a leader, the download continues after this time.
+/// Without a leader, the download continues after this time, and the next check comes later.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const RETRY_AFTER: Duration = Duration::from_secs(20);
 
 pub(crate) struct Recheck {
     member: Arc<MemberZones>,
     secret: String,
     who: Arc<Principal>,
-    checked: Instant,
+    due: Instant,
 }
 
 impl Recheck {
@@ -43,7 +44,7 @@ impl Recheck {
             member: Arc::clone(member),
             secret: secret.to_owned(),
             who: Arc::clone(who),
-            checked: Instant::now(),
+            due: Instant::now() + CHECK_EVERY,
         })
     }
 
@@ -57,24 +58,33 @@ impl Recheck {
             let Some(frame) = body.frame().await.transpose()? else {
                 return Ok::<_, BoxError>(None);
             };
-            if frame.is_data() && this.checked.elapsed() >= CHECK_EVERY {
-                this.check().await?;
-                this.checked = Instant::now();
+            if frame.is_data() && Instant::now() >= this.due {
+                this.due = this.check().await.map(|pause| Instant::now() + pause)?;
             }
             Ok(Some((frame, (this, body))))
         });
         Body::new(StreamBody::new(frames))
     }
 
-    async fn check(&self) -> Result<()> {
+    /// Returns the time until the next check.
+    async fn check(&self) -> Result<Duration> {
         let zone = zone_of_key(&self.secret).unwrap_or(&self.who.zone);
         let asking = Arc::clone(&self.member).authenticate_in(zone, &self.secret);
         match timeout(ANSWER_WITHIN, asking).await {
             Ok(Ok(now)) if now.rights < self.who.rights || now.prefix != self.who.prefix => Err(
                 Error::unauthenticated("the key was changed during the download; start it again"),
             ),
-            Ok(Err(error)) if error.kind() != Kind::Unavailable => Err(error),
-            _ => Ok(()),
+            Ok(Err(error))
+                if matches!(
+                    error.kind(),
+                    Kind::Unauthenticated | Kind::PermissionDenied | Kind::NotFound
+                ) =>
+            {
+                Err(error)
+            }
+            // A leader of an older version cannot answer.
+            Ok(_) => Ok(CHECK_EVERY),
+            Err(_) => Ok(RETRY_AFTER),
         }
     }
 }

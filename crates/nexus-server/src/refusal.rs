@@ -3,11 +3,9 @@
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use http::HeaderName;
-use http::header::RETRY_AFTER;
 use nexus_kernel::Error;
-use nexus_service_api::RETRY_AFTER_MS;
 
+use crate::error_table::retry_after;
 use crate::protocol::Protocol;
 use crate::{grpc, rest, rpc};
 
@@ -31,10 +29,4 @@ impl Protocol {
             Self::Rest | Self::Mcp | Self::Plain => rest::internal(),
         }
     }
-}
-
-/// Returns the `Retry-After` header of an error that says when to retry.
-pub(crate) fn retry_after(error: &Error) -> Option<[(HeaderName, u64); 1]> {
-    let ms: u64 = error.fact(RETRY_AFTER_MS)?.parse().ok()?;
-    Some([(RETRY_AFTER, ms.div_ceil(1000))])
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use nexus_client::{AcquireOptions, Client, Kind, Lease, LockMode, LockQuery, LockState, Result};
+use nexus_client::{
+    AcquireOptions, Client, Kind, Lease, LockMode, LockQuery, LockState, Outcome, Result,
+};
 use tokio::time::{Instant, sleep};
 
 use crate::app::App;
@@ -83,6 +85,8 @@ impl LeaseOptions {
         let (begun, mut left) = (Instant::now(), wait);
         loop {
             let error = match client.acquire_lock(resource, self.options(left)).await {
+                // A retry could acquire a second lease.
+                Err(error) if error.outcome() == Outcome::Unknown => return Err(error),
                 Err(error) if error.kind() == Kind::Unavailable && !left.is_zero() => error,
                 outcome => return outcome,
             };

@@ -106,13 +106,13 @@ async fn a_put_after_a_delete_that_is_not_done_yet_comes_after_it() {
 async fn a_closed_store_can_free_its_log_and_keeps_its_blobs() {
     let folder = tempfile::tempdir().unwrap();
     for name in ["a", "b"] {
-        let store =
-            LocalObjectStore::open(LocalConfig::new(folder.path()), Arc::new(SystemClock)).unwrap();
+        let store = LocalObjectStore::open(LocalConfig::new(folder.path()), Arc::new(SystemClock));
+        let store = Arc::new(store.unwrap());
         store
             .put(&key(name), body("text"), IF_ABSENT)
             .await
             .unwrap();
-        assert_eq!(read(&store, "a").await.unwrap(), "text");
+        assert_eq!(read(&(store.clone() as _), "a").await.unwrap(), "text");
         store.shrink_when_closed();
         drop(store);
         let log = std::fs::read_dir(folder.path().join("journal")).unwrap();

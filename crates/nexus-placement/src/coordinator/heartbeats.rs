@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::Coordinator;
 use crate::nodes::{BUCKET_SETTING, NodeId, REPLICAS_SETTING, Report, Usage, shown};
 use crate::planner::{Health, Node, Replicas};
-use crate::table::Assignment;
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
 /// A node is down when it has been silent for this long, or at once if it refuses connections.
@@ -148,19 +147,12 @@ impl Coordinator {
     /// Returns the highest number of replicas that a node is configured with, so that a mistake on
     /// one node erases nothing.
     pub(super) fn replicas(&self) -> Replicas {
-        let (own, contacts) = (self.policy.replicas, self.contacts.borrow());
-        let reports = contacts.values().filter_map(|it| it.report.as_ref());
-        reports
-            .filter(|_| own != Replicas::InDatabase)
-            .filter_map(|it| it.profile.settings.get(REPLICAS_SETTING))
-            .map(|text| {
-                text.trim()
-                    .parse()
-                    .map_or(Replicas::Auto, Replicas::Exactly)
-            })
-            .chain([own])
-            .max_by_key(|it| (it.wanted(&Assignment::default()), *it == Replicas::Auto))
-            .unwrap_or(own)
+        let contacts = self.contacts.borrow();
+        contacts
+            .values()
+            .filter_map(|it| it.report.as_ref()?.profile.settings.get(REPLICAS_SETTING))
+            .map(|text| text.trim().parse().ok())
+            .fold(self.policy.replicas, Replicas::and)
     }
 
     pub(super) fn node_states(&self) -> BTreeMap<NodeId, Node> {

@@ -10,9 +10,8 @@ use nexus_kernel::{Error, Kind, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::error_table::codes;
+use crate::error_table::{codes, retry_after};
 use crate::protocol::{self, ERROR_HEADER};
-use crate::refusal::retry_after;
 
 /// An error returned by a REST handler.
 #[derive(Debug)]
