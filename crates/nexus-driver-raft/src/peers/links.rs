@@ -198,7 +198,13 @@ impl Network for Links {
     }
 
     async fn logs(&self, from: &Member, ids: Vec<String>) -> Result<LogEnds> {
-        answer(self.peer(from).list_logs(ZoneIds { ids }).await)
+        match self.peer(from).list_logs_of(ZoneIds { ids }).await {
+            // An older version can only describe all logs.
+            Err(status) if status.code() == tonic::Code::Unimplemented => {
+                answer(self.peer(from).list_logs(Nothing {}).await)
+            }
+            listed => answer(listed),
+        }
     }
 
     async fn check(&self, leader: &Member, zone: &str) -> Result<Vec<Finding>> {

@@ -310,7 +310,11 @@ impl ZoneTransportService for Port {
         reply(self.host.listing().await)
     }
 
-    async fn list_logs(&self, request: Request<ZoneIds>) -> Reply<LogEnds> {
+    async fn list_logs(&self, _: Request<Nothing>) -> Reply<LogEnds> {
+        reply(self.host.logs(Vec::new()).await)
+    }
+
+    async fn list_logs_of(&self, request: Request<ZoneIds>) -> Reply<LogEnds> {
         reply(self.host.logs(request.into_inner().ids).await)
     }
 
