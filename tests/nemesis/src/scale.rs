@@ -272,8 +272,8 @@ impl Bench<'_> {
                 needed < 0.8 * free,
                 "{many} zones need about {needed:.0} GB, and {free:.0} GB are free; lower --idle-zones"
             );
+            // The balancer does not even out the leaders of closed zones.
             create_zones(&cluster, numbers)?;
-            cluster.wait_until_spread()?;
             pause(self.options.settle * 1000);
             let before = counters()?;
             pause(seconds * 1000);
