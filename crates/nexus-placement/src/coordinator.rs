@@ -202,6 +202,8 @@ impl Coordinator {
         let live: HashMap<_, _> = live.map(|zone| (&zone.id, &**zone)).collect();
         let gone = table.entries().filter(|it| !live.contains_key(&it.zone.id));
         changes.extend(gone.map(|it| (it.zone.id.clone(), None)));
+        // New zones share one planner, so that each counts towards the load that the next one sees.
+        let mut planner = None;
         for (id, zone) in live {
             let is_same = |old: &ListedZone| {
                 (&old.name, &old.description, old.quota, old.unfinished)
@@ -214,7 +216,7 @@ impl Coordinator {
                     pinned: table.find(&zone.name).unwrap_or(old).at.pinned.clone(),
                     ..old.at.clone()
                 },
-                None => self.assign_new(table, zone),
+                None => self.assign_new(planner.get_or_insert_with(|| self.survey(table).0), zone),
             };
             changes.insert(
                 id.clone(),
@@ -227,7 +229,7 @@ impl Coordinator {
         changes
     }
 
-    fn assign_new(&self, table: &Table, zone: &ListedZone) -> Assignment {
+    fn assign_new(&self, planner: &mut Planner, zone: &ListedZone) -> Assignment {
         let mut entry = Entry {
             zone: zone.clone(),
             at: Assignment::default(),
@@ -240,10 +242,7 @@ impl Coordinator {
         }
         let new = Zone::of(&entry);
         // The stores of a restore were filled on this node.
-        let nodes = self
-            .survey(table)
-            .0
-            .place_new(&new, self.term.node, zone.is_staged());
+        let nodes = planner.place_new(&new, self.term.node, zone.is_staged());
         entry.at.leader = nodes[0];
         entry.at.settle_on(nodes.into_iter().collect());
         entry.at

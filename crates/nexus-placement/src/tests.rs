@@ -266,3 +266,12 @@ async fn a_pin_forgets_a_removed_node() {
         [shown(2)]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn zones_that_are_created_at_once_go_to_different_nodes() {
+    let world = World::of("------", Replicas::Auto).with_zones(0).await;
+    (0..12).for_each(|number| world.list(&format!("z{number}")));
+    world.coordinator().relist().await.unwrap();
+    assert_even(&world.shares().0, 2);
+    assert_even(&world.shares().1, 2);
+}
