@@ -53,29 +53,23 @@ impl Api {
     }
 
     /// Fails unless the response reports success.
-    pub(crate) fn call(
-        &mut self,
-        node: usize,
-        request: &str,
-        headers: &[&str],
-        body: &[u8],
-    ) -> Result<Answer> {
+    pub(crate) fn call(&mut self, node: usize, request: &str, body: &[u8]) -> Result<Answer> {
         let answer = self
-            .send(node, request, headers, body)
+            .send(node, request, &[], body)
             .and_then(Answer::success);
         answer.with_context(|| format!("{request} failed at n{node}"))
     }
 
     pub(crate) fn post(&mut self, node: usize, route: &str, body: &Value) -> Result<Value> {
         let (request, body) = (format!("POST /api/v2/{route}"), body.to_string());
-        Ok(self
-            .call(node, &request, &[JSON], body.as_bytes())
-            .context(body)?
-            .json())
+        self.send(node, &request, &[JSON], body.as_bytes())
+            .and_then(Answer::success)
+            .map(|answer| answer.json())
+            .with_context(|| format!("{request} with {body} failed at n{node}"))
     }
 
     pub(crate) fn write(&mut self, node: usize, file: &str, content: &[u8]) -> Result<()> {
-        self.call(node, &format!("PUT /api/v2/files/{file}"), &[], content)
+        self.call(node, &format!("PUT /api/v2/files/{file}"), content)
             .map(drop)
     }
 
@@ -96,7 +90,7 @@ impl Api {
     }
 
     pub(crate) fn placement(&mut self, node: usize) -> Result<Placement> {
-        let answer = self.call(node, "GET /api/v2/cluster/placement", &[], b"")?;
+        let answer = self.call(node, "GET /api/v2/cluster/placement", b"")?;
         let header = |name| answer.headers.get(name).cloned();
         let coordinator = header("x-nexus-leader").or(header("x-nexus-node")).into();
         Ok(Placement {

@@ -224,7 +224,7 @@ impl Cluster {
     }
 
     pub(crate) fn is_ready(&self, node: usize) -> Result<()> {
-        self.api().call(node, "GET /ready", &[], b"").map(drop)
+        self.api().call(node, "GET /ready", b"").map(drop)
     }
 
     pub(crate) fn placement(&self) -> Result<Placement> {

@@ -287,7 +287,7 @@ impl<'r> Nemesis<'r> {
         }
         for node in std::mem::take(&mut self.draining) {
             // A node that is still starting does not handle SIGTERM yet.
-            self.until(|cluster| cluster.api().call(node, "GET /health", &[], b""))?;
+            self.until(|cluster| cluster.api().call(node, "GET /health", b""))?;
             let drained = self.until(|cluster| cluster.drain(node, COMMAND_SECONDS));
             drained.with_context(|| format!("healed, but n{node} cannot be drained"))?;
             self.cluster.stop(node)?;

@@ -1,6 +1,7 @@
 //! Measures how a cluster's capacity grows with its nodes and zones. Each result and its baseline
 //! are measured in the same run, on new clusters.
 
+mod idle_zones;
 mod throttle;
 
 use std::path::Path;
@@ -58,7 +59,7 @@ pub(crate) struct Options {
     /// The larger number of idle zones, including the root zone.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u16).range(101..=10_000))]
     idle_zones: u16,
-    /// How many seconds idle zones get to close before they are measured.
+    /// How many seconds pass between the closing of the idle zones and their measurement.
     #[arg(long, default_value_t = 15)]
     settle: u64,
 }
@@ -272,8 +273,7 @@ impl Bench<'_> {
                 needed < 0.8 * free,
                 "{many} zones need about {needed:.0} GB, and {free:.0} GB are free; lower --idle-zones"
             );
-            // The balancer does not even out the leaders of closed zones.
-            create_zones(&cluster, numbers)?;
+            idle_zones::create(&cluster, numbers)?;
             pause(self.options.settle * 1000);
             let before = counters()?;
             pause(seconds * 1000);

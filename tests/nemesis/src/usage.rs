@@ -1,6 +1,6 @@
 //! Measures the CPU time, memory, traffic and disk space that nodes use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -37,6 +37,18 @@ pub(crate) fn bytes_sent(cluster: &Cluster, node: usize) -> Result<f64> {
 
 pub(crate) fn packets_sent(cluster: &Cluster, node: usize) -> Result<f64> {
     number(cluster, node, "net/dev", "eth0:", 9)
+}
+
+/// Returns the number of zones in whose folders a node has a file open.
+pub(crate) fn open_zones(cluster: &Cluster, node: usize) -> Result<f64> {
+    let path = format!("{}/{}/fd", enclosure::PROC, cluster.process_id(node)?);
+    let descriptors = std::fs::read_dir(path).with_context(|| format!("n{node} has exited"))?;
+    let folder = cluster::data(node).join("zones");
+    let zones = descriptors.flatten().filter_map(|descriptor| {
+        let file = descriptor.path().read_link().ok()?;
+        Some(file.strip_prefix(&folder).ok()?.iter().next()?.to_owned())
+    });
+    Ok(zones.collect::<BTreeSet<_>>().len() as f64)
 }
 
 pub(crate) fn of_each(

@@ -140,8 +140,9 @@ impl Cluster {
     }
 }
 
+/// A full member votes in its zones. Beyond the first nine, it does not vote in the root zone.
 fn is_voter(member: &Value) -> bool {
-    member["role"] == "voter" || member["role"] == "leader"
+    matches!(member["role"].as_str(), Some("leader" | "voter" | "member"))
 }
 
 fn is_well(member: &Value) -> bool {
