@@ -26,7 +26,7 @@ grep -q volumeClaimTemplates raft.out
 refused grep volumeClaimTemplates database.out
 grep -q 'name: NEXUS_CLUSTER_ADDRESS' database.out
 refused grep 'name: NEXUS_CLUSTER_ADDRESS' raft.out
-for wrong in mode=other cluster.replicas=0 cluster.domain=a image= tlsSecret= mode=database,envSecret=; do
+for wrong in mode=other cluster.replicas=0 cluster.replicas=10 cluster.domain=a image= tlsSecret= mode=database,envSecret=; do
   refused helm template nexus helm/nexus --kube-version 1.27.0 --set "$values,$wrong"
 done
 
