@@ -62,6 +62,12 @@ pub fn note_wait(on_purpose: bool) {
     _ = NOTED.try_with(|noted| noted.borrow_mut().waits |= on_purpose);
 }
 
+/// Marks the current request as served by another member. Only that member knows whether it waits
+/// deliberately, and logs it if it is slow.
+pub(crate) fn note_forwarded() {
+    _ = NOTED.try_with(|noted| noted.borrow_mut().waits = true);
+}
+
 /// Returns whether the current request is waiting deliberately.
 pub fn waits_on_purpose() -> bool {
     NOTED

@@ -183,6 +183,7 @@ impl Node for Neighbours {
     }
 
     fn client(&self, zone: &str) -> Result<Client> {
+        crate::audit::note_forwarded();
         self.member()?.client(zone)
     }
 

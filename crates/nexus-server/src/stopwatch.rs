@@ -28,9 +28,7 @@ impl Stopwatch<'_> {
 impl Drop for Stopwatch<'_> {
     fn drop(&mut self) {
         let elapsed = self.started.elapsed();
-        // A long poll through a zone mount waits on another node, so only its name shows it.
-        let waits = || audit::waits_on_purpose() || self.operation.contains("/Await");
-        if self.slow.is_none_or(|slow| elapsed < slow) || waits() {
+        if self.slow.is_none_or(|slow| elapsed < slow) || audit::waits_on_purpose() {
             return;
         }
         tracing::warn!(
