@@ -21,6 +21,7 @@ mod operating;
 mod placement;
 mod reads;
 mod retries;
+mod watches;
 mod zones;
 
 /// Repeats a request until the node responds with a status other than 503.

@@ -114,6 +114,8 @@ impl Member {
         let mut environment = self.environment.clone();
         environment.storage.shared = Some(self.cluster.clone());
         let (cache, driver) = environment.storage.drivers.open_cache().await?;
+        // The cache store in memory, which no other member sees, has no driver.
+        let shared_cache = driver.is_some().then(|| Arc::clone(&cache));
         let (rates, drivers) = (
             Arc::new(Rates::new(environment.rate, cache)),
             Vec::from_iter(driver),
@@ -136,6 +138,7 @@ impl Member {
             self.cluster.clone(),
             follower.clone(),
             health.clone(),
+            shared_cache,
         );
         health.zones.get_or_init(|| Arc::clone(&gateway.member));
         let (member, tls) = (&gateway.member, self.environment.services.tls.clone());

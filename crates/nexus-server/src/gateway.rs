@@ -14,11 +14,13 @@ use nexus_app::member::{MemberParts, MemberZones};
 use nexus_app::{App, Gauges, Limits, Sample, ServedZone, Services};
 use nexus_kernel::Result;
 use nexus_placement::{NodeId, shown};
+use nexus_store_api::CacheStore;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 
 use crate::following::Reader;
 use crate::health::MemberHealth;
+use crate::pausing::Announcer;
 use crate::router::routes;
 use crate::shared::{Common, Shared};
 use crate::tls::Stream;
@@ -26,6 +28,7 @@ use crate::tls::Stream;
 mod connections;
 mod peers;
 mod requests;
+mod watches;
 
 /// The two kinds of connection between members.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,25 +70,29 @@ pub struct Gateway {
     /// The root zone, while this member leads it.
     root: RwLock<Option<(Shared, Router)>>,
     peers: peers::Peers,
+    announcer: Option<Arc<Announcer>>,
     /// Ends all connections.
     cut_off: CancellationToken,
 }
 
 #[nexus_macros::compile_once]
 impl Gateway {
-    /// Creates the server, which does nothing until it [serves](Self::serve).
+    /// Creates the server, which does nothing until it [serves](Self::serve). `cache` is the cache
+    /// store, if the members share one.
     #[must_use]
     pub fn new(
         parts: MemberParts,
         transport: Arc<dyn Transport>,
         readers: Arc<dyn Readers>,
         health: Arc<dyn MemberHealth>,
+        cache: Option<Arc<dyn CacheStore>>,
     ) -> Arc<Self> {
         let limits = Limits::default();
         Arc::new_cyclic(|this: &Weak<Self>| Self {
             id: shown(parts.cluster.id())
                 .try_into()
                 .expect("an id is hexadecimal"),
+            announcer: cache.map(|it| Arc::new(Announcer::new(it, shown(parts.cluster.id())))),
             member: Arc::new(MemberZones::new(parts, this.clone())),
             transport,
             readers,

@@ -27,6 +27,7 @@ mod in_process;
 mod mcp;
 mod metrics;
 mod observe;
+mod pausing;
 mod protocol;
 mod read_barrier;
 mod recheck;

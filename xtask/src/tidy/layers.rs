@@ -133,6 +133,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-server" => &[
             APP,
             PLACEMENT,
+            STORE_API,
             DISPATCH,
             KERNEL,
             API,

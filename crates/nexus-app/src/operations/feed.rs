@@ -91,6 +91,10 @@ impl Feed for LocalFeed {
         self.feed.position()
     }
 
+    fn is_of_own_zone(&self) -> bool {
+        true
+    }
+
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>> {
         if let Some(until) = self.paused_until
             && self.feed.position().revision >= self.due

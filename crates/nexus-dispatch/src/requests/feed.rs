@@ -36,6 +36,11 @@ pub trait Feed: Send {
     /// Returns the position up to which all changes have been returned or filtered out.
     fn position(&self) -> FeedPosition;
 
+    /// Returns whether the feed reads the caller's own zone on this node, and not through a mount.
+    fn is_of_own_zone(&self) -> bool {
+        false
+    }
+
     /// Returns the next changes, or `None` if none arrive within `wait`.
     async fn next_within(&mut self, wait: Duration) -> Result<Option<FeedBatch>>;
 

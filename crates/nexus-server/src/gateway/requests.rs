@@ -18,9 +18,10 @@ use nexus_placement::{NodeId, Version};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{Gateway, Lane};
+use super::{Gateway, Lane, watches};
 use crate::front::{holding, serve_in, serve_in_other, take_zone_from_address, zone_of};
 use crate::health;
+use crate::pausing::{Announcer, CHANNEL, Pause};
 use crate::protocol::Protocol;
 use crate::read_barrier::{leader_lost, reject_unhandled};
 use crate::request_class::{RequestClass, consistency_of};
@@ -67,7 +68,15 @@ impl Connection {
             Err(error) => Err(error),
             Ok(()) if health::is_probe(&request) => Ok(self.probe(request).await),
             Ok(()) if self.is_unwelcome => Err(drained()),
-            Ok(()) => self.route(request).await,
+            Ok(()) => match self
+                .gateway
+                .announcer
+                .as_ref()
+                .filter(|_| watches::is_resumable(&request))
+            {
+                Some(announcer) => self.watch(announcer, request).await,
+                None => self.route(request).await,
+            },
         };
         let mut answer = answer.unwrap_or_else(|error| match error.kind() {
             Kind::Unavailable => {
@@ -108,8 +117,24 @@ impl Connection {
         }
     }
 
+    #[compile_once]
+    async fn watch(
+        self: &Arc<Self>,
+        announcer: &Arc<Announcer>,
+        mut request: Request,
+    ) -> Result<Response> {
+        if self.lane.is_none() {
+            return watches::open(Arc::clone(self), Arc::clone(&announcer.cache), request).await;
+        }
+        let pause = Pause::new(Arc::clone(announcer));
+        if request.headers().contains_key(CHANNEL) {
+            request.extensions_mut().insert(pause.clone());
+        }
+        self.route(request).await.map(|answer| pause.mark(answer))
+    }
+
     /// An error means that the request was not served anywhere.
-    async fn route(&self, mut request: Request) -> Result<Response> {
+    pub(super) async fn route(&self, mut request: Request) -> Result<Response> {
         let member = &self.gateway.member;
         if self.lane == Some(Lane::Members) {
             if request.uri().path() == CALL_PATH {

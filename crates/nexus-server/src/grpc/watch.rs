@@ -19,6 +19,8 @@ use nexus_types::{ChangeKind, Record};
 use tonic::Request;
 
 use super::{Answers, status};
+use crate::pausing::streamed;
+use crate::rest::events::last_seen;
 use crate::shared::Shared;
 
 /// The default message size limit of gRPC clients.
@@ -27,9 +29,13 @@ const MESSAGE_BYTES_MAX: usize = 4 << 20;
 /// Streams the commits of the feed, one message each, until the node stops.
 pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
     let zone = shared.client_of(request.extensions(), None)?;
-    let Raw(request) = Raw::<WatchRequest>::decode(request.into_inner())?;
-    let in_parts = request.in_parts;
-    let feed = zone.call(parse(request)?).await?;
+    let (metadata, mut extensions, request) = request.into_parts();
+    let Raw(request) = Raw::<WatchRequest>::decode(request)?;
+    let (in_parts, mut watch) = (request.in_parts, parse(request)?);
+    if let Some(seen) = last_seen(&metadata.into_headers())? {
+        watch.query.start = WatchStart::After(seen);
+    }
+    let (feed, ended) = streamed(zone.call(watch).await?, &shared, extensions.remove());
     let batches = stream::try_unfold(feed, move |mut feed| async move {
         let batch = feed.next().await.map_err(status)?;
         let mut messages = encoded(&batch);
@@ -40,8 +46,10 @@ pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Ans
         let each = (0..messages.0.len()).map(move |number| Ok(messages.0[number].clone()));
         Ok::<_, tonic::Status>(Some((stream::iter(each), feed)))
     });
-    let closing = shared.app.closing.clone().cancelled_owned();
-    Ok(batches.try_flatten().take_until(closing).boxed())
+    Ok(batches
+        .try_flatten()
+        .take_until(ended.cancelled_owned())
+        .boxed())
 }
 
 /// The commits of a batch, each encoded as a message.

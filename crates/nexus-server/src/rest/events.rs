@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
@@ -18,6 +18,7 @@ use utoipa::IntoParams;
 use super::extract::{Query, Zone, accepts};
 use super::ndjson::NDJSON;
 use super::problem::{self, Answer};
+use crate::pausing::Pause;
 use crate::shared::Shared;
 
 mod event;
@@ -25,9 +26,12 @@ mod stream;
 mod ticket;
 mod ws;
 
+pub(crate) use stream::{PULSE, last_line};
 pub(super) use ticket::{__path_events_ticket, events_ticket};
 pub(super) use ws::{__path_events_ws, events_ws};
 
+/// The header with the position after which a stream resumes.
+pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
 /// The longest time that a long poll may wait.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -82,6 +86,7 @@ pub(super) async fn events(
     Zone(zone): Zone,
     State(shared): State<Shared>,
     Query(params): Query<EventsParams>,
+    pause: Option<Extension<Pause>>,
     headers: HeaderMap,
 ) -> Answer<Response> {
     let wait = parse_wait(params.wait.as_deref().unwrap_or("0"))?;
@@ -89,7 +94,12 @@ pub(super) async fn events(
     let mut feed = open(&zone, params, &headers).await?;
     let mut streams = [stream::EVENT_STREAM, NDJSON].into_iter();
     if let Some(content_type) = streams.find(|kind| accepts(&headers, kind)) {
-        return Ok(stream::answer(feed, &shared, content_type));
+        return Ok(stream::answer(
+            feed,
+            &shared,
+            pause.map(|it| it.0),
+            content_type,
+        ));
     }
     crate::audit::note_wait(!wait.is_zero());
     let next = feed.next_within(wait);
@@ -136,14 +146,14 @@ async fn open(
 }
 
 /// Returns the position in `Last-Event-ID`. An empty value means that the client has seen no event.
-fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
-    let Some(value) = headers.get("last-event-id").filter(|id| !id.is_empty()) else {
+pub(crate) fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
+    let Some(value) = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) else {
         return Ok(None);
     };
     let text = value.to_str().unwrap_or_default();
     text.parse()
         .map(Some)
-        .map_err(|error: Error| error.with("header", "last-event-id"))
+        .map_err(|error: Error| error.with("header", LAST_EVENT_ID))
 }
 
 /// Parses the parameter `wait`.

@@ -8,15 +8,18 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::StreamExt;
+use http::HeaderMap;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use nexus_dispatch::requests::Feed;
 
 use super::event;
+use crate::pausing::{Pause, streamed};
+use crate::rest::extract::accepts;
 use crate::rest::problem;
 use crate::shared::Shared;
 
 /// The keep-alive interval. Proxies close idle connections, some after only 15 seconds.
-const PULSE: Duration = Duration::from_secs(10);
+pub(crate) const PULSE: Duration = Duration::from_secs(10);
 /// How long a browser waits before it reconnects, in milliseconds.
 const RETRY_MS: u32 = 1_000;
 
@@ -28,11 +31,13 @@ pub(super) const EVENT_STREAM: &str = "text/event-stream";
 /// Each chunk is encoded only after the previous one has been sent, so a slow client keeps only one
 /// chunk in memory.
 pub(super) fn answer(
-    mut feed: Box<dyn Feed>,
+    feed: Box<dyn Feed>,
     shared: &Shared,
+    pause: Option<Pause>,
     content_type: &'static str,
 ) -> Response {
     let (zone, is_sse) = (shared.app.zone_id.clone(), content_type == EVENT_STREAM);
+    let (mut feed, ended) = streamed(feed, shared, pause);
     let pieces = stream! {
         if is_sse {
             // An id without data triggers no event, but sets the position at which the browser
@@ -48,14 +53,25 @@ pub(super) fn answer(
                 Err(error) => break error,
             }
         };
-        let json = problem::ending_stream(&error);
-        match is_sse {
-            true => yield format!("event: error\ndata: {json}\n\n").into(),
-            false => yield format!("{json}\n").into(),
-        }
+        yield error_event(is_sse, &problem::ending_stream(&error));
     };
-    let pieces = pieces.take_until(shared.app.closing.clone().cancelled_owned());
+    let pieces = pieces.take_until(ended.cancelled_owned());
     let body = Body::from_stream(pieces.map(Ok::<_, Infallible>));
     let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-cache")];
     (headers, body).into_response()
+}
+
+/// Turns the body of an error response into the end of the stream that a request asked for.
+pub(crate) fn last_line(request: &HeaderMap, problem: &[u8]) -> Bytes {
+    error_event(
+        accepts(request, EVENT_STREAM),
+        String::from_utf8_lossy(problem).trim_end(),
+    )
+}
+
+fn error_event(is_sse: bool, json: &str) -> Bytes {
+    match is_sse {
+        true => format!("event: error\ndata: {json}\n\n").into(),
+        false => format!("{json}\n").into(),
+    }
 }
