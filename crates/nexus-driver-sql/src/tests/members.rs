@@ -11,6 +11,7 @@ use nexus_testkit::postgres_server::PostgresServer;
 use nexus_testkit::redis_server::free_port;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::network::Relay;
@@ -36,20 +37,19 @@ impl Cluster {
         }
     }
 
-    async fn join_at(&self, address: &str) -> Result<Option<DatabaseMember>> {
+    async fn try_join(&self, url: &str, address: &str) -> Result<Option<DatabaseMember>> {
         let position = self.folder.path().join(address);
-        DatabaseMember::join(&self.server.uri("nexus"), &position, address).await
+        let listener = TcpListener::bind(address).await.unwrap();
+        DatabaseMember::join(url, &position, address, listener).await
+    }
+
+    async fn join_at(&self, address: &str) -> Result<Option<DatabaseMember>> {
+        self.try_join(&self.server.uri("nexus"), address).await
     }
 
     async fn join_through(&self, url: &str) -> DatabaseMember {
         let address = new_address();
-        let position = self.folder.path().join(&address);
-        eventually(async || {
-            DatabaseMember::join(url, &position, &address)
-                .await
-                .unwrap()
-        })
-        .await
+        eventually(async || self.try_join(url, &address).await.unwrap()).await
     }
 
     pub(super) async fn join(&self) -> DatabaseMember {
@@ -162,11 +162,8 @@ async fn members_compete_for_zones_without_deadlocks_or_a_lock_for_each() {
     cluster
         .server
         .psql("boss", "CREATE SCHEMA AUTHORIZATION reader");
-    let (url, file) = (
-        cluster.server.uri("reader"),
-        cluster.folder.path().join("p"),
-    );
-    let ambiguous = DatabaseMember::join(&url, &file, &new_address()).await;
+    let url = cluster.server.uri("reader");
+    let ambiguous = cluster.try_join(&url, &new_address()).await;
     assert_eq!(ambiguous.err().unwrap().fact("schema"), Some("public"));
     cluster
         .server
@@ -285,8 +282,6 @@ async fn only_registered_nodes_reach_each_other() {
         refused.message().contains("same cluster address"),
         "{refused}"
     );
-    let invalid = cluster.join_at("127.0.0.1").await.err().unwrap();
-    assert_eq!(invalid.kind(), Kind::InvalidArgument);
 
     a.close().await;
     assert!(incoming.next().await.is_none());

@@ -9,6 +9,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use parking_lot::Mutex;
+use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -56,16 +57,20 @@ struct Shared {
 
 #[compile_once]
 impl DatabaseMember {
-    /// Listens on `address`, and registers this node in the database at `url`. Returns `None` while
-    /// a node holds the database exclusively.
+    /// Registers this node in the database at `url`. Other nodes must reach `listener` at `address`.
+    /// Returns `None` while a node holds the database exclusively.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if `address` is not `HOST:PORT`, and `Unavailable` if it is in use. Also
-    /// the errors of [`ZoneDatabase::take_checked`](super::ZoneDatabase::take_checked).
-    pub async fn join(url: &str, position: &Path, address: &str) -> Result<Option<Self>> {
+    /// `Unavailable` if a connected node has the same address. Also the errors of
+    /// [`ZoneDatabase::take_checked`](super::ZoneDatabase::take_checked).
+    pub async fn join(
+        url: &str,
+        position: &Path,
+        address: &str,
+        listener: TcpListener,
+    ) -> Result<Option<Self>> {
         let database = parsed(url)?;
-        let listener = peers::listen(address).await?;
         let identity = tls::Identity::generate()?;
         let registration = Registration {
             database,

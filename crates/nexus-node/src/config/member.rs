@@ -1,6 +1,7 @@
 //! Parses the `cluster.*` settings of a cluster member.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
@@ -96,11 +97,19 @@ fn replicas(text: &str) -> Parsed<Option<usize>> {
 }
 
 fn address(text: &str) -> Parsed<Option<String>> {
-    match text
-        .rsplit_once(':')
-        .map(|(host, port)| (host, port.parse::<u16>()))
-    {
-        Some((host, Ok(1..))) if !host.is_empty() && !host.contains('/') => word(text).map(Some),
+    let (host, port) = text.rsplit_once(':').unwrap_or_default();
+    let is_reachable = match text.parse::<SocketAddr>() {
+        Ok(address) => !address.ip().is_unspecified(),
+        // A host without letters is a mistyped IP address, not a name.
+        Err(_) => {
+            host.contains(|c: char| c.is_ascii_alphabetic())
+                && host
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        }
+    };
+    match port.parse::<u16>() {
+        Ok(1..) if is_reachable => word(text).map(Some),
         _ if text.is_empty() => Ok(None),
         _ => {
             Err("expected the HOST:PORT at which other nodes reach this one, such as 10.0.0.1:2027")

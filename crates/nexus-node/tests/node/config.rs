@@ -365,3 +365,21 @@ fn a_rate_is_set_by_requests_a_second() {
         assert_eq!(rate(&[wrong]).unwrap_err().kind(), Kind::InvalidArgument);
     }
 }
+
+#[test]
+fn a_cluster_address_must_be_one_that_others_can_reach() {
+    let with = |address| Config::with([("cluster.address", address)]);
+    for valid in ["10.0.0.1:2027", "[::1]:1", "node-1.example:1"] {
+        assert!(with(valid).is_ok(), "{valid}");
+    }
+    for invalid in [
+        "10.0.0.1",
+        "10.0.1:1",
+        "0.0.0.0:1",
+        "[::]:1",
+        "a:0",
+        "http://a:1",
+    ] {
+        assert!(with(invalid).is_err(), "{invalid}");
+    }
+}

@@ -2,7 +2,6 @@
 //! is registered. The client then sends its lane as one byte, and the server echoes it.
 
 use std::io::{self, ErrorKind};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -149,39 +148,4 @@ impl Peers {
             (self.directory).find(|it| (it.certificate == presented[..]).then_some(it.node.id));
         owner.await.ok_or_else(unknown)
     }
-}
-
-/// Binds a member's address. An IP address or `localhost` is bound directly. Any other host name
-/// binds all IPv4 interfaces.
-pub(super) async fn listen(address: &str) -> Result<TcpListener> {
-    let parts = address
-        .rsplit_once(':')
-        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
-    let ip = |host: &str| host.parse::<IpAddr>().ok();
-    let is_reachable = |(host, port): &(&str, u16)| {
-        let is_name = host
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-        // A host without letters is a mistyped IP address, not a name.
-        let is_name = is_name && host.contains(|c: char| c.is_ascii_alphabetic());
-        *port != 0 && ip(host).map_or(is_name, |ip| !ip.is_unspecified())
-    };
-    let Some((host, port)) = parts.filter(is_reachable) else {
-        let message = "invalid cluster address; expected the HOST:PORT at which other members reach \
-             this node, for example 10.0.0.1:2027";
-        return Err(Error::invalid(message).with("address", address.escape_debug()));
-    };
-    let host = if ip(host).is_some() || host == "localhost" {
-        host
-    } else {
-        "0.0.0.0"
-    };
-    TcpListener::bind((host, port)).await.map_err(|error| {
-        Error::unavailable(
-            "cannot listen on the node's cluster address; check that it belongs to this \
-             machine and is not in use",
-        )
-        .with("address", address)
-        .with("cause", error)
-    })
 }

@@ -1,6 +1,7 @@
 //! Adapts the PostgreSQL driver to the traits through which `nexus-host` runs a cluster member. A
 //! node leads a zone by holding its lease.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use nexus_server::member::{Condition, MemberZones, Replication};
 use nexus_server::{ClusterAdmin, Stream};
 use nexus_store_api::{Metric, metrics};
 use parking_lot::Mutex;
+use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::admin::Admin;
@@ -41,7 +43,8 @@ struct OnDatabase {
 /// Returns `None` while a node without `cluster.address` has the database to itself.
 pub(crate) async fn join(config: &Config, address: &str) -> Result<Option<Joined>> {
     let uri = &config.stores.metastore;
-    let joined = DatabaseMember::join(&uri.unmasked(), &position_file(config)?, address).await;
+    let (position, listener) = (position_file(config)?, listen(address).await?);
+    let joined = DatabaseMember::join(&uri.unmasked(), &position, address, listener).await;
     let Some(database) = joined.map_err(|why| why.with("store", uri))? else {
         return Ok(None);
     };
@@ -55,6 +58,21 @@ pub(crate) async fn join(config: &Config, address: &str) -> Result<Option<Joined
         cluster,
         leave: Box::pin(async move { database.close().await }),
     }))
+}
+
+/// Binds an IP address or `localhost` directly. Any other host name binds all IPv4 interfaces.
+async fn listen(address: &str) -> Result<TcpListener> {
+    let local = match (address.parse::<SocketAddr>(), address.rsplit_once(':')) {
+        (Err(_), Some((host, port))) if host != "localhost" => format!("0.0.0.0:{port}"),
+        _ => address.to_owned(),
+    };
+    TcpListener::bind(local).await.map_err(|cause| {
+        let message = "cannot listen on the node's cluster address; check that it belongs to this \
+             machine and is not in use";
+        Error::unavailable(message)
+            .with("address", address)
+            .with("cause", cause)
+    })
 }
 
 impl OnDatabase {
