@@ -3,7 +3,7 @@ name: nexus
 
 services:
   postgres:
-    image: postgres:17
+    image: pgvector/pgvector:0.8.1-pg17-trixie
     environment:
       POSTGRES_PASSWORD: ${PGPASSWORD:?choose a password for PostgreSQL}
     configs:
@@ -42,6 +42,8 @@ configs:
       CREATE ROLE nexus LOGIN PASSWORD :'password';
       CREATE ROLE nexus_reader LOGIN PASSWORD :'password';
       CREATE DATABASE nexus OWNER nexus;
+      \connect nexus
+      CREATE EXTENSION vector;
 
 volumes:
   postgres:

@@ -1,7 +1,7 @@
 # The servers and the certificate that raft.yaml and database.yaml include. No server publishes a port.
 services:
   postgres:
-    image: postgres:17
+    image: pgvector/pgvector:0.8.1-pg17-trixie
     user: postgres
     restart: unless-stopped
     environment:
@@ -48,6 +48,8 @@ configs:
       CREATE DATABASE records OWNER nexus;
       CREATE DATABASE zones OWNER nexus;
       REVOKE CONNECT ON DATABASE zones FROM PUBLIC;
+      \connect records
+      CREATE EXTENSION vector;
   valkey:
     content: |
       requirepass ${CACHE_PASSWORD:?run make-secrets.sh}

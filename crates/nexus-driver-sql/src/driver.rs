@@ -1,12 +1,13 @@
 //! [`SqlRecordStore`], which migrates and updates the SQL tables under a write lease.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::TryStreamExt;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
-use nexus_store_api::{Claim, Mark, QueryLimits, RecordStore, Rows, Update};
+use nexus_store_api::{Claim, DerivedStore, Mark, QueryLimits, RecordStore, Rows, Update};
 use sea_orm::{
     ConnectionTrait, DatabaseConnection, DatabaseTransaction, DbErr, QueryResult, Statement,
     TransactionTrait,
@@ -246,6 +247,10 @@ impl RecordStore for SqlRecordStore {
 
     async fn scrub(&self) -> Result<Vec<String>> {
         self.engine.scrub(&self.writer).await
+    }
+
+    fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
+        self.engine.derived(zone)
     }
 
     async fn release(&self) {

@@ -1,8 +1,10 @@
 //! The `Engine` trait, which hides the differences between SQLite and PostgreSQL.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
-use nexus_kernel::Result;
-use nexus_store_api::{QueryLimits, Rows};
+use nexus_kernel::{Result, Timestamp};
+use nexus_store_api::{DerivedStore, QueryLimits, Rows};
 use sea_orm::DatabaseConnection;
 
 /// The SQL that is specific to one database.
@@ -46,8 +48,13 @@ pub(crate) trait Engine: Send + Sync + 'static {
     /// Implements [`RecordStore::scrub`](nexus_store_api::RecordStore::scrub).
     async fn scrub(&self, _writer: &DatabaseConnection) -> Result<Vec<String>> {
         Ok(vec![
-            "PostgreSQL keeps deleted rows of the SQL tables until VACUUM FULL, and in its write-ahead log".into(),
+            "PostgreSQL keeps deleted rows of the SQL tables, and the texts, words and vectors of search, until VACUUM FULL, and in its write-ahead log".into(),
         ])
+    }
+
+    /// Implements [`RecordStore::derived`](nexus_store_api::RecordStore::derived).
+    fn derived(&self, _zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
+        None
     }
 
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows>;

@@ -8,7 +8,7 @@
 //! one database.
 //!
 //! The `derived` module caches the data that search derives from file contents, in a separate
-//! SQLite file.
+//! SQLite file with sqlite-vec. `postgres::derived` keeps it beside the tables, with pgvector.
 //!
 //! The `zones` module is independent of the record store. It stores the zones themselves in
 //! PostgreSQL, either for one active node with standby nodes, or for many nodes that lease zones.

@@ -1,8 +1,10 @@
 //! The record store on PostgreSQL. Its tables are in the first schema of the role's search path.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
-use nexus_kernel::{Error, Kind, Result};
-use nexus_store_api::{QueryLimits, Rows, tables};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_store_api::{DerivedStore, QueryLimits, Rows, tables};
 use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxPostgresConnector};
 use sqlx::postgres::PgConnectOptions;
 
@@ -10,9 +12,11 @@ use crate::config::PostgresConfig;
 use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
 use crate::error::{no_rights, of_orm, of_sqlx, read_only};
+use derived::{Connections, PostgresDerivedStore, Schema};
 use session::{Settings, parsed};
 use user_query::Reader;
 
+mod derived;
 pub(crate) mod session;
 pub(crate) mod shared;
 mod user_query;
@@ -116,10 +120,7 @@ impl Engine for Postgres {
             return Ok(());
         };
         let views: Vec<_> = tables::ALL.iter().map(|table| table.name).collect();
-        let schema = row(writer, "SELECT quote_ident(current_schema())")
-            .await?
-            .ok_or_else(no_rights)?;
-        let schema: String = schema.try_get_by_index(0).map_err(of_orm)?;
+        let schema = current_schema(writer).await?.ok_or_else(no_rights)?;
         let (views, role) = (views.join(", "), reader.role().replace('"', "\"\""));
         let grant = format!(
             "GRANT USAGE ON SCHEMA {schema} TO \"{role}\"; GRANT SELECT ON {views} TO \"{role}\""
@@ -136,6 +137,15 @@ impl Engine for Postgres {
         }
     }
 
+    fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
+        let connections = Arc::new(Connections::new(self.address.clone()));
+        Some(Arc::new(PostgresDerivedStore::new(
+            connections,
+            RootSchema(zone),
+            zone,
+        )))
+    }
+
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         let reader = self.reader.as_ref().ok_or_else(|| {
             Error::unsupported(
@@ -145,4 +155,42 @@ impl Engine for Postgres {
         })?;
         reader.run_query(sql, limits).await
     }
+}
+
+/// The schema of the root zone that was created at this time.
+struct RootSchema(Timestamp);
+
+#[async_trait]
+impl Schema for RootSchema {
+    async fn find(&self, db: &DatabaseConnection) -> Result<Option<String>> {
+        current_schema(db).await
+    }
+
+    async fn prepare(&self, db: &DatabaseConnection) -> Result<()> {
+        check_owner(db, Some(self.0)).await
+    }
+}
+
+async fn current_schema(db: &DatabaseConnection) -> Result<Option<String>> {
+    let found = row(db, "SELECT quote_ident(current_schema())").await?;
+    found.map_or(Ok(None), |found| found.try_get_by_index(0).map_err(of_orm))
+}
+
+/// Refuses a database that holds the tables of a root zone other than `root`.
+async fn check_owner(db: &DatabaseConnection, root: Option<Timestamp>) -> Result<()> {
+    if let Some(Timestamp(root)) = root
+        && row(db, DIALECT.has_tables).await?.is_some()
+        && row(
+            db,
+            &format!("SELECT 1 FROM nexus_progress WHERE zone <> {root}"),
+        )
+        .await?
+        .is_some()
+    {
+        return Err(Error::conflict(
+            "the database holds the SQL tables of another cluster; give each cluster its own \
+             database, or take this one over with `nexus records rebuild` in the root zone",
+        ));
+    }
+    Ok(())
 }

@@ -27,7 +27,7 @@ pub use buckets::{check_blob_prefix, folder_prefix, is_loopback, list_blobs};
 pub use cache::{
     CACHE_KEY_BYTES_MAX, CACHE_VALUE_BYTES_MAX, CacheStore, MessageStream, cache_fits, lifetime_ms,
 };
-pub use derived::DerivedStore;
+pub use derived::{DerivedStore, EmbeddedContent, NearestQuery, Neighbour};
 pub use external::{
     Changed, Condition, ExternalBlob, ExternalCapabilities, ExternalObject, ExternalStore,
     KEY_BYTES_MAX, ListRequest, Listing, OpenExternal, check_key,

@@ -1,6 +1,7 @@
 //! The [`RecordStore`] trait: a SQL database that holds a queryable copy of a zone's metadata.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,6 +10,7 @@ use nexus_kernel::{Result, Revision, Timestamp};
 
 pub mod tables;
 
+use crate::DerivedStore;
 use tables::Table;
 
 /// A database of [tables](tables) that describe one zone and can be queried in SQL.
@@ -67,6 +69,13 @@ pub trait RecordStore: Send + Sync + 'static {
             "the {} database of the SQL tables may keep deleted rows",
             self.dialect()
         )])
+    }
+
+    /// Returns the store for derived data in the same database, if it has one. `zone` is the
+    /// [`Mark::zone`] of the zone that will use it.
+    fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
+        let _ = zone;
+        None
     }
 
     /// Releases the lease. If the database is unreachable, the lease expires instead.

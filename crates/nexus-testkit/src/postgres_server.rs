@@ -25,12 +25,43 @@ pub struct PostgresServer {
     port: u16,
     process: Option<Child>,
     folder: TempDir,
+    /// The folder of a PostgreSQL to use instead of the system's.
+    programs: Option<PathBuf>,
 }
 
 impl PostgresServer {
     /// Starts a server and waits until it accepts connections.
     #[must_use]
     pub fn start() -> Self {
+        Self::start_from(None)
+    }
+
+    /// Starts a server on which `boss` can run `CREATE EXTENSION vector`. If the system's
+    /// PostgreSQL lacks pgvector, `cargo xtask setup` installs a second one.
+    #[must_use]
+    pub fn start_with_pgvector() -> Self {
+        let installed = [
+            "/opt/nexus-tools/pgvector/bin",
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../../.tools/pgvector/bin"),
+        ];
+        let server = Self::start_from(
+            installed
+                .into_iter()
+                .map(PathBuf::from)
+                .find(|bin| bin.exists()),
+        );
+        let available = server.psql(
+            "boss",
+            "SELECT 1 FROM pg_available_extensions WHERE name = 'vector'",
+        );
+        assert_eq!(
+            available, "1",
+            "pgvector is missing: run `cargo xtask setup`"
+        );
+        server
+    }
+
+    fn start_from(programs: Option<PathBuf>) -> Self {
         let folder = TempDir::new().unwrap();
         if folder.path().metadata().unwrap().uid() == 0 {
             std::os::unix::fs::chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
@@ -39,6 +70,7 @@ impl PostgresServer {
             port: 0,
             process: None,
             folder,
+            programs,
         };
         let new = [
             "-D",
@@ -150,7 +182,12 @@ impl PostgresServer {
 
     fn command(&self, name: &str) -> Command {
         let owner = self.folder.path().metadata().unwrap();
-        let mut command = Command::new(program(name));
+        let own = self
+            .programs
+            .as_ref()
+            .map(|folder| folder.join(name))
+            .filter(|own| own.exists());
+        let mut command = Command::new(own.unwrap_or_else(|| program(name)));
         command.current_dir(self.folder.path()).env("LC_ALL", "C");
         command.uid(owner.uid()).gid(owner.gid());
         command

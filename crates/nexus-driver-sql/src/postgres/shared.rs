@@ -13,8 +13,9 @@ use sea_orm::{DatabaseConnection, SqlxPostgresConnector};
 use sqlx::postgres::{PgConnectOptions, PgPool};
 use tokio::sync::{OnceCell, Semaphore};
 
+use super::derived::Connections;
 use super::session::{self, parsed};
-use super::{DIALECT, Postgres, WRITER};
+use super::{Postgres, WRITER};
 use crate::driver::row;
 use crate::engine::Engine;
 use registry::Login;
@@ -43,6 +44,7 @@ struct Shared {
     queries: Semaphore,
     /// Set once the server has passed the checks that need connections outside the pool.
     checked: OnceCell<bool>,
+    search: Arc<Connections>,
     root: Mutex<Option<Timestamp>>,
 }
 
@@ -54,8 +56,10 @@ impl RecordDatabase {
     ///
     /// `InvalidArgument` if the URL is invalid.
     pub fn new(address: &str) -> Result<Self> {
+        let address = parsed(address)?;
         Ok(Self(Arc::new(Shared {
-            address: parsed(address)?,
+            search: Arc::new(Connections::new(address.clone())),
+            address,
             pool: OnceLock::new(),
             writers: Semaphore::new(WRITERS_MAX as usize),
             queries: Semaphore::new(QUERIES_MAX),
@@ -161,21 +165,7 @@ impl Shared {
 
     /// Refuses a database that holds another cluster's root zone.
     async fn check_owner(&self) -> Result<()> {
-        let (writer, root) = (self.writer(), *self.root.lock());
-        if let Some(Timestamp(root)) = root
-            && row(&writer, DIALECT.has_tables).await?.is_some()
-            && row(
-                &writer,
-                &format!("SELECT 1 FROM nexus_progress WHERE zone <> {root}"),
-            )
-            .await?
-            .is_some()
-        {
-            return Err(Error::conflict(
-                "the database holds the SQL tables of another cluster; give each cluster its own \
-                 database, or take this one over with `nexus records rebuild` in the root zone",
-            ));
-        }
-        Ok(())
+        let root = *self.root.lock();
+        super::check_owner(&self.writer(), root).await
     }
 }

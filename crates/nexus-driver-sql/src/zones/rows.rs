@@ -107,6 +107,13 @@ impl Metastore for Rows {
         Limits::STANDARD
     }
 
+    async fn scrub(&self) -> Result<Vec<String>> {
+        Ok(vec![
+            "the metastore's database may keep deleted data, such as PostgreSQL's dead rows and write-ahead log".into(),
+            "the data may remain in the SQL tables and search indexes on the disks of nodes that served the zone earlier".into(),
+        ])
+    }
+
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
         Ok(self
             .get_many(&[Bytes::copy_from_slice(key)], freshness)

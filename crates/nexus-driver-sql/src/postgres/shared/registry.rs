@@ -165,6 +165,8 @@ pub(super) async fn drop_zone(shared: &Shared, id: &str) -> Result<()> {
     let drop = format!(
         "SET LOCAL lock_timeout = '10s';
         DO $$ BEGIN
+            PERFORM pg_cancel_backend(pid) FROM pg_stat_activity
+                WHERE usename = current_user AND query LIKE 'CREATE INDEX CONCURRENTLY % ON {name}.%';
             DROP SCHEMA IF EXISTS {name} CASCADE;
             IF to_regrole('{name}') IS NOT NULL THEN
                 EXECUTE format('REVOKE CONNECT ON DATABASE %I FROM {name}', current_database());

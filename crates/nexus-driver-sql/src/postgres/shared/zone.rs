@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nexus_kernel::{Error, Kind, Result};
-use nexus_store_api::{Claim, Mark, QueryLimits, RecordStore, Rows, Update};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_store_api::{Claim, DerivedStore, Mark, QueryLimits, RecordStore, Rows, Update};
 use parking_lot::Mutex;
-use sea_orm::{DatabaseTransaction, TransactionTrait};
+use sea_orm::{DatabaseConnection, DatabaseTransaction, TransactionTrait};
 use sqlx::{AssertSqlSafe, Executor};
 use tokio::time::{Instant, timeout};
 
 use super::registry::{self, Login};
 use super::{QUERIES_MAX, Shared};
 use crate::driver::{CLOSE_WITHIN, Progress, SqlRecordStore, answered};
-use crate::postgres::DIALECT;
+use crate::postgres::derived::{PostgresDerivedStore, Schema};
 use crate::postgres::user_query::Reader;
+use crate::postgres::{DIALECT, check_owner};
 
 /// How often the holder of a lease checks the database's owner and the zone's role again.
 const VERIFY_EVERY: Duration = Duration::from_secs(30);
@@ -28,7 +29,7 @@ pub(super) struct ZoneRecords {
     id: String,
     tables: SqlRecordStore,
     /// The zone's login, and when it was last verified. `None` before the first claim.
-    login: Mutex<Option<(Login, Instant)>>,
+    login: Arc<Mutex<Option<(Login, Instant)>>>,
 }
 
 impl ZoneRecords {
@@ -37,7 +38,7 @@ impl ZoneRecords {
             tables: SqlRecordStore::new(shared.writer(), shared.engine()),
             shared,
             id: id.to_owned(),
-            login: Mutex::default(),
+            login: Arc::default(),
         }
     }
 
@@ -174,6 +175,21 @@ impl RecordStore for ZoneRecords {
         self.tables.scrub().await
     }
 
+    fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
+        let schema = ZoneSchema {
+            shared: Arc::clone(&self.shared),
+            id: self.id.clone(),
+            claimed: Arc::clone(&self.login),
+            found: Mutex::default(),
+        };
+        let connections = Arc::clone(&self.shared.search);
+        Some(Arc::new(PostgresDerivedStore::new(
+            connections,
+            schema,
+            zone,
+        )))
+    }
+
     async fn release(&self) {
         if let (Some(fence), Ok(Login { name, .. })) = (self.tables.forget_fence(), self.login()) {
             let end = format!(
@@ -185,5 +201,33 @@ impl RecordStore for ZoneRecords {
 
     async fn close(&self) {
         self.release().await;
+    }
+}
+
+/// The zone's schema, as its derived store uses it.
+struct ZoneSchema {
+    shared: Arc<Shared>,
+    id: String,
+    /// The logins that the record store and the derived store last saw. Either one keeps the
+    /// schema of a destroyed zone from being created again.
+    claimed: Arc<Mutex<Option<(Login, Instant)>>>,
+    found: Mutex<Option<Login>>,
+}
+
+#[async_trait]
+impl Schema for ZoneSchema {
+    async fn find(&self, db: &DatabaseConnection) -> Result<Option<String>> {
+        let login = registry::find(db, &self.id).await?;
+        Ok(login.map(|login| self.found.lock().insert(login).name.clone()))
+    }
+
+    async fn prepare(&self, db: &DatabaseConnection) -> Result<()> {
+        let root = *self.shared.root.lock();
+        check_owner(db, root).await?;
+        let claimed = self.claimed.lock().clone().map(|(login, _)| login);
+        let previous = claimed.or_else(|| self.found.lock().clone());
+        let tx = answered(db.begin()).await?;
+        registry::create(&tx, &self.id, previous).await?;
+        answered(tx.commit()).await
     }
 }
