@@ -5,6 +5,10 @@ use std::ops::Range;
 
 use crate::Layout;
 
+mod code;
+#[cfg(test)]
+mod tests;
+
 /// The maximum size of a passage, which is about as much text as small embedding models read.
 pub const PASSAGE_BYTES_MAX: usize = 1_000;
 const HEADING_BYTES_MAX: usize = 120;
@@ -13,9 +17,6 @@ const HEADING_BYTES_MAX: usize = 120;
 const CROWDED: usize = 30_000;
 /// The maximum size of front matter.
 const FRONT_BYTES_MAX: usize = 64 << 10;
-
-const DEFINES: &str = "class def defmodule enum fn fun func function impl interface macro_rules! message mod module object service struct trait type";
-const MODIFIES: &str = "abstract async const data default export extern final internal open override private protected pub pub(crate) pub(super) public sealed static unsafe";
 
 /// The passages and section headings of a text.
 #[derive(Debug, Default)]
@@ -43,7 +44,8 @@ pub struct Passage {
 }
 
 /// Splits a text into its YAML front matter, which is between two `---` lines at the start, and the
-/// rest. Returns `None` if there is no front matter.
+/// rest. Returns `None` if there is no front matter, or if the lines enclose a banner such as a
+/// letterhead. Front matter with a syntax error is still returned.
 #[must_use]
 pub fn front_matter(text: &str) -> Option<(&str, &str)> {
     let mut lines = text.split_inclusive('\n');
@@ -51,7 +53,8 @@ pub fn front_matter(text: &str) -> Option<(&str, &str)> {
     let mut end = start;
     for line in lines {
         if line.trim_end() == "---" {
-            return Some((&text[start..end], &text[end + line.len()..]));
+            let front = &text[start..end];
+            return (!is_banner(front)).then(|| (front, &text[end + line.len()..]));
         }
         end += line.len();
         if end > FRONT_BYTES_MAX {
@@ -59,6 +62,27 @@ pub fn front_matter(text: &str) -> Option<(&str, &str)> {
         }
     }
     None
+}
+
+/// Returns whether a block was not meant as names and values: it does not begin like a YAML mapping,
+/// and no line begins with a field name in lower case. `Phone: 123` below a title is not a field.
+fn is_banner(block: &str) -> bool {
+    let begins_mapping = |line: &str| {
+        let has_name = line.ends_with(':') || line.contains(": ") || line.contains(":\t");
+        line.starts_with(['{', '?']) || has_name && !line.starts_with(['*', '>', '|'])
+    };
+    let is_field = |line: &str| {
+        let rest = line.trim_start_matches(|it| matches!(it, 'a'..='z' | '0'..='9' | '_' | '-'));
+        line.starts_with(|it: char| it.is_ascii_lowercase())
+            && rest.trim_start().starts_with([':', '='])
+            && !rest.starts_with("://")
+    };
+    let mut lines = block
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .peekable();
+    lines.peek().is_some_and(|first| !begins_mapping(first)) && !lines.any(is_field)
 }
 
 /// Splits a text into passages. Front matter is not part of any passage.
@@ -78,8 +102,17 @@ pub fn outline(text: &str, layout: Layout) -> Outline {
         trail: Vec::new(),
         is_fenced: false,
     };
-    let mut at = 0;
+    let (mut at, mut scanner) = (0, code::Scanner::new(text));
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        if layout == Layout::Code && !cutter.is_crowded() {
+            match scanner.boundary(line, at) {
+                Some(code::Boundary::Definition { indent, title }) => {
+                    cutter.begin_section(indent, title);
+                }
+                Some(code::Boundary::Statement { indent }) => cutter.end_sections(indent),
+                None => {}
+            }
+        }
         if at >= body {
             cutter.take(line, at, number);
         }
@@ -96,14 +129,18 @@ struct Cutter<'t> {
     /// Whether the open passage contains anything other than headings.
     has_body: bool,
     page: Option<u32>,
-    /// The enclosing headings, each with its level.
-    trail: Vec<(usize, &'t str)>,
+    /// The enclosing headings, each with its level and its section.
+    trail: Vec<(usize, &'t str, usize)>,
     is_fenced: bool,
 }
 
 impl<'t> Cutter<'t> {
+    fn is_crowded(&self) -> bool {
+        self.outline.passages.len().max(self.outline.headings.len()) >= CROWDED
+    }
+
     fn take(&mut self, line: &'t str, at: usize, number: u32) {
-        let is_crowded = self.outline.passages.len().max(self.outline.headings.len()) >= CROWDED;
+        let is_crowded = self.is_crowded();
         if let Some(page) = self.page.filter(|_| line.contains('\u{c}')) {
             if !is_crowded {
                 self.close();
@@ -141,14 +178,8 @@ impl<'t> Cutter<'t> {
     fn heading(&mut self, line: &'t str) -> Option<(usize, &'t str)> {
         let words = line.trim();
         match self.layout {
-            Layout::Prose => None,
+            Layout::Prose | Layout::Code => None,
             Layout::Table => self.trail.is_empty().then_some((0, words)),
-            Layout::Code => is_definition(line).then(|| {
-                (
-                    line.len() - line.trim_start().len(),
-                    words.trim_end_matches(['{', ':', '(', ' ']),
-                )
-            }),
             Layout::Markdown => {
                 self.is_fenced ^= words.starts_with("```") || words.starts_with("~~~");
                 let title = line.trim_start_matches('#');
@@ -160,23 +191,28 @@ impl<'t> Cutter<'t> {
     }
 
     fn begin_section(&mut self, level: usize, title: &'t str) {
-        // In code, the passage stays open, because comments and attributes directly above a
-        // definition belong to the definition.
-        if self.has_body && self.layout != Layout::Code {
+        if self.has_body {
             self.close();
         }
-        self.trail.retain(|(above, _)| *above < level);
-        self.trail.push((level, title));
+        self.trail.retain(|(above, ..)| *above < level);
+        let section = self.outline.headings.len();
+        self.trail.push((level, title, section));
         let trail: Vec<&str> = self
             .trail
             .iter()
-            .map(|(_, title)| &title[..title.floor_char_boundary(HEADING_BYTES_MAX)])
+            .map(|(_, title, _)| &title[..title.floor_char_boundary(HEADING_BYTES_MAX)])
             .collect();
         let trail = trail[trail.len().saturating_sub(3)..].join(" > ");
-        let section = self.outline.headings.len();
         self.outline.headings.push(trail);
         if let Some(open) = &mut self.open {
             open.section = section;
+        }
+    }
+
+    /// Ends the sections at this level or deeper. The section that encloses them resumes.
+    fn end_sections(&mut self, level: usize) {
+        while self.trail.pop_if(|(above, ..)| *above >= level).is_some() {
+            self.close();
         }
     }
 
@@ -201,7 +237,7 @@ impl<'t> Cutter<'t> {
                 first_line: number,
                 last_line: number,
                 page: self.page,
-                section: self.outline.headings.len() - 1,
+                section: self.trail.last().map_or(0, |(.., section)| *section),
             });
             (open.bytes.end, open.last_line) = (end, number);
             (line, at) = (&line[piece.len()..], end);
@@ -227,26 +263,4 @@ fn first_piece(line: &str) -> &str {
         .into_iter()
         .find_map(after)
         .unwrap_or(most.len())]
-}
-
-/// Returns whether a line starts a definition: it has a keyword that is common across languages or,
-/// in C-like languages, it is an unindented signature.
-fn is_definition(line: &str) -> bool {
-    let is_among = |all: &str, word: &str| all.split(' ').any(|one| one == word);
-    let words = line.split([' ', '\t', '<']).filter(|word| !word.is_empty());
-    let (mut modifiers, end) = (0, line.trim_end());
-    for word in words {
-        if is_among(DEFINES, word) {
-            return !end.ends_with([';', ',']) && !end.contains(" = ");
-        }
-        if !is_among(MODIFIES, word) {
-            break;
-        }
-        modifiers += 1;
-    }
-    let before = end.split_once('(').map_or("", |(before, _)| before);
-    let is_typed = before.trim().contains(' ') && !before.contains(['=', '.', '"']);
-    is_typed
-        && end.ends_with(['{', ')'])
-        && (modifiers > 0 || line.starts_with(|first: char| first.is_ascii_alphabetic()))
 }

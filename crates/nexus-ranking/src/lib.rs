@@ -1,24 +1,29 @@
 //! Ranks passages against a search query, by keywords (BM25) and by meaning (vector similarity).
 //! This crate is internal to Nexus.
 //!
-//! Each text has its own immutable index: a [`Digest`] and optionally [`Vectors`]. A query is
-//! evaluated against only the [`Candidate`]s that its caller may read, and all statistics come from
-//! those candidates. With one shared index, as in FTS5 or Lucene, hidden files would influence
-//! every score and the response time. The cost is a visit to every candidate, which vector
-//! comparison needs anyway.
+//! An index stores the [`Sequence`] of each text, and proposes files by [`file_match`].
+//! [`rank_among`] then ranks the passages of those [`Candidate`]s. Both stages take [`Statistics`]
+//! of only the files that the caller may read, so hidden files influence no score. For a few texts,
+//! [`rank`] needs no index. `docs/internals/ranking.md` explains the scores.
 #![deny(missing_docs)]
 
+mod definitions;
 mod digest;
+mod name;
 mod query;
 mod rank;
+mod statistics;
 mod terms;
 mod vectors;
+mod word_scores;
 
 #[cfg(test)]
 mod tests;
 
-pub use digest::{Digest, DigestBuilder, Name};
+pub use digest::{Digest, DigestBuilder, Sequence};
+pub use name::{Name, path_terms};
 pub use query::Query;
-pub use rank::{Candidate, Ranked, Wanted, fetched_ahead, rank};
+pub use rank::{Candidate, Ranked, Wanted, fetched_ahead, rank, rank_among};
+pub use statistics::{DIRECTORY_MATCH, NAME_MATCH, Statistics, file_match};
 pub use terms::Analyzer;
 pub use vectors::{Meaning, Vectors};

@@ -6,28 +6,36 @@
 //! signals are then added. Unlike rank fusion, this keeps a weak signal from outvoting a strong
 //! one.
 
-use crate::digest::{Digest, Name, unpacked};
+use crate::digest::Digest;
+use crate::name::Name;
 use crate::query::Query;
+use crate::statistics::Statistics;
+use crate::terms::Term;
 use crate::vectors::{Meaning, Vectors};
+use crate::word_scores::WordScorer;
 
-/// The BM25 parameters `k1` and `b`, with Anserini's default values.
-const SATURATION: f32 = 0.9;
-const BY_LENGTH: f32 = 0.4;
-/// The weight of the preceding passage. The passage, its neighbourhood, its file and both cosines
-/// each have weight 1.
-const BEFORE: f32 = 0.3;
-/// A term in the file's name counts as this many occurrences in the first passage.
-const NAMED: f32 = 2.0;
+/// The weights of the words in the preceding passage and in the neighbourhood. The passage's own
+/// words, its file and both cosines each have weight 1.
+const BEFORE: f32 = 0.25;
+const AROUND: f32 = 1.5;
+/// The weight of the file's words and of the neighbourhood's cosine when one passage stands for its
+/// whole file.
+const FOR_FILE: f32 = 2.0;
+/// The weight of each term of a definition that the query names. It is lower in tests, whose mocks
+/// repeat the names of real definitions.
+const DEFINITION: f32 = 5.0;
+const DEFINITION_IN_TEST: f32 = 3.0;
 /// The minimum cosine at which a passage matches without sharing a word with the query.
 const SIMILAR: f32 = 0.25;
 
 /// A file to rank.
 #[derive(Clone, Copy)]
 pub struct Candidate<'c> {
-    digest: Digest<&'c [u64]>,
+    pub(crate) digest: &'c Digest,
     vectors: Option<&'c [u8]>,
-    name: &'c Name,
+    pub(crate) name: &'c Name,
     weight: f32,
+    bonus: f32,
 }
 
 impl<'c> Candidate<'c> {
@@ -41,11 +49,20 @@ impl<'c> Candidate<'c> {
         weight: f32,
     ) -> Self {
         Self {
-            digest: digest.at_hand(name),
+            digest,
             vectors: vectors.map(|vectors| &*vectors.0),
             name,
             weight,
+            bonus: 0.0,
         }
+    }
+
+    /// Adds `bonus` to the scores before they are multiplied by the weight. 1 is as much as the best
+    /// match of a passage's own words. If nothing in a candidate with a positive bonus matches, its
+    /// first passage is returned, unless the query has a phrase.
+    #[must_use]
+    pub fn with_bonus(self, bonus: f32) -> Self {
+        Self { bonus, ..self }
     }
 }
 
@@ -75,25 +92,45 @@ pub struct Ranked {
     pub similarity: Option<f32>,
 }
 
-/// Returns the best passages, best first. Of passages with equal scores, the earlier comes first.
+/// Ranks like [`rank_among`], where the candidates are all the files that there are.
 #[must_use]
 pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
-    let passages = candidates
-        .iter()
-        .map(|candidate| candidate.digest.passages())
-        .sum();
-    let mut evidence = Evidence {
-        passages: vec![PassageScores::default(); passages],
-        files: vec![0.0; candidates.len()],
+    let having = |term| {
+        let has =
+            |it: &&Candidate<'_>| it.name.has(term) || !it.digest.occurrences(term).is_empty();
+        candidates.iter().filter(has).count() as u64
     };
-    if let Some(query) = &wanted.words {
-        evidence.by_words(candidates, query);
-    }
-    let cosines = wanted
-        .meaning
-        .as_ref()
-        .and_then(|meaning| evidence.by_meaning(candidates, meaning));
-    let scales = Scales::of(&evidence, cosines);
+    let digests = candidates.iter().map(|candidate| candidate.digest);
+    let statistics = Statistics {
+        files: candidates.len() as u64,
+        passages: digests.clone().map(|it| it.passages() as u64).sum(),
+        length: digests.map(|it| it.length(0..it.passages())).sum(),
+        having: wanted
+            .words
+            .iter()
+            .flat_map(Query::terms)
+            .map(Term)
+            .map(having)
+            .collect(),
+    };
+    rank_among(candidates, wanted, &statistics)
+}
+
+/// Returns the best passages of candidates that were chosen from the files that `statistics`
+/// describes, best first. Of passages with equal scores, the earlier comes first.
+#[must_use]
+pub fn rank_among(
+    candidates: &[Candidate<'_>],
+    wanted: &Wanted,
+    statistics: &Statistics,
+) -> Vec<Ranked> {
+    let evidence = Evidence::of(candidates, wanted, statistics);
+    let scales = Scales::of(&evidence, wanted);
+    let needs_phrase = wanted.words.iter().any(|query| !query.phrases.is_empty());
+    let matches = |it: &PassageScores| match needs_phrase {
+        true => it.has_phrase,
+        false => it.around > 0.0 || it.definition > 0.0 || it.cosine >= SIMILAR,
+    };
     let mut best = Best {
         found: Vec::new(),
         limit: wanted.limit,
@@ -103,12 +140,14 @@ pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
     for (number, (candidate, file)) in candidates.iter().zip(&evidence.files).enumerate() {
         let own;
         (own, rest) = rest.split_at(candidate.digest.passages());
-        let has_vectors = cosines.is_some() && candidate.vectors.is_some();
-        let is_found = |at: &usize| own[*at].around > 0.0 || own[*at].cosine >= SIMILAR;
+        let has_vectors = wanted.meaning.is_some() && candidate.vectors.is_some();
+        let by_bonus = candidate.bonus > 0.0 && !needs_phrase && !own.iter().any(matches);
+        let is_found = |at: &usize| matches(&own[*at]) || by_bonus && *at == 0;
         let found = (0..own.len()).filter(is_found).map(|passage| Ranked {
             candidate: number,
             passage,
-            score: scales.score(candidate, own, passage, *file) * candidate.weight,
+            score: (scales.score(candidate, own, passage, *file) + candidate.bonus)
+                * candidate.weight,
             similarity: has_vectors.then_some(own[passage].cosine),
         });
         match wanted.one_per_file {
@@ -124,9 +163,11 @@ pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
 }
 
 #[derive(Clone, Copy, Default)]
-struct PassageScores {
-    own: f32,
-    around: f32,
+pub(crate) struct PassageScores {
+    pub own: f32,
+    pub around: f32,
+    pub definition: f32,
+    pub has_phrase: bool,
     cosine: f32,
 }
 
@@ -134,137 +175,39 @@ struct PassageScores {
 struct Evidence {
     passages: Vec<PassageScores>,
     files: Vec<f32>,
-}
-
-/// The occurrences of one query term in one candidate.
-struct Match<'c> {
-    term: usize,
-    candidate: usize,
-    /// The index of the candidate's first passage among the passages of all candidates.
-    start: usize,
-    postings: &'c [u64],
-    is_named: bool,
-}
-
-impl Match<'_> {
-    /// Returns the passages that contain the term, in order, each with its number of occurrences.
-    fn counts(&self) -> impl Iterator<Item = (usize, f32)> {
-        let mut counts = self.postings.iter().copied().map(unpacked).peekable();
-        let first = self.is_named.then(|| {
-            (
-                0,
-                NAMED
-                    + counts
-                        .next_if(|(passage, _)| *passage == 0)
-                        .map_or(0.0, |(_, count)| count),
-            )
-        });
-        first.into_iter().chain(counts)
-    }
+    /// The lowest and the highest cosine, if any passage has a vector.
+    cosines: Option<(f32, f32)>,
 }
 
 impl Evidence {
-    fn by_words(&mut self, candidates: &[Candidate<'_>], query: &Query) {
-        let (matches, length) = matches(candidates, query);
-        // Count the passages and the files that contain each term.
-        let mut having = vec![(0, 0); query.terms.len()];
-        for found in &matches {
-            having[found.term].0 += found.postings.len().max(1);
-            having[found.term].1 += 1;
+    fn of(candidates: &[Candidate<'_>], wanted: &Wanted, statistics: &Statistics) -> Self {
+        let count = candidates.iter().map(|it| it.digest.passages()).sum();
+        let mut passages = vec![PassageScores::default(); count];
+        let mut files = vec![0.0; candidates.len()];
+        let mut scorer = wanted
+            .words
+            .as_ref()
+            .map(|query| WordScorer::new(query, candidates, statistics));
+        let (mut rest, mut least, mut most) = (&mut passages[..], f32::MAX, f32::MIN);
+        for (candidate, file) in candidates.iter().zip(&mut files) {
+            let own;
+            (own, rest) = rest.split_at_mut(candidate.digest.passages());
+            if let Some(scorer) = &mut scorer {
+                *file = scorer.score(candidate, own);
+            }
+            if let (Some(meaning), Some(vectors)) = (&wanted.meaning, candidate.vectors) {
+                for (passage, cosine) in own.iter_mut().zip(meaning.similarities(vectors)) {
+                    passage.cosine = cosine;
+                    (least, most) = (least.min(cosine), most.max(cosine));
+                }
+            }
         }
-        let (passages, files) = (self.passages.len(), candidates.len());
-        let rarities: Vec<_> = having
-            .into_iter()
-            .map(|having| (rarity(having.0, passages), rarity(having.1, files)))
-            .collect();
-        let (by_passage, by_file) = (passages as f32 / length, files as f32 / length);
-        let mut around = Vec::new();
-        for found in fetched_ahead(&matches, |found| candidates[found.candidate].digest.touch()) {
-            let (digest, (rarity, rarity_in_files)) =
-                (candidates[found.candidate].digest, rarities[found.term]);
-            let (own, mut in_file) = (&mut self.passages[found.start..], 0.0);
-            for (passage, count) in found.counts() {
-                let shape = digest.shape(passage);
-                own[passage].own += rarity * saturated(count, f32::from(shape.length) * by_passage);
-                shape
-                    .around(passage)
-                    .for_each(|near| count_near(&mut around, near, count));
-                in_file += count;
-            }
-            for (passage, count) in around.drain(..) {
-                own[passage].around += rarity
-                    * saturated(
-                        count,
-                        f32::from(digest.shape(passage).length_around) * by_passage,
-                    );
-            }
-            self.files[found.candidate] +=
-                rarity_in_files * saturated(in_file, digest.length as f32 * by_file);
+        Self {
+            passages,
+            files,
+            cosines: (least <= most).then_some((least, most)),
         }
     }
-
-    /// Computes the cosine of every passage that has a vector. Returns the minimum and the maximum,
-    /// if there are any.
-    fn by_meaning(
-        &mut self,
-        candidates: &[Candidate<'_>],
-        meaning: &Meaning,
-    ) -> Option<(f32, f32)> {
-        let (mut start, mut least, mut most) = (0, f32::MAX, f32::MIN);
-        let touch = |it: &Candidate<'_>| {
-            it.vectors
-                .unwrap_or_default()
-                .iter()
-                .step_by(64)
-                .take(7)
-                .map(|byte| u64::from(*byte))
-                .sum()
-        };
-        for candidate in fetched_ahead(candidates, touch) {
-            let own = &mut self.passages[start..][..candidate.digest.passages()];
-            start += own.len();
-            for (passage, cosine) in own
-                .iter_mut()
-                .zip(meaning.similarities(candidate.vectors.unwrap_or_default()))
-            {
-                passage.cosine = cosine;
-                (least, most) = (least.min(cosine), most.max(cosine));
-            }
-        }
-        (least <= most).then_some((least, most))
-    }
-}
-
-/// Returns the matches in candidate order, and the total number of terms in all candidates.
-fn matches<'c>(candidates: &[Candidate<'c>], query: &Query) -> (Vec<Match<'c>>, f32) {
-    let (mut matches, mut start, mut length) = (Vec::new(), 0, 0_u64);
-    for (number, Candidate { digest, name, .. }) in
-        fetched_ahead(candidates, |it| it.digest.touch()).enumerate()
-    {
-        for (which, term) in query
-            .terms
-            .iter()
-            .enumerate()
-            .filter(|(_, term)| digest.may_have(**term))
-        {
-            let (postings, is_named) = (
-                digest.postings(*term),
-                name.has(*term) && digest.passages() > 0,
-            );
-            if is_named || !postings.is_empty() {
-                matches.push(Match {
-                    term: which,
-                    candidate: number,
-                    start,
-                    postings,
-                    is_named,
-                });
-            }
-        }
-        start += digest.passages();
-        length += u64::from(digest.length);
-    }
-    (matches, length.max(1) as f32)
 }
 
 /// Iterates over items whose data is scattered in memory, with prefetching. `touch` reads a little
@@ -276,32 +219,12 @@ pub fn fetched_ahead<T>(all: &[T], touch: impl Fn(&T) -> u64) -> impl Iterator<I
     })
 }
 
-/// Adds to a passage's count. Passages arrive nearly in order, so an existing entry is near the
-/// end.
-fn count_near(counts: &mut Vec<(usize, f32)>, passage: usize, count: f32) {
-    let mut latest = counts
-        .iter_mut()
-        .rev()
-        .take_while(|(other, _)| *other >= passage);
-    match latest.find(|(other, _)| *other == passage) {
-        Some((_, sum)) => *sum += count,
-        None => counts.push((passage, count)),
-    }
-}
-
-fn rarity(having: usize, all: usize) -> f32 {
-    ((all as f32 + 1.0) / (having as f32 + 0.5)).ln()
-}
-
-/// Returns BM25's saturated term frequency. `length` is relative to the average length.
-fn saturated(count: f32, length: f32) -> f32 {
-    count / (count + SATURATION * (1.0 - BY_LENGTH + BY_LENGTH * length))
-}
-
-/// The factors that normalise the highest value of each signal to 1.
+/// The factors that normalise the highest value of each signal to the signal's weight.
 struct Scales {
     own: f32,
     around: f32,
+    /// The weight of the file and of the neighbourhood's cosine.
+    context: f32,
     file: f32,
     /// The offset to subtract from a cosine, and the factor. The offset is needed because some
     /// models give any two texts a cosine of 0.7.
@@ -309,30 +232,32 @@ struct Scales {
 }
 
 impl Scales {
-    fn of(evidence: &Evidence, cosines: Option<(f32, f32)>) -> Self {
+    fn of(evidence: &Evidence, wanted: &Wanted) -> Self {
         const TINY: f32 = 1e-6;
         let most = |(own, around): (f32, f32), it: &PassageScores| {
             (own.max(it.own), around.max(it.around))
         };
         let (own, around) = evidence.passages.iter().fold((TINY, TINY), most);
-        let cosine = cosines.map(|(least, most)| {
+        let cosine = evidence.cosines.map(|(least, most)| {
             let least = least.min(most - SIMILAR);
             (least, (most - least).recip())
         });
+        let context = if wanted.one_per_file { FOR_FILE } else { 1.0 };
         Self {
             own: own.recip(),
-            around: around.recip(),
-            file: evidence.files.iter().copied().fold(TINY, f32::max).recip(),
+            around: AROUND / around,
+            context,
+            file: context / evidence.files.iter().copied().fold(TINY, f32::max),
             cosine,
         }
     }
 
     fn score(&self, candidate: &Candidate<'_>, own: &[PassageScores], at: usize, file: f32) -> f32 {
-        // Most memories have only one passage, so avoid reading their digests again.
-        let around = if own.len() == 1 {
-            0..1
+        let around = candidate.digest.around(at);
+        let definition = if candidate.name.is_test {
+            DEFINITION_IN_TEST
         } else {
-            candidate.digest.shape(at).around(at)
+            DEFINITION
         };
         let before = if around.start < at {
             own[at - 1].own
@@ -341,13 +266,15 @@ impl Scales {
         };
         let by_words = (own[at].own + BEFORE * before) * self.own
             + own[at].around * self.around
-            + file * self.file;
+            + file * self.file
+            + own[at].definition * definition
+            + f32::from(own[at].has_phrase);
         let Some((least, scale)) = self.cosine.filter(|_| candidate.vectors.is_some()) else {
             return by_words;
         };
         let near =
             own[around.clone()].iter().map(|it| it.cosine).sum::<f32>() / around.len() as f32;
-        by_words + (own[at].cosine + near - 2.0 * least) * scale
+        by_words + (own[at].cosine - least + self.context * (near - least)) * scale
     }
 }
 

@@ -10,17 +10,54 @@ use unicode_normalization::char::is_combining_mark;
 /// Longer words are treated as data, and are not normalised.
 const WORD_BYTES_MAX: usize = 64;
 const REMEMBERED: usize = 1 << 16;
+/// Common English forms that the stemmer does not reduce, with their base forms, sorted. A question
+/// asks what somebody did "buy", and the answer says "bought".
+#[rustfmt::skip]
+pub(crate) const IRREGULAR: &[(&str, &str)] = &[
+    ("ate", "eat"), ("became", "become"), ("began", "begin"), ("begun", "begin"), ("bought", "buy"),
+    ("broke", "break"), ("broken", "break"), ("brought", "bring"), ("built", "build"),
+    ("came", "come"), ("caught", "catch"), ("children", "child"), ("chose", "choose"),
+    ("chosen", "choose"), ("dealt", "deal"), ("drank", "drink"), ("drawn", "draw"),
+    ("drew", "draw"), ("driven", "drive"), ("drove", "drive"), ("eaten", "eat"), ("fallen", "fall"),
+    ("feet", "foot"), ("fell", "fall"), ("felt", "feel"), ("flew", "fly"), ("flown", "fly"),
+    ("forgot", "forget"), ("forgotten", "forget"), ("fought", "fight"), ("found", "find"),
+    ("froze", "freeze"), ("frozen", "freeze"), ("gave", "give"), ("given", "give"), ("goes", "go"),
+    ("gone", "go"), ("got", "get"), ("gotten", "get"), ("grew", "grow"), ("grown", "grow"),
+    ("heard", "hear"), ("held", "hold"), ("hid", "hide"), ("hidden", "hide"), ("hung", "hang"),
+    ("kept", "keep"), ("knew", "know"), ("known", "know"), ("learnt", "learn"), ("lent", "lend"),
+    ("lost", "lose"), ("made", "make"), ("meant", "mean"), ("men", "man"), ("met", "meet"),
+    ("mice", "mouse"), ("paid", "pay"), ("ran", "run"), ("ridden", "ride"), ("rode", "ride"),
+    ("said", "say"), ("sang", "sing"), ("saw", "see"), ("seen", "see"), ("sent", "send"),
+    ("shown", "show"), ("slept", "sleep"), ("sold", "sell"), ("sought", "seek"), ("spent", "spend"),
+    ("spoke", "speak"), ("spoken", "speak"), ("stole", "steal"), ("stolen", "steal"),
+    ("stood", "stand"), ("sung", "sing"), ("swam", "swim"), ("taken", "take"), ("taught", "teach"),
+    ("teeth", "tooth"), ("threw", "throw"), ("thrown", "throw"), ("told", "tell"), ("took", "take"),
+    ("understood", "understand"), ("went", "go"), ("woke", "wake"), ("women", "woman"),
+    ("won", "win"), ("wore", "wear"), ("worn", "wear"), ("written", "write"), ("wrote", "write"),
+];
 
-/// A normalised word, represented by 40 bits of its hash.
+/// A normalised word, represented by 40 bits of its hash. Indexes store terms, so a change to
+/// how they are computed requires a new index format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Term(pub(crate) u64);
 
 impl Term {
-    pub(crate) const BITS: u32 = 40;
+    const BITS: u32 = 40;
 
-    fn of(word: &str) -> Self {
+    pub(crate) fn of(word: &str) -> Self {
         Self(hash(word) >> (64 - Self::BITS))
     }
+}
+
+/// How a term relates to the text that it comes from.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Role {
+    /// A whole word, or a character of a script without spaces. Phrases consist of these.
+    Word,
+    /// The first part of a word such as `rotateKeys`.
+    FirstPart,
+    /// A later part of such a word, or a pair of characters.
+    Extra,
 }
 
 /// FNV-1a, followed by a mixing step that improves the high bits.
@@ -42,14 +79,14 @@ impl Default for Analyzer {
 }
 
 impl Analyzer {
-    pub(crate) fn terms(&mut self, text: &str, mut take: impl FnMut(Term)) {
-        words(&as_read(text), |word| {
+    pub(crate) fn terms(&mut self, text: &str, mut take: impl FnMut(Term, Role)) {
+        words(&as_read(text), |word, role| {
             let hash = hash(word);
             let known = &mut self.0[(hash >> 32) as usize % REMEMBERED];
             if known.0 != hash {
                 *known = (hash, term(word));
             }
-            take(known.1);
+            take(known.1, role);
         });
     }
 }
@@ -57,7 +94,7 @@ impl Analyzer {
 /// Returns the terms of a text, in order.
 pub(crate) fn terms_of(text: &str) -> Vec<Term> {
     let mut terms = Vec::new();
-    words(&as_read(text), |word| terms.push(term(word)));
+    words(&as_read(text), |word, _| terms.push(term(word)));
     terms
 }
 
@@ -127,12 +164,14 @@ pub(crate) fn term(word: &str) -> Term {
             other => plain.push(other),
         }
     }
-    Term::of(&Stemmer::create(Algorithm::English).stem(&plain))
+    let irregular = IRREGULAR.binary_search_by_key(&plain.as_str(), |(form, _)| form);
+    let base = irregular.map_or(plain.as_str(), |at| IRREGULAR[at].1);
+    Term::of(&Stemmer::create(Algorithm::English).stem(base))
 }
 
 /// Calls `take` for each word of a text. `rotateKeys` yields itself and its two parts. Scripts
 /// without spaces yield each character and each pair of adjacent characters.
-pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
+pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str, Role)) {
     let (bytes, mut at) = (text.as_bytes(), 0);
     while at < bytes.len() {
         let start = at;
@@ -149,7 +188,7 @@ pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
                 .unwrap_or(bytes.len() - at);
         }
         if at > start {
-            take(&text[start..at]);
+            take(&text[start..at], Role::Word);
             if has_humps && at - start <= WORD_BYTES_MAX {
                 humps(&text[start..at], &mut take);
             }
@@ -161,7 +200,7 @@ pub(crate) fn words<'t>(text: &'t str, mut take: impl FnMut(&'t str)) {
     }
 }
 
-fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str)) {
+fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str, Role)) {
     let (bytes, mut start) = (word.as_bytes(), 0);
     for at in 1..bytes.len() {
         // `begins_word` splits `HTTPServer` but not `URLs`.
@@ -169,25 +208,32 @@ fn humps<'t>(word: &'t str, take: &mut impl FnMut(&'t str)) {
             .get(at + 1..at + 3)
             .is_some_and(|next| next.iter().all(u8::is_ascii_lowercase));
         if bytes[at].is_ascii_uppercase() && (bytes[at - 1].is_ascii_lowercase() || begins_word) {
-            take(&word[start..at]);
+            take(
+                &word[start..at],
+                if start == 0 {
+                    Role::FirstPart
+                } else {
+                    Role::Extra
+                },
+            );
             start = at;
         }
     }
     if start > 0 {
-        take(&word[start..]);
+        take(&word[start..], Role::Extra);
     }
 }
 
 /// If the first character belongs to a script without spaces, emits it alone and paired with the
 /// next character. Returns the first character's length in bytes.
-fn unspaced<'t>(text: &'t str, take: &mut impl FnMut(&'t str)) -> usize {
+fn unspaced<'t>(text: &'t str, take: &mut impl FnMut(&'t str, Role)) -> usize {
     let mut characters = text.chars();
     let first = characters.next().unwrap_or_default();
     let length = first.len_utf8();
     if is_unspaced(first) {
-        take(&text[..length]);
+        take(&text[..length], Role::Word);
         if let Some(next) = characters.next().filter(|next| is_unspaced(*next)) {
-            take(&text[..length + next.len_utf8()]);
+            take(&text[..length + next.len_utf8()], Role::Extra);
         }
     }
     length

@@ -54,6 +54,7 @@ fn a_word_is_found_in_its_other_forms() {
         ("회의", "\u{1112}\u{116c}\u{110b}\u{1174}"),
         ("indemnification", "indemni-\nfication"),
         ("hyphen error", "hy\u{ad}phen \u{1b}[1;31merror\u{1b}[0m"),
+        ("buy child", "bought for the children"),
         ("ключ", "КЛЮЧ"),
         ("to be", "To be, or not"),
     ] {
@@ -72,6 +73,7 @@ fn a_word_is_found_in_its_other_forms() {
             "{question}"
         );
     }
+    assert!(terms::IRREGULAR.is_sorted());
     assert!(Query::new(" ?! ").is_none());
 }
 
@@ -135,6 +137,145 @@ fn meaning_finds_what_has_no_word_in_common_and_not_everything() {
     assert!((only.similarity.unwrap() - 0.8).abs() < 0.01);
 }
 
+#[test]
+fn a_short_message_outranks_a_long_one_that_repeats_its_words() {
+    let mut long = ["Here is some more general advice on planning your work."; 12];
+    long[4..7].fill("Before a sprint ends, review the work with your whole team.");
+    let files: [(&str, &[&str]); 2] = [("", &long), ("", &["My sprint ends on Friday."])];
+    assert_eq!(
+        found(&files, &by_words("when does the sprint end", 1)),
+        [(1, 0)]
+    );
+}
+
+#[test]
+fn only_passages_in_which_a_phrase_begins_are_found() {
+    let text = [
+        "A period of notice.",
+        "The Notice-Periods of PostgreSQL servers",
+        "end here. rotateKeys openVault",
+        "更换密钥",
+        "钥匙很密",
+    ];
+    for (question, expected) in [
+        ("\"notice period\"", &[1][..]),
+        ("servers „period of notice“", &[0]),
+        ("“postgresql servers end”", &[1]),
+        ("«rotate keys» \"a period\"", &[0, 2]),
+        ("\"keys open\"", &[]),
+        ("\"notice period\" \"absent\"", &[]),
+        ("absent \"the\"", &[1]),
+        ("「密钥」", &[3]),
+    ] {
+        let mut passages: Vec<_> = found(&[("", &text)], &by_words(question, 9))
+            .iter()
+            .map(|it| it.1)
+            .collect();
+        passages.sort_unstable();
+        assert_eq!(passages, expected, "{question}");
+    }
+    for question in ["\"notice period", "a 24\" or 27\" screen", "\"\" notice"] {
+        assert!(
+            Query::new(question).unwrap().phrases().is_empty(),
+            "{question}"
+        );
+    }
+    let loose = Query::new("\"period of notice\"")
+        .unwrap()
+        .without_phrases();
+    assert_eq!((loose.phrases(), loose.lookups()), (vec![], loose.terms()));
+}
+
+#[test]
+fn a_heading_defines_the_name_that_a_query_spells() {
+    for (heading, question) in [
+        (
+            "impl<T: Fn() -> u8> Store for Vault<T> > pub(crate) fn open<K>(key: K)",
+            "Vault::open",
+        ),
+        (
+            "class Vault(Store) > def open(self)",
+            "who calls vault.open()?",
+        ),
+        (
+            "export class Vault extends Store > async open(key)",
+            "Vault#open",
+        ),
+        ("func (v *Vault[T]) Open() error", "Vault.Open"),
+        ("std::vector<Key> Vault::open(int tries)", "Vault::open"),
+        (
+            "static struct vault *vault_open(void)",
+            "where is vault_open",
+        ),
+        ("pub const KEYS_MAX: usize = 3;", "KEYS_MAX"),
+        ("type Vault struct", "struct Vault"),
+    ] {
+        let defined = definitions::defined_by(heading);
+        assert!(!defined.is_empty(), "{heading}");
+        assert_eq!(defined, definitions::sought_by(question), "{heading}");
+    }
+    assert_eq!(definitions::defined_by("impl Vault"), []);
+    assert_eq!(definitions::sought_by("Open the vault."), []);
+}
+
+#[test]
+fn a_bonus_or_a_vector_finds_a_file_unless_a_phrase_is_required() {
+    let (digest, name, mut bytes) = (digest(&["one"]), Name::default(), Vec::new());
+    let vector = [1.0, -1.0, 2.0];
+    Vectors::append(&mut bytes, &vector);
+    let (vectors, meaning) = (
+        Vectors::from_bytes(&bytes, 1, 3).unwrap(),
+        Meaning::new(&vector),
+    );
+    assert!(meaning.best(&vectors) > 0.99);
+    assert_eq!(meaning.signs(), [0b101, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(vectors.signs(3), [meaning.signs()]);
+    let candidates = [
+        Candidate::new(&digest, Some(&vectors), &name, 1.0),
+        Candidate::new(&digest, None, &name, 0.5).with_bonus(0.5),
+    ];
+    let ranked = |question| {
+        rank(
+            &candidates,
+            &Wanted {
+                meaning: Some(meaning.clone()),
+                ..by_words(question, 9)
+            },
+        )
+    };
+    assert_eq!(ranked("other")[1].score, 0.25);
+    assert_eq!(ranked("\"other\""), []);
+}
+
+/// If this test fails, indexes on disk no longer match queries, and their format must change.
+#[test]
+fn the_stored_form_does_not_change() {
+    let mut builder = DigestBuilder::default();
+    builder.passage(&mut Analyzer::default(), 1, &["rotateKeys bought", "Café"]);
+    builder.defines("fn open()");
+    let Sequence {
+        terms,
+        shapes,
+        passages,
+    } = builder.into_sequence();
+    assert_eq!(
+        terms,
+        [
+            0x20_6d64_9819,
+            0x33_019b_9988,
+            1,
+            0xe6_6f0c_2af0,
+            0xb3_c6b1_23ac,
+            1,
+            0x12_720f_fd9b,
+            0x57_2909_3bd2,
+            0x81_a955_c00a
+        ]
+    );
+    assert_eq!((shapes, passages), (vec![2, 15], 1));
+    assert_eq!(path_terms("cafe/keys.md"), (vec![terms[4]], vec![terms[6]]));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(18), cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -144,5 +285,23 @@ proptest! {
         let files: Vec<_> = passages.chunks(70).map(|passages| ("b.txt", passages)).collect();
         let all = found(&files, &by_words("b c", 1_000));
         prop_assert_eq!(found(&files, &by_words("b c", limit)), &all[..limit.min(all.len())]);
+    }
+
+    #[test]
+    fn stored_positions_rank_like_the_text(passages in prop::collection::vec("([a-e] |bC ){0,150}", 0..6), question in "b( \"?[a-e]\"?){0,5}", damaged: Vec<u8>) {
+        let (mut builders, mut analyzer) = (<[DigestBuilder; 2]>::default(), Analyzer::default());
+        for builder in &mut builders {
+            for (number, passage) in passages.iter().enumerate() {
+                builder.passage(&mut analyzer, number / 4, &[passage, "d e"]);
+                builder.defines("fn b()");
+            }
+        }
+        let ([stored, whole], wanted) = (builders, by_words(&question, 9));
+        let (sequence, query) = (stored.into_sequence(), wanted.words.as_ref());
+        let places = |term| (0..).zip(&sequence.terms).filter(|it| *it.1 == term).map(|it| it.0).collect();
+        let positions: Vec<Vec<u32>> = query.unwrap().lookups().into_iter().map(places).collect();
+        let ranked = |digest| rank(&[Candidate::new(&digest, None, &Name::default(), 1.0)], &wanted);
+        prop_assert_eq!(ranked(Digest::from_positions(&sequence.shapes, query, &positions)), ranked(whole.finish()));
+        prop_assert!(ranked(Digest::from_positions(&damaged, query, &positions)).iter().all(|it| it.score.is_finite()));
     }
 }

@@ -22,6 +22,14 @@ impl Vectors {
         self.0.len()
     }
 
+    /// Returns the signs of each vector, in the form of [`Meaning::signs`].
+    #[must_use]
+    pub fn signs(&self, dimension: usize) -> Vec<Vec<u8>> {
+        let rows = self.0.chunks_exact(FACTOR_BYTES + dimension);
+        rows.map(|row| bits(row[FACTOR_BYTES..].iter().map(|byte| *byte as i8 > 0)))
+            .collect()
+    }
+
     /// Reads vectors in their stored form. Returns `None` unless `bytes` holds exactly `count`
     /// vectors of this dimension.
     #[must_use]
@@ -45,6 +53,19 @@ impl Meaning {
         Self { factor, numbers }
     }
 
+    /// Returns the query's highest cosine similarity to any of the vectors, or -1 if there are none.
+    #[must_use]
+    pub fn best(&self, vectors: &Vectors) -> f32 {
+        self.similarities(&vectors.0).fold(-1.0, f32::max)
+    }
+
+    /// Returns one bit for each dimension, lowest bit first, which is set if the component is
+    /// positive. Zeros pad the result to a multiple of 8 bytes. Similar vectors differ in few bits.
+    #[must_use]
+    pub fn signs(&self) -> Vec<u8> {
+        bits(self.numbers.iter().map(|number| *number > 0))
+    }
+
     /// Returns the query's cosine similarity to each of the stored vectors.
     pub(crate) fn similarities<'v>(&'v self, vectors: &'v [u8]) -> impl Iterator<Item = f32> + 'v {
         let rows = vectors.chunks_exact(FACTOR_BYTES + self.numbers.len());
@@ -53,6 +74,14 @@ impl Meaning {
         };
         rows.filter_map(<[u8]>::split_first_chunk).map(cosine)
     }
+}
+
+fn bits(values: impl ExactSizeIterator<Item = bool>) -> Vec<u8> {
+    let mut bytes = vec![0; values.len().div_ceil(64) * 8];
+    for (at, value) in values.enumerate() {
+        bytes[at / 8] |= u8::from(value) << (at % 8);
+    }
+    bytes
 }
 
 fn product(one: &[u8], other: &[i16]) -> i32 {

@@ -1,0 +1,158 @@
+//! Scores the words of a query in each passage, in its neighbourhood and in its file.
+
+use crate::digest::{REACH, passage_of};
+use crate::query::Query;
+use crate::rank::{Candidate, PassageScores};
+use crate::statistics::{Bm25, DIRECTORY_MATCH, NAME_MATCH, Statistics, rarity};
+use crate::terms::Term;
+
+const PASSAGE: Bm25 = Bm25 { k1: 1.5, b: 0.4 };
+const NEIGHBOURHOOD: Bm25 = Bm25 { k1: 1.5, b: 0.9 };
+const FILE: Bm25 = Bm25 { k1: 1.2, b: 0.9 };
+/// No file counts as longer than this many average files, so that a book can compete with notes.
+const FILE_LENGTH_MAX: f32 = 6.0;
+/// A term in the file's name counts as this many occurrences in the first passage. A term in the
+/// name of a directory counts as one.
+const NAMED: f32 = 2.0;
+/// The weight of two consecutive query words that are close together in a passage.
+const PAIR: f32 = 0.3;
+/// The greatest distance, in words, at which two words are close together.
+const WINDOW: u64 = 3;
+
+/// A query, with the weights that the statistics give to its terms.
+pub(crate) struct WordScorer<'q> {
+    query: &'q Query,
+    /// The rarity of each word among passages, and among files.
+    rarities: Vec<(f32, f32)>,
+    /// The average length of a passage, of a neighbourhood and of a file.
+    averages: [f32; 3],
+    /// A buffer for the counts of one term in neighbourhoods.
+    around: Vec<(usize, f32)>,
+}
+
+impl<'q> WordScorer<'q> {
+    pub(crate) fn new(query: &'q Query, candidates: &[Candidate<'_>], all: &Statistics) -> Self {
+        let [files, passages, length] =
+            [all.files, all.passages, all.length].map(|it| it.max(1) as f32);
+        let rarities = query.terms.iter().zip(&all.having).map(|(term, having)| {
+            let having = *having as f32;
+            (
+                rarity(passages_having(*term, having, candidates), passages),
+                rarity(having, files),
+            )
+        });
+        let (passage, file) = (length / passages, length / files);
+        Self {
+            query,
+            rarities: rarities.collect(),
+            averages: [passage, file.min(passage * (2 * REACH + 1) as f32), file],
+            around: Vec::new(),
+        }
+    }
+
+    /// Fills in the scores of a candidate's passages, and returns the score of the whole file.
+    pub(crate) fn score(&mut self, candidate: &Candidate<'_>, scores: &mut [PassageScores]) -> f32 {
+        let Candidate { digest, name, .. } = candidate;
+        let [average_passage, average_around, average_file] = self.averages;
+        let file_length =
+            (digest.length(0..scores.len()) as f32 / average_file).min(FILE_LENGTH_MAX);
+        let mut file = 0.0;
+        for (term, (in_passages, in_files)) in self.query.terms.iter().zip(&self.rarities) {
+            for (passage, count) in counts(candidate, *term) {
+                let length = digest.length(passage..passage + 1) as f32 / average_passage;
+                scores[passage].own += in_passages * PASSAGE.saturated(count, length);
+                for near in digest.around(passage) {
+                    count_near(&mut self.around, near, count);
+                }
+            }
+            for (passage, count) in self.around.drain(..) {
+                let length = digest.length(digest.around(passage)) as f32 / average_around;
+                scores[passage].around += in_passages * NEIGHBOURHOOD.saturated(count, length);
+            }
+            let in_text = FILE.saturated(digest.occurrences(*term).len() as f32, file_length);
+            let in_path = NAME_MATCH * f32::from(name.file_has(*term))
+                + DIRECTORY_MATCH * f32::from(name.directories_have(*term));
+            file += in_files * (in_text + in_path);
+        }
+        self.score_pairs(candidate, scores);
+        for term in &self.query.definitions {
+            for occurrence in digest.occurrences(*term) {
+                scores[passage_of(*occurrence)].definition += self.query.name_share;
+            }
+        }
+        self.mark_phrases(candidate, scores);
+        file
+    }
+
+    /// Rewards each passage in which two consecutive words of the query are close together.
+    fn score_pairs(&self, candidate: &Candidate<'_>, scores: &mut [PassageScores]) {
+        for (pair, rarities) in self.query.terms.windows(2).zip(self.rarities.windows(2)) {
+            let mut seconds = candidate.digest.occurrences(pair[1]).iter().peekable();
+            let mut rewarded = None;
+            for first in candidate.digest.occurrences(pair[0]) {
+                while seconds
+                    .next_if(|second| **second + WINDOW < *first)
+                    .is_some()
+                {}
+                let passage = passage_of(*first);
+                if seconds
+                    .peek()
+                    .is_some_and(|second| **second <= first + WINDOW)
+                    && rewarded.replace(passage) != Some(passage)
+                {
+                    scores[passage].own += PAIR * rarities[0].0.min(rarities[1].0);
+                }
+            }
+        }
+    }
+
+    /// Marks the passages in which a phrase begins, if the file contains every phrase.
+    fn mark_phrases(&self, candidate: &Candidate<'_>, scores: &mut [PassageScores]) {
+        for phrase in &self.query.phrases {
+            let starts = candidate.digest.phrase_starts(phrase);
+            if starts.is_empty() {
+                scores.iter_mut().for_each(|it| it.has_phrase = false);
+                return;
+            }
+            for start in starts {
+                scores[passage_of(start)].has_phrase = true;
+            }
+        }
+    }
+}
+
+/// Estimates how many passages have a term that is in `files` files. A file that is not a candidate
+/// is assumed to have it in one passage.
+fn passages_having(term: Term, files: f32, candidates: &[Candidate<'_>]) -> f32 {
+    let further = candidates.iter().map(|it| counts(it, term).skip(1).count());
+    files + further.sum::<usize>() as f32
+}
+
+/// Returns the passages that contain a term, in order, each with its number of occurrences.
+fn counts<'c>(candidate: &Candidate<'c>, term: Term) -> impl Iterator<Item = (usize, f32)> + 'c {
+    let Candidate { digest, name, .. } = *candidate;
+    let mut counts = digest
+        .occurrences(term)
+        .chunk_by(|a, b| passage_of(*a) == passage_of(*b))
+        .map(|same| (passage_of(same[0]), same.len() as f32))
+        .peekable();
+    let first = (name.has(term) && digest.passages() > 0).then(|| {
+        let in_text = counts.next_if(|(passage, _)| *passage == 0);
+        let in_path = if name.file_has(term) { NAMED } else { 1.0 };
+        (0, in_path + in_text.map_or(0.0, |(_, count)| count))
+    });
+    first.into_iter().chain(counts)
+}
+
+/// Adds to a passage's count. Passages arrive nearly in order, so an existing entry is near the
+/// end.
+fn count_near(counts: &mut Vec<(usize, f32)>, passage: usize, count: f32) {
+    let mut latest = counts
+        .iter_mut()
+        .rev()
+        .take_while(|(other, _)| *other >= passage);
+    match latest.find(|(other, _)| *other == passage) {
+        Some((_, sum)) => *sum += count,
+        None => counts.push((passage, count)),
+    }
+}
