@@ -52,6 +52,8 @@ pub struct Coordinator {
     table: watch::Sender<Table>,
     /// Held from deciding on a change until it is in the table.
     writing: Arc<tokio::sync::Mutex<()>>,
+    /// Held until the nodes know of a change to the list, because it may include another caller's.
+    relisting: tokio::sync::Mutex<()>,
     contacts: watch::Sender<BTreeMap<NodeId, Contact>>,
     /// The sizes and request rates of the open zones, by id.
     measured: Mutex<HashMap<String, Measured>>,
@@ -97,6 +99,7 @@ impl Coordinator {
             policy,
             table: watch::Sender::new(table),
             writing: Arc::default(),
+            relisting: tokio::sync::Mutex::default(),
             contacts: watch::Sender::default(),
             measured: Mutex::default(),
             progress: Mutex::default(),
@@ -124,6 +127,7 @@ impl Coordinator {
     ///
     /// Any error from the root zone's metastore.
     pub async fn relist(self: Arc<Self>) -> Result<()> {
+        let relisting = self.relisting.lock().await;
         let (mut concerned, mut removed) = (vec![self.term.node], Vec::new());
         let changed = self.change(|table| {
             let changes = self.differences(table);
@@ -137,6 +141,7 @@ impl Coordinator {
         });
         changed.await?;
         self.until_told(&concerned).await;
+        drop(relisting);
         // A leader that misses this closes the zone when it receives the table.
         let close = Order::Release {
             successor: None,

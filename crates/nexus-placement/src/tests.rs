@@ -275,3 +275,15 @@ async fn zones_that_are_created_at_once_go_to_different_nodes() {
     assert_even(&world.shares().0, 2);
     assert_even(&world.shares().1, 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_creation_waits_for_its_nodes_although_another_has_listed_its_zone() {
+    let world = World::of("---", Replicas::Auto).with_zones(0).await;
+    world.change(2, |it| it.is_slow = true);
+    world.list("new");
+    let create = async || {
+        world.coordinator().relist().await.unwrap();
+        world.state.lock().nodes[&2].table.find("new").is_some()
+    };
+    assert_eq!(tokio::join!(create(), create()), (true, true));
+}

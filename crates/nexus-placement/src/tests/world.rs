@@ -23,6 +23,7 @@ pub(super) struct Node {
     pub table: Table,
     pub is_down: bool,
     pub is_old: bool,
+    pub is_slow: bool,
 }
 
 #[derive(Default)]
@@ -64,6 +65,9 @@ impl Nodes for Mutex<State> {
     fn note_lacking(&self, _: usize, _: Vec<NodeId>) {}
 
     async fn sync(&self, id: NodeId, update: Update) -> Result<Report> {
+        if self.lock().nodes.get(&id).is_some_and(|it| it.is_slow) {
+            pass(1).await;
+        }
         let state = &mut *self.lock();
         let node = state.nodes.get_mut(&id).filter(|it| !it.is_down);
         let node = node.ok_or_else(|| Error::unavailable("down"))?;
