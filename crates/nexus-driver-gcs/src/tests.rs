@@ -12,6 +12,7 @@ use crate::{GcsBucket, GcsConfig, GcsCredentials, GcsStore};
 mod fake;
 mod faults;
 mod refusals;
+mod shared;
 
 use fake::{BUCKET, Fake};
 

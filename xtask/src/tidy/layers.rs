@@ -119,7 +119,17 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-tree",
         ],
         SERVICES => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
-        KNOWLEDGE => &[KERNEL, API, SERVICE_API, STORE_API, DOCUMENTS, RANKING, FS],
+        "nexus-index" => &[KERNEL],
+        KNOWLEDGE => &[
+            KERNEL,
+            API,
+            SERVICE_API,
+            STORE_API,
+            DOCUMENTS,
+            RANKING,
+            "nexus-index",
+            FS,
+        ],
         "nexus-automation" => &[KERNEL, API, SERVICE_API, TEXT, FS, KNOWLEDGE, SERVICES],
         TESTKIT => &[KERNEL, SERVICE_API, STORE_API, FS],
         FUSE_ENGINE => &[KERNEL, TYPES],
@@ -158,9 +168,10 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 10] = [
+const TESTED_ON_DRIVERS: [&str; 11] = [
     APP,
     PLACEMENT,
+    "nexus-driver-gcs",
     "nexus-federation",
     "nexus-automation",
     "nexus-knowledge",
