@@ -144,6 +144,14 @@ impl ClusterMember {
     }
 }
 
+impl ClusterInfo {
+    /// Returns whether the nodes share a database, and therefore have no log and no quorum.
+    #[must_use]
+    pub fn is_on_a_database(&self) -> bool {
+        self.leader.is_some() && self.members.iter().all(|it| it.behind.is_none())
+    }
+}
+
 impl fmt::Display for ClusterInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for member in &self.members {
@@ -160,8 +168,7 @@ impl fmt::Display for ClusterInfo {
                 "{id} has an old key until all members are upgraded and running"
             )?;
         }
-        // Nodes on a database have no log and no quorum.
-        if self.leader.is_some() && self.members.iter().all(|it| it.behind.is_none()) {
+        if self.is_on_a_database() {
             return Ok(());
         }
         let votes = |it: &&ClusterMember| ["leader", "voter", "witness"].contains(&&*it.role);

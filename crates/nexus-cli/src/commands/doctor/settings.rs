@@ -51,7 +51,7 @@ pub(super) async fn risks(app: &mut App) -> Result<Vec<Risk>> {
 /// Nodes on a database have no log, and none of them serves reads as a follower.
 async fn is_on_a_database(node: &Client) -> bool {
     let cluster = node.call(GetCluster::default()).await;
-    cluster.is_ok_and(|it| it.leader.is_some() && it.members.iter().all(|it| it.behind.is_none()))
+    cluster.is_ok_and(|it| it.is_on_a_database())
 }
 
 fn unchecked(url: &str, error: Error) -> Result<Risk> {
