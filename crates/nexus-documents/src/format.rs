@@ -7,9 +7,13 @@ pub const HEAD_BYTES: usize = 8 << 10;
 /// The signature of the container format that Office used until 2003, and still uses for encrypted
 /// files.
 pub(crate) const COMPOUND_FILE: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
-/// Strings that identify an Office or OpenDocument file. One of them appears near the start of the
-/// ZIP archive.
-const OFFICE_ENTRIES: [&str; 4] = [
+/// The first bytes of the main streams of Word, Excel and PowerPoint in that container.
+const OFFICE_STREAMS: [&[u8]; 3] = [b"\xec\xa5", b"\x09\x08\x10\0", b"\x0f\0\xe8\x03"];
+pub(crate) const RTF: &[u8] = br"{\rtf";
+/// Strings that identify an Office, OpenDocument or EPUB file. One of them appears near the start
+/// of the ZIP archive.
+const OFFICE_ENTRIES: [&str; 5] = [
+    "application/epub+zip",
     "[Content_Types].xml",
     "_rels/",
     "docProps/",
@@ -40,7 +44,7 @@ pub enum Format {
     Mail,
     /// A PDF document.
     Pdf,
-    /// Word, Excel, PowerPoint or OpenDocument.
+    /// Word, Excel, PowerPoint, OpenDocument, RTF or EPUB.
     Office,
 }
 
@@ -84,7 +88,7 @@ impl Format {
             "eml" => Self::Mail,
             "pdf" => Self::Pdf,
             "doc" | "docx" | "docm" | "xls" | "xlsx" | "xlsm" | "xlsb" | "ppt" | "pptx" | "odt"
-            | "ods" | "odp" => Self::Office,
+            | "ods" | "odp" | "rtf" | "epub" => Self::Office,
             other if CODE.split(' ').any(|code| code == other) => Self::Code,
             _ => Self::Plain,
         }
@@ -100,7 +104,11 @@ impl Format {
         if head.starts_with(b"%PDF-") || named == Self::Pdf && has("%PDF-") {
             return Some(Self::Pdf);
         }
-        if is_archive && OFFICE_ENTRIES.into_iter().any(has) {
+        let starts_stream = |sector: &[u8]| OFFICE_STREAMS.iter().any(|it| sector.starts_with(it));
+        if is_archive && OFFICE_ENTRIES.into_iter().any(has)
+            || head.starts_with(COMPOUND_FILE) && head.chunks(64).any(starts_stream)
+            || head.starts_with(RTF)
+        {
             return Some(Self::Office);
         }
         if !crate::decode::is_text(head) {

@@ -1,13 +1,21 @@
 //! Extracts the text of HTML pages. It reads tokens and builds no tree, so any depth of nesting is
 //! safe.
 
+use std::collections::HashMap;
+
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 
 use crate::end_paragraph;
+use crate::markdown::{Script, table};
 
+/// These characters mark the start of a row and of a cell until the end of their table is known.
+const ROW: char = '\u{1e}';
+const CELL: char = '\u{1f}';
+/// A table with a longer cell only lays out the page.
+const CELL_BYTES_MAX: usize = 2000;
 /// Elements whose content is not displayed.
 const UNSEEN: [&[u8]; 5] = [b"script", b"style", b"template", b"noscript", b"iframe"];
-const BLOCKS: &str = "article aside blockquote div dl figure footer form header hr main nav ol p pre section table title ul";
+const BLOCKS: &str = "article aside blockquote div dl figure footer form header hr main nav ol p pre section title ul";
 
 pub(crate) fn text(html: &str) -> String {
     let mut emitter = DefaultEmitter::default();
@@ -15,7 +23,16 @@ pub(crate) fn text(html: &str) -> String {
     let mut page = Page::default();
     for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
         match token {
-            Token::StartTag(tag) => page.tag(&tag.name, true),
+            Token::StartTag(tag) => {
+                page.tag(&tag.name, true);
+                if matches!(&tag.name[..], b"td" | b"th") && page.in_data_table {
+                    page.spans.push([&b"rowspan"[..], b"colspan"].map(|name| {
+                        let span = tag.attributes.get(name);
+                        let span = span.and_then(|it| str::from_utf8(it).ok()?.parse::<u8>().ok());
+                        span.unwrap_or(1).max(1).into()
+                    }));
+                }
+            }
             Token::EndTag(tag) => page.tag(&tag.name, false),
             Token::String(words) if page.unseen == 0 => {
                 page.words(&String::from_utf8_lossy(&words));
@@ -24,7 +41,7 @@ pub(crate) fn text(html: &str) -> String {
         }
     }
     end_paragraph(&mut page.text);
-    page.text
+    page.text.replace(ROW, "\n").replace(CELL, " ")
 }
 
 #[derive(Default)]
@@ -32,6 +49,13 @@ struct Page {
     text: String,
     unseen: usize,
     is_verbatim: bool,
+    script: Option<Script>,
+    /// Whether a table is open that has no table, heading or code in it so far.
+    in_data_table: bool,
+    /// The offset of that table's first row in the text.
+    first_row: Option<usize>,
+    /// The numbers of rows and columns that each of its cells spans.
+    spans: Vec<[usize; 2]>,
 }
 
 impl Page {
@@ -44,6 +68,7 @@ impl Page {
                     .saturating_add_signed(if opens { 1 } else { -1 });
             }
             [b'h', level @ b'1'..=b'6'] => {
+                self.in_data_table = false;
                 end_paragraph(text);
                 if opens {
                     *text += &"#".repeat(usize::from(level - b'0'));
@@ -54,10 +79,28 @@ impl Page {
                 end_paragraph(text);
                 text.push_str("```\n");
                 self.is_verbatim = opens;
+                self.in_data_table = false;
             }
             b"li" if opens => text.push_str("\n- "),
-            b"br" | b"tr" | b"dt" | b"dd" if opens => text.push('\n'),
-            b"td" | b"th" if !opens => text.push('\t'),
+            b"br" | b"dt" | b"dd" if opens => text.push('\n'),
+            b"tr" | b"td" | b"th" if opens => {
+                self.first_row.get_or_insert(text.len());
+                text.push(if name == b"tr" { ROW } else { CELL });
+            }
+            b"table" => {
+                if let Some(start) = self
+                    .first_row
+                    .take()
+                    .filter(|_| self.in_data_table && !opens)
+                {
+                    convert_table(text, start, &self.spans);
+                }
+                self.spans.clear();
+                self.in_data_table = opens;
+                end_paragraph(text);
+            }
+            b"sup" => self.script = opens.then_some(Script::Super),
+            b"sub" => self.script = opens.then_some(Script::Sub),
             _ if BLOCKS.split(' ').any(|block| block.as_bytes() == name) => end_paragraph(text),
             _ => {}
         }
@@ -67,12 +110,47 @@ impl Page {
         if self.is_verbatim {
             return self.text.push_str(words);
         }
-        for character in words.chars() {
+        let shifted = self.script.map(|script| script.apply(words));
+        for character in shifted.as_deref().unwrap_or(words).chars() {
             if !character.is_whitespace() {
                 self.text.push(character);
             } else if self.text.ends_with(|last: char| !last.is_whitespace()) {
                 self.text.push(' ');
             }
         }
+    }
+}
+
+/// Replaces the marked rows from `start` to the end of the text with a pipe table.
+fn convert_table(text: &mut String, start: usize, spans: &[[usize; 2]]) {
+    let (mut cells, mut spans) = (Vec::new(), spans.iter());
+    // The first free row of each column that has a cell of several rows.
+    let mut free_from = HashMap::new();
+    for (row, content) in text[start..].split(ROW).enumerate() {
+        let (mut column, mut contents) = (0, content.split(CELL));
+        if contents
+            .next()
+            .is_some_and(|outside| !outside.trim().is_empty())
+        {
+            return;
+        }
+        for content in contents {
+            let [rows, columns] = spans.next().unwrap_or(&[1, 1]);
+            while free_from.get(&column).is_some_and(|free| *free > row) {
+                column += 1;
+            }
+            cells.push((row, column, content.to_owned()));
+            if *rows > 1 {
+                free_from.extend((column..column + columns).map(|column| (column, row + rows)));
+            }
+            column += columns;
+        }
+    }
+    if cells.iter().any(|cell| cell.1 > 0)
+        && cells.iter().all(|cell| cell.2.len() <= CELL_BYTES_MAX)
+    {
+        text.truncate(start);
+        end_paragraph(text);
+        *text += &table(cells);
     }
 }

@@ -14,16 +14,20 @@ mod decode;
 mod format;
 mod html;
 mod mail;
+mod markdown;
 mod notebook;
+mod ocr;
 mod office;
 mod outline;
 mod pdf;
-mod sheets;
 
 #[cfg(test)]
 mod tests;
 
 pub use format::{Format, HEAD_BYTES, Layout};
+pub use markdown::omissions;
+use markdown::omitted;
+pub use ocr::{Tesseract, is_image};
 pub use outline::{Outline, PASSAGE_BYTES_MAX, Passage, front_matter, outline};
 
 /// The maximum size of the text extracted from one file.

@@ -71,10 +71,10 @@ fn the_content_counts_more_than_the_name() {
 #[test]
 fn a_page_is_what_a_browser_shows_of_it() {
     let page = "<style>p{}</style><h2>Keys &amp; <b>locks</b></h2><script>if (a<b) steal('<p>')</script>\
-                <p>One\n  two<ul><li>a<li>b</ul><table><tr><td>x</td><td>y</td></table>";
+                <p>One\n  two<ul><li>a<li>b</ul><table><tr><td rowspan=2>x</td><td>y<tr><td>10<sup>6</sup></table>";
     assert_eq!(
         read("a.html", page.as_bytes()),
-        "## Keys & locks\n\nOne two\n\n\n- a\n- b\n\n\nx\ty\n\n"
+        "## Keys & locks\n\nOne two\n\n\n- a\n- b\n\n| x | y |\n| --- | --- |\n| | 10⁶ |\n\n"
     );
     assert_eq!(
         read("a.html", ("<div>".repeat(50_000) + "deep").as_bytes()),
@@ -117,7 +117,8 @@ fn passages_know_their_place() {
     assert_eq!(
         places(&code, Layout::Code),
         [
-            "1-22 None class Vault > def open(self)",
+            "1-1 None class Vault",
+            "2-22 None class Vault > def open(self)",
             "24-26 None class Vault > def close(self)"
         ]
     );

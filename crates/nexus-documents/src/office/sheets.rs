@@ -1,0 +1,174 @@
+//! Extracts the text of Excel workbooks: a heading and a table for each sheet.
+//!
+//! calamine streams the cells of `.xlsx` files, because anydoc holds a sheet's whole XML tree in
+//! memory and refuses large ones. anydoc reads the binary formats, whose number formats calamine
+//! does not expose.
+
+use std::collections::HashMap;
+use std::io::Cursor;
+
+use calamine::{Data, Reader, SheetVisible, Xlsx, XlsxError};
+use nexus_kernel::Result;
+use ssfmt::{DateSystem, FormatOptions, NumberFormat};
+
+use super::package::{Package, linked};
+use super::render::Emphasis;
+use super::xml::{all, attribute, child, plain_text};
+use super::{convert, damaged, graphics};
+use crate::markdown::{Cell, one_line, table};
+use crate::{TEXT_BYTES_MAX, check_length, end_paragraph, omitted};
+
+pub(super) fn text(mut package: Package<'_>) -> Result<String> {
+    let main = package.main_part("xl/workbook.xml")?;
+    let links = package.links(&main)?;
+    let parts: HashMap<String, &str> = package.query(&main, |root| {
+        let part = |it| Some((attribute(it, "name")?.into(), linked(&links, it, "id")?));
+        all(root, "sheet").filter_map(part).collect()
+    })?;
+    shift_strings(&mut package)?;
+    let bytes = package.pack().map_err(damaged)?;
+    let mut workbook = Xlsx::new(Cursor::new(bytes.as_slice())).map_err(damaged)?;
+    let mut text = String::new();
+    for name in workbook.sheet_names() {
+        text += &format!("## {name}\n\n");
+        match cells(&mut workbook, &name) {
+            Ok(cells) => text += &table(cells),
+            Err(XlsxError::NotAWorksheet(_)) => {}
+            Err(_) if parts.len() > 1 => text += &omitted("damaged sheet"),
+            Err(cause) => return Err(damaged(cause).with("sheet", name)),
+        }
+        end_paragraph(&mut text);
+        if let Some(part) = parts.get(&name) {
+            add_attachments(&mut package, part, &mut text)?;
+        }
+        check_length(&text)?;
+    }
+    Ok(text + &package.appendix())
+}
+
+/// Rewrites the superscripts and subscripts in the workbook's strings.
+fn shift_strings(package: &mut Package<'_>) -> Result<()> {
+    const STRINGS: &str = "xl/sharedStrings.xml";
+    if package
+        .read(STRINGS)?
+        .is_some_and(|xml| xml.contains("vertAlign"))
+    {
+        package.edit(STRINGS, |_, root, edits| {
+            for run in all(root, "r") {
+                edits.shift_run(
+                    run,
+                    child(run, "rPr/vertAlign").and_then(|it| attribute(it, "val")),
+                );
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// Reads the cells of a sheet. It stops after their table would exceed [`TEXT_BYTES_MAX`].
+fn cells(workbook: &mut Xlsx<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<Cell>, XlsxError> {
+    let is_1904 = workbook.has_1904_epoch();
+    let mut reader = workbook.worksheet_cells_reader(sheet)?;
+    let (mut cells, mut formats, mut size) = (Vec::new(), HashMap::new(), 0);
+    while size <= TEXT_BYTES_MAX
+        && let Some((cell, style)) = reader.next_cell_with_style_id()?
+    {
+        let format = formats.entry(style).or_insert_with(|| {
+            let format = reader.styles().get(style)?.number_format.as_ref()?;
+            // Excel shows these built-in formats in the reader's locale, which is unknown.
+            number_format(match format.format_id {
+                Some(14 | 27..=31 | 34..=36 | 50..=58) if is_built_in(format) => "yyyy-mm-dd",
+                Some(22) => "yyyy-mm-dd hh:mm",
+                Some(32 | 33) => "h:mm:ss",
+                Some(47) => "mm:ss.0",
+                _ => &format.format_code,
+            })
+        });
+        let shown = one_line(&match Data::from(cell.get_value().clone()) {
+            Data::Float(value) => number(value, format.as_ref(), is_1904),
+            Data::Int(value) if format.is_some() => number(value as f64, format.as_ref(), is_1904),
+            Data::DateTime(time) => number(time.as_f64(), format.as_ref(), is_1904),
+            Data::Bool(value) => value.to_string().to_uppercase(),
+            other => other.to_string(),
+        });
+        if !shown.is_empty() {
+            size += shown.len() + " | ".len();
+            let (row, column) = cell.get_position();
+            cells.push((row as usize, column as usize, shown));
+        }
+    }
+    Ok(cells)
+}
+
+/// Returns whether the workbook leaves a date format undefined, so that calamine supplied its code.
+fn is_built_in(format: &calamine::NumberFormat) -> bool {
+    matches!(format.format_code.as_str(), "General" | "mm-dd-yy")
+}
+
+/// Parses a format code. Returns `None` if numbers are to be shown in full.
+pub(super) fn number_format(code: &str) -> Option<NumberFormat> {
+    // ssfmt would apply a final section for text to negative numbers.
+    let code = code.trim_end_matches(";@");
+    let is_plain = code == "@" || code.eq_ignore_ascii_case("general");
+    NumberFormat::parse(code).ok().filter(|_| !is_plain)
+}
+
+/// Returns a number as Excel shows it, or with Excel's 15 digits if its format shows nothing.
+pub(super) fn number(value: f64, format: Option<&NumberFormat>, is_1904: bool) -> String {
+    let mut options = FormatOptions::default();
+    if is_1904 {
+        options.date_system = DateSystem::Date1904;
+    }
+    // Excel rounds 1.005 up, although the nearest binary number is slightly smaller.
+    let nudged = if value.fract() == 0.0 {
+        value
+    } else {
+        value * (1.0 + f64::EPSILON)
+    };
+    format
+        .and_then(|format| format.try_format(nudged, &options).ok())
+        .filter(|shown| !shown.trim().is_empty())
+        .unwrap_or_else(|| format!("{value:.14e}").parse().unwrap_or(value).to_string())
+}
+
+/// Appends the comments, text boxes and charts of a sheet.
+fn add_attachments(package: &mut Package<'_>, sheet: &str, text: &mut String) -> Result<()> {
+    for link in package.links(sheet)? {
+        let paragraphs = match link.kind.as_str() {
+            "comments" => vec![package.query(&link.part, graphics::comments)?],
+            "oleObject" | "package" => vec![omitted("embedded object")],
+            "drawing" => {
+                let links = package.links(&link.part)?;
+                let drawing = package.edit(&link.part, |package, root, _| {
+                    let mut paragraphs = vec![plain_text(root)];
+                    paragraphs.extend(graphics::text(package, &links, root)?);
+                    paragraphs.extend(all(root, "pic").next().map(|_| omitted("picture")));
+                    Ok(paragraphs)
+                })?;
+                drawing.unwrap_or_default()
+            }
+            _ => continue,
+        };
+        for paragraph in paragraphs {
+            *text += &paragraph;
+            end_paragraph(text);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the text of an `.xls` or `.xlsb` file.
+pub(super) fn binary(bytes: &[u8]) -> Result<String> {
+    let mut text = convert(bytes, anydoc::Format::Excel, Emphasis::Original)?;
+    // anydoc omits hidden sheets, and the name of an only sheet.
+    let workbook = calamine::open_workbook_auto_from_rs(Cursor::new(bytes));
+    for sheet in workbook.iter().flat_map(Reader::sheets_metadata) {
+        if sheet.visible != SheetVisible::Visible {
+            text += &(omitted("hidden sheet") + "\n\n");
+        } else if !text.starts_with("## ") {
+            text.insert_str(0, &format!("## {}\n\n", sheet.name));
+        }
+    }
+    Ok(text)
+}

@@ -1,0 +1,209 @@
+//! Finds the tables on a page with the detectors of pdf-inspector.
+
+use std::collections::BTreeMap;
+
+use hayro_interpret::kurbo::Rect;
+use pdf_inspector::tables::{
+    Table, TableKind, detect_tables, detect_tables_from_lines, detect_tables_from_rects,
+};
+use pdf_inspector::{PdfLine, PdfRect, TextItem};
+
+use super::content::median;
+use super::layout::PAGE;
+use crate::markdown::{self, Cell};
+
+/// The greatest thickness of a border, and the widest gap in one, in points.
+const BORDER: f64 = 2.5;
+
+/// Removes the phrases of tables from `items`. Returns the first phrase and the text of each table.
+pub(super) fn extract(items: &mut Vec<TextItem>, shapes: &[Rect]) -> Vec<(TextItem, String)> {
+    let mut found = Vec::new();
+    for grid in grids(shapes) {
+        let mut ruled = detect_tables_from_lines(items, &grid, PAGE);
+        for table in ruled
+            .iter_mut()
+            .filter(|table| lacks_row_borders(table, items))
+        {
+            realign(table, items);
+        }
+        found.extend(take(ruled, items));
+    }
+    let boxes: Vec<_> = (shapes
+        .iter()
+        .filter(|shape| shape.size().min_side() > BORDER))
+    .map(|shape| [shape.x0, shape.y0, shape.width(), shape.height()].map(|n| n as f32))
+    .map(|[x, y, width, height]| PdfRect {
+        x,
+        y,
+        width,
+        height,
+        page: PAGE,
+    })
+    .collect();
+    found.extend(take(detect_tables_from_rects(items, &boxes, PAGE).0, items));
+    if let Some(size) = median(items.iter().map(|item| item.font_size.into())) {
+        let mut aligned = detect_tables(items, size as f32, false);
+        for table in &mut aligned {
+            realign(table, items);
+        }
+        aligned.retain(has_short_cells);
+        found.extend(take(aligned, items));
+    }
+    found
+}
+
+/// Returns the borders of each grid. The detector expects one grid of unbroken lines, but many
+/// writers draw each side of each cell separately.
+fn grids(shapes: &[Rect]) -> Vec<Vec<PdfLine>> {
+    let transpose = |line: Rect| Rect::new(line.y0, line.x0, line.y1, line.x1);
+    let vertical = horizontal_lines(shapes.iter().copied().map(transpose));
+    let horizontal = horizontal_lines(shapes.iter().copied());
+    let mut grids: Vec<(Rect, Vec<PdfLine>)> = Vec::new();
+    for line in vertical.into_iter().map(transpose).chain(horizontal) {
+        let [x1, y1, x2, y2] = [line.x0, line.y0, line.x1, line.y1].map(|n| n as f32);
+        let mut grid = (
+            line,
+            vec![PdfLine {
+                x1,
+                y1,
+                x2,
+                y2,
+                page: PAGE,
+            }],
+        );
+        let reach = line.inflate(BORDER, BORDER);
+        for (area, lines) in grids.extract_if(.., |(area, _)| area.overlaps(reach)) {
+            grid.0 = grid.0.union(area);
+            grid.1.extend(lines);
+        }
+        grids.push(grid);
+    }
+    grids
+        .into_iter()
+        .map(|grid| grid.1)
+        .filter(|lines| lines.len() >= 4)
+        .collect()
+}
+
+fn horizontal_lines(shapes: impl Iterator<Item = Rect>) -> Vec<Rect> {
+    let mut lines: Vec<_> = shapes
+        .filter(|shape| shape.height() <= BORDER && shape.width() > BORDER)
+        .map(|shape| Rect::new(shape.x0, shape.y0.round(), shape.x1, shape.y0.round()))
+        .collect();
+    lines.sort_by(|a, b| a.y0.total_cmp(&b.y0).then(a.x0.total_cmp(&b.x0)));
+    lines.dedup_by(|next, line| {
+        let continues = next.y0 == line.y0 && next.x0 <= line.x1 + BORDER;
+        if continues {
+            line.x1 = line.x1.max(next.x1);
+        }
+        continues
+    });
+    lines
+}
+
+/// Recognises a table of figures, such as a bank statement, whose body has no borders between rows.
+fn lacks_row_borders(table: &Table, items: &[TextItem]) -> bool {
+    let is_figure = |at: &&usize| items[**at].text.ends_with(|c: char| c.is_ascii_digit());
+    let figures = table.item_indices.iter().filter(is_figure).count();
+    table.cells.len() <= 3 && figures > table.cells.iter().flatten().count()
+}
+
+/// Rebuilds a table without borders from all phrases in its area. The detector compares left edges,
+/// which splits a centred column in two, whereas here phrases share a column if they overlap.
+fn realign(table: &mut Table, items: &[TextItem]) {
+    let bounds = |at: &usize| {
+        let TextItem {
+            x,
+            y,
+            width,
+            height,
+            ..
+        } = items[*at];
+        Rect::new(
+            x.into(),
+            y.into(),
+            (x + width).into(),
+            (y + height / 2.0).into(),
+        )
+    };
+    let area = table
+        .item_indices
+        .iter()
+        .map(bounds)
+        .reduce(|a, b| a.union(b));
+    let mut inside: Vec<_> = (0..items.len())
+        .filter(|at| area.is_some_and(|area| area.overlaps(bounds(at))))
+        .collect();
+    inside.sort_by(|a, b| items[*b].y.total_cmp(&items[*a].y));
+    let mut rows: Vec<_> = inside
+        .chunk_by(|a, b| bounds(a).y0 <= bounds(b).y1)
+        .map(<[_]>::to_vec)
+        .collect();
+    // The fullest rows define the columns, so that a cell that spans two does not merge them.
+    let mut fullest = rows.clone();
+    fullest.sort_by_key(|row| std::cmp::Reverse(row.len()));
+    let overlap = |a: &Rect, b: Rect| a.x0 <= b.x1 && b.x0 <= a.x1;
+    let mut columns: Vec<Rect> = Vec::new();
+    for phrase in fullest.iter().flatten().map(bounds) {
+        let mut below = columns.iter_mut().filter(|column| overlap(column, phrase));
+        match (below.next(), below.next()) {
+            (None, _) => columns.push(phrase),
+            (Some(column), None) => *column = column.union(phrase),
+            _ => {}
+        }
+    }
+    columns.sort_by(|a, b| a.x0.total_cmp(&b.x0));
+    table.cells = vec![vec![String::new(); columns.len()]; rows.len()];
+    for (row, cells) in rows.iter_mut().zip(&mut table.cells) {
+        row.sort_by(|a, b| items[*a].x.total_cmp(&items[*b].x));
+        for at in row {
+            let column = columns
+                .iter()
+                .position(|column| overlap(column, bounds(at)));
+            cells[column.unwrap_or(0)].extend([&items[*at].text, " "]);
+        }
+    }
+    table.item_indices = inside;
+}
+
+/// Distinguishes a table without borders from columns of prose.
+fn has_short_cells(table: &Table) -> bool {
+    let cells = || table.cells.iter().flatten().filter(|cell| !cell.is_empty());
+    cells().filter(|cell| cell.chars().count() > 30).count() * 3 <= cells().count()
+}
+
+/// Moves phrases into tables. A table that would lose, repeat or join words stays plain text.
+fn take(tables: Vec<Table>, items: &mut Vec<TextItem>) -> Vec<(TextItem, String)> {
+    let (mut taken, mut is_taken) = (Vec::new(), vec![false; items.len()]);
+    for table in tables.iter().filter(|table| table.kind == TableKind::Data) {
+        let free = table.item_indices.iter().filter(|at| !is_taken[**at]);
+        let phrases: BTreeMap<_, _> = free.map(|&at| (at, &items[at])).collect();
+        if words(phrases.values().map(|item| &item.text)) == words(table.cells.iter().flatten())
+            && let Some((&first, cells)) = phrases.values().next().zip(cells(table))
+        {
+            taken.push((first.clone(), markdown::table(cells)));
+            phrases.keys().for_each(|at| is_taken[*at] = true);
+        }
+    }
+    let mut is_taken = is_taken.into_iter();
+    items.retain(|_| is_taken.next() == Some(false));
+    taken
+}
+
+fn words<'t>(texts: impl Iterator<Item = &'t String>) -> Vec<&'t str> {
+    let words = texts.flat_map(|text| text.split(|c: char| !c.is_alphanumeric()));
+    let mut words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words.sort_unstable();
+    words
+}
+
+/// Returns the cells that have text, if at least two rows have more than one.
+fn cells(table: &Table) -> Option<Vec<Cell>> {
+    let mut cells = Vec::new();
+    for (row, texts) in table.cells.iter().enumerate() {
+        let filled = texts.iter().zip(0..).filter(|(text, _)| !text.is_empty());
+        cells.extend(filled.map(|(text, column)| (row, column, text.clone())));
+    }
+    let rows = cells.chunk_by(|a, b| a.0 == b.0);
+    (rows.filter(|row| row.len() > 1).count() > 1).then_some(cells)
+}
