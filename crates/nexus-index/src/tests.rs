@@ -1,0 +1,111 @@
+//! Tests selections, scores and checkpoints.
+
+use std::sync::Arc;
+
+use super::*;
+
+fn row(id: u32) -> Row {
+    let random = *blake3::hash(&id.to_be_bytes()).as_bytes();
+    Row {
+        id,
+        keys: vec![format!("group{}", id % 2).into(), format!("key{id}").into()],
+        numbers: [id.into(); COLUMNS],
+        words: random[..=usize::from(random[31] % 9)]
+            .iter()
+            .map(|byte| u64::from(byte % 6) << 37)
+            .collect(),
+        values: vec![format!("value{id};{:900}", "").into()],
+    }
+}
+
+fn in_memory() -> Storage {
+    Storage::in_memory(1 << 30, Arc::new(Cache::new(1 << 20)))
+}
+
+fn answers(rows: &Rows) -> impl PartialEq + std::fmt::Debug + use<> {
+    let (a, b) = (1 << 37, 2 << 37);
+    let bonus = [(rows.with(b"group1").unwrap(), 0.25)];
+    let best = rows
+        .best(
+            &[(a, 1.0), (b, 2.0)],
+            |count, length| count / length,
+            &bonus,
+            7,
+        )
+        .unwrap();
+    let has_phrase = |id: &u32| row(*id).words.windows(2).any(|pair| pair == [a, b]);
+    assert_eq!(
+        rows.with_phrase(&[a, b]).unwrap().ids(),
+        rows.ids().iter().filter(has_phrase).collect()
+    );
+    for entry in &best {
+        let expected = (0..)
+            .zip(row(entry.id()).words)
+            .filter(|(_, word)| *word == b)
+            .map(|(at, _)| at);
+        assert_eq!(entry.positions(b).unwrap(), Vec::from_iter(expected));
+    }
+    (
+        Vec::from_iter(best.iter().map(Entry::id)),
+        rows.count(a).unwrap(),
+        rows.sum(1),
+        rows.within(2, 90..=400).len(),
+    )
+}
+
+#[test]
+fn a_selection_answers_like_a_table_that_has_no_other_rows() {
+    let (storage, mut table) = (in_memory(), Rows::default());
+    for first in (0..700).step_by(50) {
+        let new = storage
+            .table((first..first + 50).map(row).collect())
+            .unwrap();
+        table = storage.compact(Rows::union(vec![table, new])).unwrap();
+    }
+    assert!(table.0.len() < 6);
+    for takes in [
+        |id: &u32| id % 97 == 5,
+        |id: &u32| id % 3 == 1,
+        |id: &u32| id % 97 != 5,
+    ] {
+        let ids: Ids = (0..700).filter(takes).collect();
+        let alone = in_memory()
+            .table(ids.iter().rev().map(row).collect())
+            .unwrap();
+        for _cold_then_cached in 0..2 {
+            assert_eq!(answers(&table.with_ids(&ids).unwrap()), answers(&alone));
+        }
+    }
+}
+
+#[test]
+fn a_checkpoint_has_no_trace_of_purged_rows_and_loses_only_its_damaged_part() {
+    let folder = tempfile::tempdir().unwrap();
+    let storage = Storage::in_folder(folder.path().into(), 0, Arc::new(Cache::new(0)));
+    let table = Rows::union(
+        [0..400, 400..410]
+            .map(|ids| storage.table(ids.map(row).collect()).unwrap())
+            .into(),
+    );
+    let table = table.without(&table.with_ids(&[7, 407].into()).unwrap());
+    let table = storage.purge(&table, Some(&[b"key7".into()])).unwrap();
+    storage.save(&[&table], "state".into()).unwrap();
+    let holding = |text: &str| {
+        let mut files = std::fs::read_dir(&folder)
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        files.find(|file| String::from_utf8_lossy(&std::fs::read(file).unwrap()).contains(text))
+    };
+    assert_eq!(holding("value7;"), None);
+
+    let manifest = storage.manifest().unwrap();
+    let (loaded, is_complete) = storage.load(&manifest, 0);
+    assert_eq!(
+        (answers(&loaded), is_complete, &*manifest.state),
+        (answers(&table), true, "state")
+    );
+    std::fs::write(holding("value8;").unwrap(), "truncated").unwrap();
+    assert_eq!(loaded.damaged(false).len(), 399);
+    let (rest, is_complete) = storage.load(&manifest, 0);
+    assert_eq!((rest.len(), is_complete), (9, false));
+}
