@@ -168,7 +168,7 @@ pub use pattern::PathPattern;
 pub use progress_records::{ProgressEdits, ProgressRecords};
 #[doc(hidden)]
 pub use progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
-pub use projection::{NameChange, NameChanges, NamedFile};
+pub use projection::{Barriers, NameChange, NameChanges, NamedFile};
 pub use read::READ_WHOLE_BYTES_MAX;
 pub use retained::RetainedContents;
 pub use retention::{

@@ -28,7 +28,7 @@ mod rows;
 mod services;
 mod touched;
 
-pub use names::{NameChange, NameChanges, NamedFile};
+pub use names::{Barriers, NameChange, NameChanges, NamedFile};
 use touched::Touched;
 
 /// An update takes no further commits once it has this many changes.

@@ -31,6 +31,12 @@ pub trait Authorizer: Send + Sync + 'static {
     /// be filtered entry by entry. An implementation may return `false` when unsure.
     async fn sees_all_below(&self, who: &Context, target: Target<'_>) -> bool;
 
+    /// Returns some inodes, such that everything below `directory` is visible to `who` except perhaps
+    /// at and below those, and in forks below it. An implementation may return `None` when unsure.
+    async fn barriers_below(&self, _who: &Context, _directory: Target<'_>) -> Option<Vec<u64>> {
+        None
+    }
+
     /// Returns whether these inodes in `directory` are all visible to `who`, so that they need not
     /// be filtered one by one. An implementation may return `false` when unsure.
     fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {

@@ -14,6 +14,7 @@ use super::Projection;
 use super::paths::{Walk, everywhere};
 use super::touched::Touched;
 use crate::etag::Etag;
+use crate::forks::part_of;
 use crate::session::Session;
 use crate::types::{At, FileKind, Ino};
 
@@ -50,6 +51,21 @@ pub struct NamedFile {
     pub size: u64,
     /// When the content last changed.
     pub modified: Timestamp,
+}
+
+/// The inodes below a directory at which a caller's permissions must be checked again.
+#[derive(Debug)]
+pub struct Barriers {
+    inodes: Vec<u64>,
+    directory: u64,
+}
+
+impl Barriers {
+    /// Returns whether an inode is restricted, or belongs to another fork than the directory.
+    #[must_use]
+    pub fn contains(&self, ino: u64) -> bool {
+        part_of(ino) != part_of(self.directory) || self.inodes.binary_search(&ino).is_ok()
+    }
 }
 
 #[compile_once]
@@ -131,6 +147,20 @@ impl Session {
             .authorizer
             .sees_all_below(self.context(), directory)
             .await
+    }
+
+    /// Returns where the caller may see less than in a directory, or `None` if that may be anywhere.
+    pub async fn barriers_below(&self, directory: Target<'_>) -> Option<Barriers> {
+        let mut inodes = self
+            .zone
+            .authorizer
+            .barriers_below(self.context(), directory)
+            .await?;
+        inodes.sort_unstable();
+        Some(Barriers {
+            inodes,
+            directory: *directory.inodes.last()?,
+        })
     }
 
     /// Returns whether the caller may see each of these entries of a directory. An entry is given

@@ -207,6 +207,20 @@ impl Authorizer for SharingAuthorizer {
         by_role.unwrap_or(false) && self.by_key.reaches_all_below(who, target.path)
     }
 
+    async fn barriers_below(&self, who: &Context, directory: Target<'_>) -> Option<Vec<u64>> {
+        let shares = self.binding(who).ok()??;
+        if shares.places.may_be_run_forks(directory.inodes)
+            || !self.by_key.reaches_all_below(who, directory.path)
+        {
+            return None;
+        }
+        let barriers = |effective: &EffectiveAccess<'_>| {
+            (effective.access(directory.inodes) >= Access::View)
+                .then(|| effective.barriers(Access::View).collect())
+        };
+        shares.with_access(who, barriers).ok()?
+    }
+
     fn sees_entries(&self, who: &Context, directory: Target<'_>, entries: &[u64]) -> bool {
         let views = |effective: &EffectiveAccess<'_>| {
             let views = effective.views_in(directory.inodes);
