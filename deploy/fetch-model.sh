@@ -1,5 +1,6 @@
 #!/bin/sh
 # Downloads an embedding model for the setting `search.embedder` into a folder, and verifies its SHA-256 hashes.
+# `nexus models install` offers these models and more; this script works without `nexus`.
 #
 #   minilm     all-MiniLM-L6-v2 in int8, 23 MB, Apache-2.0, from Hugging Face; requires a node built with `driver-onnx`
 #   wordllama  a static model, 18 MB, MIT, derived from the token vectors of Llama; pip downloads its authors' package

@@ -63,13 +63,19 @@ impl Cluster {
     /// Starts `nodes` members on an empty database, and waits until all of them work.
     #[must_use]
     pub fn on_database(url: &str, nodes: usize) -> Self {
+        Self::on_database_with(url, nodes, &[])
+    }
+
+    /// Like [`on_database`](Self::on_database), with extra environment variables for the first start.
+    #[must_use]
+    pub fn on_database_with(url: &str, nodes: usize, environment: &[(&str, &str)]) -> Self {
         let mut cluster = Self {
             database: Some(url.to_owned()),
             ..Self::default()
         };
         for _ in 0..nodes {
             let node = cluster.add(Home::new());
-            cluster.start(node);
+            cluster.start_with(node, environment);
         }
         cluster.key =
             cluster

@@ -5,6 +5,7 @@ use std::process::{Command, ExitStatus};
 use std::sync::OnceLock;
 
 use nexus_client::Client;
+use nexus_testkit::postgres_server::PostgresServer;
 use tempfile::TempDir;
 
 use crate::cli::Cli;
@@ -23,6 +24,8 @@ pub struct Home {
     pub(crate) mounted_zone: OnceLock<String>,
     /// The other members, if the node is the first of a cluster.
     others: OnceLock<Cluster>,
+    /// The record store, in a test that is run again on PostgreSQL.
+    records: OnceLock<PostgresServer>,
 }
 
 impl Home {
@@ -36,6 +39,7 @@ impl Home {
             admin_key: OnceLock::new(),
             mounted_zone: OnceLock::new(),
             others: OnceLock::new(),
+            records: OnceLock::new(),
         }
     }
 
@@ -124,6 +128,20 @@ impl Home {
     #[track_caller]
     pub fn launch_at(&self, address: &str, environment: &[(&str, &str)]) -> Process {
         let mut command = bare(&binary("nexus-node"), self.folder());
+        if crate::places::is_on_postgres() {
+            let server = self.records.get_or_init(|| {
+                let server = PostgresServer::start_with_pgvector();
+                server.psql(
+                    "boss",
+                    "CREATE EXTENSION vector; ALTER ROLE nexus CREATEROLE",
+                );
+                server
+            });
+            command
+                .env("NEXUS_RECORD_STORE", server.uri("nexus"))
+                .env("NEXUS_RECORD_READER", server.uri("reader"))
+                .env("NEXUS_RECORD_ZONES", "all");
+        }
         command.envs(environment.iter().copied());
         Process::start(self.arguments(&mut command, address))
     }

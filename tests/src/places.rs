@@ -1,4 +1,4 @@
-//! Runs existing tests again below a mounted zone, or on clusters.
+//! Runs existing tests again below a mounted zone, on clusters, or on PostgreSQL.
 //!
 //! [`Place::rerun`] starts the test program once more, with environment variables that make the
 //! tests' helpers work inside a mount point instead of in a plain directory.
@@ -13,6 +13,7 @@ use crate::node::{Home, Node};
 const NODE: &str = "NEXUS_TEST_NODE";
 const PEER: &str = "NEXUS_TEST_PEER";
 const IN_CLUSTERS: &str = "NEXUS_TEST_IN_CLUSTERS";
+const ON_POSTGRES: &str = "NEXUS_TEST_ON_POSTGRES";
 
 /// Where tests are run again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +53,19 @@ pub fn rerun_in_clusters(arguments: &[&str]) {
 
 pub(crate) fn is_in_clusters() -> bool {
     variable(IN_CLUSTERS).is_some()
+}
+
+/// Runs tests of this program again. The record store of each [`Home`] is then a PostgreSQL server
+/// with pgvector.
+#[track_caller]
+pub fn rerun_on_postgres(arguments: &[&str]) {
+    run_again(arguments, vec![(ON_POSTGRES, "1".to_owned())]);
+}
+
+/// Returns whether [`rerun_on_postgres`] started this program.
+#[must_use]
+pub fn is_on_postgres() -> bool {
+    variable(ON_POSTGRES).is_some()
 }
 
 #[track_caller]

@@ -1,17 +1,19 @@
-//! Tests for search, document parsing and context building on a real node. The submodules test
+//! Tests for search and context building on a real node. The submodules test documents,
 //! memories, models, personal directories and skills.
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
-
-use std::path::Path;
 
 use nexus_tests::{Cli, Home};
 use serde_json::{Value, json};
 
 use crate::sharing::{key, ok, refused};
 
+mod documents;
 mod memories;
 mod models;
 mod personal;
+mod postgres;
+mod ranking;
+mod scans;
 mod skills;
 
 /// Runs a command with `--json` and returns its parsed output, regardless of the exit status.
@@ -155,80 +157,6 @@ fn what_is_hidden_has_no_part_in_an_answer() {
     assert_eq!(found(&bob, "merger"), ["/board/2.md", "/open/a.md"]);
     ok(&admin, "unshare /board/2.md --with bob");
     assert_eq!(found(&bob, "merger"), ["/open/a.md"]);
-}
-
-/// The samples were written by python-docx, openpyxl, python-pptx, ReportLab, pypdf and msoffcrypto.
-#[test]
-fn documents_are_read_and_those_that_cannot_be_are_listed_with_the_reason() {
-    let home = Home::new();
-    let node = home.start();
-    let (cli, samples) = (
-        node.cli(),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/documents"),
-    );
-    cli.ok(["cp", "-r", samples.to_str().unwrap(), "nx:/d"]);
-    let handbook = std::fs::read(samples.join("handbook.docx")).unwrap();
-    node.http().write("/d/cut.docx", &handbook[..9_000]).ok();
-    node.http()
-        .write("/d/picture.png", &b"\x89PNG\r\n\x1a\n\0\0\0\0"[..])
-        .ok();
-    ok(&cli, "mv /d/roadmap.pptx /d/roadmap.txt");
-
-    let status = answer(&cli, "search status --wait");
-    let reasons = [
-        ("bomb.docx", "256 MiB"),
-        ("corners.xlsx", "too far apart"),
-        ("cut.docx", "truncated"),
-        ("locked.pdf", "encrypted"),
-        ("locked.xlsx", "encrypted"),
-        ("scan.pdf", "OCR"),
-    ];
-    assert_eq!(
-        each(&status["unreadable"], "path"),
-        reasons.map(|(name, _)| format!("/d/{name}"))
-    );
-    for (why, (_, reason)) in each(&status["unreadable"], "why").into_iter().zip(reasons) {
-        assert!(why.contains(reason), "{why}");
-    }
-    assert_eq!(
-        (&status["files"], &status["without_text"]),
-        (&json!(5), &json!(1))
-    );
-    refused(&cli, "cat /d/picture.png --as text", "no text");
-
-    assert_eq!(
-        ok(&cli, "cat /d/invoices.xlsx --as text"),
-        "# Invoices\n\nCustomer\tDue\tSum\nMüller GmbH\t2026-03-31\t1250.5"
-    );
-    let place = |words: &str| {
-        let hit = &answer(&cli, &format!("search {words}"))["hits"][0];
-        json!([hit["path"], hit["page"], hit["heading"]])
-    };
-    assert_eq!(
-        place("zurich allowances"),
-        json!(["/d/handbook.docx", null, "Handbook > Travel & expenses"])
-    );
-    assert_eq!(place("lighthouse"), json!(["/d/roadmap.txt", 2, "Risks"]));
-    assert_eq!(
-        place("pilot customers"),
-        json!(["/d/roadmap.txt", 1, "Roadmap"])
-    );
-    assert_eq!(
-        place("termination notice /d/no-printing.pdf"),
-        json!(["/d/no-printing.pdf", 2, null])
-    );
-    assert_eq!(
-        answer(&cli, "search notice")["missing"],
-        json!(["6 files are not readable; see the search status for the cause"])
-    );
-
-    // What was worked out may be lost or damaged.
-    node.kill();
-    std::fs::write(home.data().join("search.sqlite"), "no database").unwrap();
-    assert_eq!(
-        found(&home.start().cli(), "lighthouse /d/roadmap.txt"),
-        ["/d/roadmap.txt"]
-    );
 }
 
 #[test]

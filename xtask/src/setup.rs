@@ -67,6 +67,9 @@ pub(crate) fn beside(steps: &mut Steps, work: impl FnOnce(&mut Steps)) {
 pub(crate) fn install() -> Result<()> {
     let tools = root().join(".tools");
     std::fs::create_dir_all(&tools).context("could not create .tools")?;
+    // Two commands that install the same tool at once would damage it.
+    let lock = std::fs::File::open(&tools)?;
+    lock.lock().context("could not lock .tools")?;
     nextest()?;
     python_package(&tools.join("python"), PYTHON_CLIENT)
         .with_context(|| format!("{PYTHON_CLIENT} is missing; the JSON-RPC test needs it"))?;
@@ -74,10 +77,14 @@ pub(crate) fn install() -> Result<()> {
     installed_program("curl")
         .context("curl is missing; the tests of released HTTP routes need it")?;
     models().context("the embedding models are missing; the semantic search tests need them")?;
+    if !succeeds("tesseract", ["--version"]) {
+        apt_install("tesseract-ocr").context("tesseract is missing; the OCR tests need it")?;
+    }
     redis().context("Redis is missing; the tests of nexus-driver-redis need it")?;
     installed_server("nats-server")
         .context("nats-server is missing; the tests of nexus-driver-nats need it")?;
     postgres().context("PostgreSQL is missing; the tests of nexus-driver-sql need it")?;
+    pgvector(&tools).context("pgvector is missing; the tests of search on PostgreSQL need it")?;
     installed_server("pgbouncer")
         .context("PgBouncer is missing; the tests of nexus-driver-sql need it")?;
     npm_package(&tools, "azurite", AZURITE).with_context(|| {
@@ -232,6 +239,63 @@ fn postgres() -> Result<()> {
     apt_install("postgresql")
 }
 
+/// Installs pgvector 0.8 or later for the system's PostgreSQL, or else with a PostgreSQL of its own.
+fn pgvector(tools: &Path) -> Result<()> {
+    // Root's tests run the server as `nobody`, who may have no access to the repository.
+    let tools = if is_root()? {
+        Path::new("/opt/nexus-tools")
+    } else {
+        tools
+    };
+    let folder = tools.join("pgvector");
+    let versions = Path::new("/usr/lib/postgresql")
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten();
+    let version = versions
+        .map(|version| version.file_name())
+        .max()
+        .unwrap_or_default();
+    let extensions = Path::new("/usr/share/postgresql")
+        .join(&version)
+        .join("extension");
+    let (system, complete) = (
+        extensions.join("vector--0.7.4--0.8.0.sql"),
+        folder.join("complete"),
+    );
+    if system.exists() || complete.exists() {
+        println!("pgvector: already installed");
+        return Ok(());
+    }
+    println!("pgvector: installing");
+    if apt_install(&format!("postgresql-{}-pgvector", version.display())).is_ok() && system.exists()
+    {
+        return Ok(());
+    }
+    println!(
+        "pgvector: installing from conda-forge into {}",
+        folder.display()
+    );
+    if folder.exists() {
+        std::fs::remove_dir_all(&folder).context("could not remove an interrupted installation")?;
+    }
+    let create = "create --quiet --yes --override-channels --channel conda-forge postgresql pgvector=0.8 --prefix";
+    run(
+        "micromamba",
+        create.split(' ').map(Path::new).chain([&*folder]),
+    )
+    .context(
+        "neither apt-get nor micromamba could install it; put `micromamba` on the PATH and run \
+         `cargo xtask setup` again",
+    )?;
+    Ok(std::fs::write(complete, "")?)
+}
+
+fn is_root() -> Result<bool> {
+    Ok(output("id", ["-u"])?.trim() == "0")
+}
+
 fn npm_package(tools: &Path, name: &str, version: &str) -> Result<()> {
     let folder = tools.join(name);
     let package = folder.join(format!("node_modules/{name}/package.json"));
@@ -320,8 +384,7 @@ fn apt(arguments: &[&str]) -> Result<()> {
         "-o=Dpkg::Use-Pty=0",
     ];
     let sudo = ["sudo", "-n"];
-    let is_root = output("id", ["-u"])?.trim() == "0";
-    let prefix = if is_root { &[][..] } else { &sudo[..] };
+    let prefix = if is_root()? { &[][..] } else { &sudo[..] };
     let line: Vec<&str> = [prefix, &apt, arguments].concat();
     run(line[0], &line[1..])
 }

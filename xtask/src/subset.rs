@@ -11,7 +11,8 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 17] = [
+const WIDE: [&str; 18] = [
+    "pass_their_tests_on_pgvector",
     "a_mount_of_another_member",
     "between_the_members_of_a_cluster",
     "nexus-fuse/below_mounts::",

@@ -115,10 +115,12 @@ pub struct Memory {
     pub pinned: bool,
     /// Tags by which memories can be filtered.
     pub tags: Vec<String>,
-    /// The entities that the memory is about.
+    /// The entities that the memory is about, including those found in its text.
     pub entities: Vec<String>,
     /// The relations between those entities.
     pub relations: Vec<MemoryRelation>,
+    /// The periods that the text refers to, such as the day meant by "last Tuesday".
+    pub periods: Vec<MemoryPeriod>,
     /// The first and the most recent contributors of the memory.
     pub sources: Vec<MemorySource>,
     /// When the memory became valid.
@@ -135,6 +137,18 @@ pub struct Memory {
     /// The relevance score, if a query found the memory. It is meaningful only relative to the
     /// other results.
     pub score: Option<f64>,
+}
+
+/// A period that a memory refers to. It consists of whole days in UTC.
+#[serde_as]
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+pub struct MemoryPeriod {
+    /// The start of the period.
+    #[serde_as(as = "Rfc3339")]
+    pub start: Timestamp,
+    /// The first moment after the period.
+    #[serde_as(as = "Rfc3339")]
+    pub end: Timestamp,
 }
 
 /// A record of who contributed a memory.

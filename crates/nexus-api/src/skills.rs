@@ -230,8 +230,8 @@ pub struct SkillProposal {
     pub decided_by: Option<String>,
     /// The reason that the reviewer gave.
     pub reason: Option<String>,
-    /// After publishing or approving, warnings that list who can read the copy but could not read
-    /// the original.
+    /// After publishing or approving, the skill's warnings, and who can read the copy but could not
+    /// read the original.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

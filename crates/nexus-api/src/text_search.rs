@@ -39,7 +39,7 @@ pub enum SearchMode {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SearchPassages {
-    /// A question or keywords, at most 4,096 bytes.
+    /// A question or keywords, at most 4,096 bytes. Words in double quotes must occur as a phrase.
     pub query: String,
     /// The file or directory to search. Defaults to the whole zone.
     pub path: Option<String>,
@@ -60,6 +60,9 @@ pub struct SearchPassages {
     pub mode: SearchMode,
     /// How long to wait, in milliseconds, for earlier writes to be indexed.
     pub wait_ms: Option<u64>,
+    /// Reorder the best hits with the node's reranking model, which is slower and more accurate.
+    #[serde(default)]
+    pub rerank: bool,
 }
 
 /// The results of a search.
@@ -73,6 +76,18 @@ pub struct SearchAnswer {
     pub revision: Revision,
     /// Notes on what was not searched, or not searched by meaning, and why.
     pub missing: Vec<String>,
+}
+
+impl SearchAnswer {
+    /// The phrase that marks a note in `missing` as a failure of reranking.
+    pub const NOT_RERANKED: &str = "not reranked";
+
+    /// Returns the note that says why reranking failed, if it failed in any zone.
+    #[must_use]
+    pub fn why_not_reranked(&self) -> Option<&str> {
+        let mut notes = self.missing.iter().map(String::as_str);
+        notes.find(|note| note.contains(Self::NOT_RERANKED))
+    }
 }
 
 /// A passage that matches a search.
@@ -140,16 +155,18 @@ pub struct SearchStatus {
     pub dimension: Option<u32>,
     /// The files that could not be read, at most 1,000.
     pub unreadable: Vec<Unreadable>,
+    /// The files that are searched, but of which parts were left out, at most 1,000.
+    pub incomplete: Vec<Unreadable>,
     /// The notes that a search would currently return in `missing`.
     pub missing: Vec<String>,
 }
 
-/// A file that could not be indexed, and so is not searched.
+/// A file that could not be indexed, in whole or in part.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct Unreadable {
     /// The path of the file.
     pub path: String,
-    /// Why the file could not be read, and what to do about it.
+    /// Why the file could not be read and what to do about it, or which parts were left out.
     pub why: String,
 }
 

@@ -7,9 +7,9 @@ use crate::app::App;
 use crate::commands::{
     agents, archive, cluster, completions, context, copy, credentials, cursors, delegate, diff,
     edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp, memories,
-    metadata, mount, mount_store, names, passages, playbooks, profile, read, records, refusals,
-    relations, retention, runs, search, sessions, sharing, skills, snapshot, sql, subscriptions,
-    trajectories, undo, users, watch, workflow, workspace, write, zone,
+    metadata, models, mount, mount_store, names, passages, playbooks, profile, read, records,
+    refusals, relations, retention, runs, search, sessions, sharing, skills, snapshot, sql,
+    subscriptions, trajectories, undo, users, watch, workflow, workspace, write, zone,
 };
 use crate::connection::Connection;
 
@@ -87,6 +87,9 @@ commands! {
     Grep(grep::Grep),
     /// Search text files and documents by keywords or by meaning
     Search(passages::Search),
+    /// Download models for searching by meaning and for reranking
+    #[command(alias = "model")]
+    Models(models::Models),
     /// Store a memory for later tasks
     Remember(memories::RememberCommand),
     /// Find the memories that are relevant to a question

@@ -28,6 +28,7 @@ pub(crate) mod maintenance;
 pub(crate) mod mcp;
 pub(crate) mod memories;
 pub(crate) mod metadata;
+pub(crate) mod models;
 pub(crate) mod mount;
 pub(crate) mod mount_store;
 pub(crate) mod names;

@@ -56,7 +56,7 @@ const TOPICS: [Topic; 8] = [
         name: "knowledge",
         heading: "Memories and skills of agents",
         everyday: "",
-        others: "remember recall forget memories trajectories playbooks skills context",
+        others: "remember recall forget memories trajectories playbooks skills context models",
     },
     Topic {
         name: "automation",

@@ -6,10 +6,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use nexus_kernel::Result;
-use nexus_service_api::{Embedder, LanguageModel};
+use nexus_service_api::{Embedder, LanguageModel, Reranker};
 
 use crate::config::EndpointConfig;
-use crate::files::Files;
+use crate::files::{CONFIG, Files, ONNX, SAFETENSORS, read_json};
 
 /// A future that resolves to an embedder.
 pub type Opening = Pin<Box<dyn Future<Output = Result<Arc<dyn Embedder>>> + Send>>;
@@ -22,23 +22,36 @@ pub type Opening = Pin<Box<dyn Future<Output = Result<Arc<dyn Embedder>>> + Send
 /// cannot run the model.
 pub fn in_folder(folder: &Path) -> Result<Arc<dyn Embedder>> {
     let open = || -> Result<Arc<dyn Embedder>> {
-        if !folder.join("model.onnx").exists() {
-            return Ok(Arc::new(crate::table::Table::new(Files::read(
-                folder,
-                "model.safetensors",
-            )?)?));
+        if !folder.join(ONNX).exists()
+            && read_json(folder, CONFIG)?["num_attention_heads"].is_null()
+        {
+            let files = Files::read(folder, SAFETENSORS)?;
+            return Ok(Arc::new(crate::table::Table::new(files)?));
         }
         #[cfg(feature = "onnx")]
-        return Ok(Arc::new(crate::transformer::Transformer::new(
-            Files::read(folder, "model.onnx")?,
-        )?));
+        return Ok(Arc::new(crate::transformer::Transformer::open(folder)?));
         #[cfg(not(feature = "onnx"))]
         Err(nexus_kernel::Error::unsupported(
-            "this build cannot run model.onnx; rebuild with --features driver-onnx, or \
-             use a static embedding model",
+            "this build cannot run transformer models; rebuild with --features driver-onnx, or \
+             use a static embedding model such as wordllama",
         ))
     };
     open().map_err(|error| error.with("folder", folder.display()))
+}
+
+/// Loads the cross-encoder in a folder. Blocks while the files are read.
+///
+/// # Errors
+///
+/// The same as for [`in_folder`].
+pub fn reranker_in_folder(folder: &Path) -> Result<Arc<dyn Reranker>> {
+    #[cfg(feature = "onnx")]
+    let opened = crate::cross_encoder::CrossEncoder::open(folder).map(|model| Arc::new(model) as _);
+    #[cfg(not(feature = "onnx"))]
+    let opened = Err(nexus_kernel::Error::unsupported(
+        "this build cannot run reranking models; rebuild with --features driver-onnx",
+    ));
+    opened.map_err(|error| error.with("folder", folder.display()))
 }
 
 /// Returns a function that opens the embedder at an endpoint. Opening it sends one request for an

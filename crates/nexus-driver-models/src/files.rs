@@ -4,8 +4,22 @@ use std::path::Path;
 
 use kitoken::{Definition, Kitoken, Processing};
 use nexus_kernel::Result;
+use serde_json::Value;
 
 use crate::error::unusable;
+
+pub(crate) const CONFIG: &str = "config.json";
+pub(crate) const ONNX: &str = "model.onnx";
+pub(crate) const SAFETENSORS: &str = "model.safetensors";
+
+/// Reads an optional configuration file. Returns `null` if the file does not exist.
+pub(crate) fn read_json(folder: &Path, file: &str) -> Result<Value> {
+    match std::fs::read(folder.join(file)) {
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|why| unusable(file, why)),
+        Err(why) if why.kind() == std::io::ErrorKind::NotFound => Ok(Value::Null),
+        Err(why) => Err(unusable(file, why)),
+    }
+}
 
 pub(crate) struct Files {
     /// The model's name, which consists of the folder's name and a hash of both files.

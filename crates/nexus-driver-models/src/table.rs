@@ -12,9 +12,8 @@ use parking_lot::Mutex;
 use safetensors::{Dtype, SafeTensors};
 
 use crate::error::{computed, unusable};
-use crate::files::Files;
+use crate::files::{Files, SAFETENSORS};
 
-const FILE: &str = "model.safetensors";
 /// The number of words in the token cache. Words with more than `FEW` tokens are not cached.
 const REMEMBERED: usize = 1 << 16;
 const FEW: usize = 5;
@@ -45,13 +44,13 @@ struct Known {
 impl Table {
     pub(crate) fn new(files: Files) -> Result<Self> {
         let tensors = SafeTensors::deserialize(&files.weights)
-            .map_err(|why| unusable(FILE, why))?
+            .map_err(|why| unusable(SAFETENSORS, why))?
             .tensors();
         let no_table = || {
             unusable(
-                FILE,
+                SAFETENSORS,
                 "expected one table of 16-bit or 32-bit floats with a row for each token; \
-                 a transformer must be provided as model.onnx",
+                 a transformer also needs its config.json",
             )
         };
         let [(_, table)] = &tensors[..] else {

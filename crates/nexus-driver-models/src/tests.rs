@@ -1,4 +1,4 @@
-//! Tests the model driver with a tiny embedding model. Real models are tested through the node, in
+//! Tests the model driver with tiny models. Real models are tested through the node, in
 //! `tests/tests/knowledge/models.rs`.
 
 use nexus_kernel::Result;
@@ -7,6 +7,9 @@ use safetensors::tensor::TensorView;
 use serde_json::json;
 
 use super::*;
+
+#[cfg(feature = "onnx")]
+mod transformers;
 
 /// Embeds `text` with a static model of the words `cat` and `dog`, whose table has the given shape.
 async fn embedded(shape: &[usize], text: &str) -> Result<Vec<f32>> {

@@ -106,7 +106,7 @@ outward! {
     Verdict {}
     SearchAnswer { part hits }
     Hit { path path, path copies }
-    SearchStatus { part unreadable }
+    SearchStatus { part unreadable, part incomplete }
     Unreadable { path path }
     FileText {}
 }

@@ -102,15 +102,11 @@ impl OpenZone {
         let federation = federation.await?.with_vault(vault.clone(), is_writable);
         let storage = &environment.storage;
         let folder = storage.folder_of(listed).filter(|_| is_writable);
-        let store = folder
-            .as_ref()
-            .and_then(|folder| storage.drivers.derived_store(folder));
-        let means = environment.knowledge.clone().filter(|_| is_writable);
         let mut open = Self {
             automation: None,
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
-            knowledge: means.map(|means| Arc::new(Knowledge::new(&zone, means, store))),
+            knowledge: None,
             federation: Arc::new(federation.await?),
             shares,
             vault,
@@ -120,8 +116,31 @@ impl OpenZone {
             stores,
             folder,
         };
+        open.knowledge = open.open_knowledge(environment).await?.map(Arc::new);
         Box::pin(open.open_automation(environment)).await?;
         Ok(open)
+    }
+
+    /// Opens search, unless it is disabled or the zone is read-only.
+    async fn open_knowledge(&self, environment: &Environment) -> Result<Option<Knowledge>> {
+        let (Some(means), false) = (environment.knowledge.clone(), self.stores.is_read_only) else {
+            return Ok(None);
+        };
+        let (zone, storage) = (&self.zone, &environment.storage);
+        let Some(folder) = &self.folder else {
+            return Ok(Some(Knowledge::new(zone, means, None)));
+        };
+        let in_database = match &self.stores.records {
+            // A zone on SQLite opens without this read, which fails if the zone is damaged.
+            Some(records) if records.dialect() != "sqlite" => records.derived(self.origin().await?),
+            _ => None,
+        };
+        let store = storage.drivers.derived_store(folder, in_database);
+        let (index, reserve) = (folder.join("search"), storage.disk_reserve_bytes);
+        Ok(Some(match storage.is_durable {
+            true => Knowledge::on_disk(zone, means, store, index, reserve),
+            false => Knowledge::new(zone, means, store),
+        }))
     }
 
     /// Opens automation. This runs before any protocol or mount is served, so that no operation

@@ -79,8 +79,13 @@ pub trait Drivers: Send + Sync + 'static {
         folder: &Path,
     ) -> Result<Option<Arc<dyn RecordStore>>>;
 
-    /// Returns the store in which search caches derived data, if there is one.
-    fn derived_store(&self, folder: &Path) -> Option<Arc<dyn DerivedStore>>;
+    /// Returns the store in which search caches derived data, if there is one. `in_database` is
+    /// the one that the zone's record store offers.
+    fn derived_store(
+        &self,
+        folder: &Path,
+        in_database: Option<Arc<dyn DerivedStore>>,
+    ) -> Option<Arc<dyn DerivedStore>>;
 }
 
 /// Where the zones of a node are stored.
@@ -92,6 +97,8 @@ pub struct Storage {
     pub data: Option<PathBuf>,
     /// Whether both metadata and file contents survive a restart.
     pub is_durable: bool,
+    /// The disk space that search indexes must leave free, in bytes.
+    pub disk_reserve_bytes: u64,
     /// The bucket that holds a single node's file contents. `None` if the zones are shared.
     pub bucket: Option<StoreUri>,
     /// The URL of the configured bucket without its secrets, or nothing if there is none.

@@ -38,12 +38,18 @@ pub(crate) struct Search {
     path: Option<String>,
     limit: Option<usize>,
     search_mode: Option<Mode>,
+    rerank: Option<bool>,
 }
 
 pub(crate) async fn search(call: &Call, request: Search) -> Outcome {
-    let search =
-        ask!(SearchPassages { mode: mode(request.search_mode), ..request.{query, path, limit} });
-    let hits = call.run(search).await?.hits.into_iter().map(|hit| {
+    let (mode, rerank) = (mode(request.search_mode), request.rerank == Some(true));
+    let search = ask!(SearchPassages { mode, rerank, ..request.{query, path, limit} });
+    let found = call.run(search).await?;
+    // The result is a plain list, which has no place for a note.
+    if let Some(why) = found.why_not_reranked().filter(|_| rerank) {
+        return Err(Error::unavailable(why.to_owned()).into());
+    }
+    let hits = found.hits.into_iter().map(|hit| {
         json!({
             "path": hit.path, "chunk_text": hit.text, "score": hit.score, "vector_score": hit.similarity,
             "line_start": hit.first_line, "line_end": hit.last_line, "heading": hit.heading, "page": hit.page,
@@ -66,9 +72,10 @@ pub(crate) async fn index(call: &Call, request: Index) -> Outcome {
 
 pub(crate) async fn stats(call: &Call, _: NoParameters) -> Outcome {
     let status = status(call, None, 1_000).await?;
-    Reply::of(
-        &json!({"indexed_files": status.files, "total_chunks": status.passages, "waiting_files": status.waiting, "embedding_model": status.model}),
-    )
+    Reply::of(&json!({
+        "indexed_files": status.files, "total_chunks": status.passages, "waiting_files": status.waiting,
+        "embedding_model": status.model, "unreadable": status.unreadable, "incomplete": status.incomplete,
+    }))
 }
 
 async fn status(call: &Call, path: Option<String>, wait_ms: u64) -> Result<SearchStatus, Error> {

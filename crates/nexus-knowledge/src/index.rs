@@ -1,47 +1,49 @@
-//! The in-memory search index of a zone: a [catalog](catalog) of paths, and the terms and vectors
-//! of each distinct [content](content).
+//! The search index of a zone. It has two tables: a [catalog] with a row for each path, and the
+//! [texts](content) with a row for each distinct content. A content's id joins them.
 //!
-//! One task [follows](follower) the operation log and updates the catalog. Three [workers](workers)
-//! process new contents. They index plain text, parse documents and compute vectors separately, so
-//! that slow work does not delay fast work. A query uses a [view](view) of the catalog that
-//! contains only the files that its caller may read.
+//! One task [follows](follower) the operation log and updates the catalog. Three [workers] index plain
+//! text, parse documents and compute [vectors] separately, so that slow work does not delay fast
+//! work. They have no queues: what is in the catalog but not yet among the texts is waiting. A query
+//! uses a [view] that has only the files that its caller may read.
 
-use std::collections::HashMap;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use nexus_documents::Format;
-use nexus_fs::{At, Erased, Etag, NamedFile, Session};
-use nexus_kernel::{Result, Revision};
-use nexus_ranking::Name;
-use parking_lot::Mutex;
-use tokio::sync::{Notify, RwLock, watch};
+use nexus_fs::{At, ProgressRecords, Session, Zone};
+use nexus_index::{Ids, Rows, Storage};
+use nexus_kernel::{Kind, Result, Revision};
+use nexus_macros::compile_once;
+use nexus_service_api::Context;
+use nexus_store_api::{Mark, RecordSource};
+use tokio::sync::{Mutex, Notify, RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::Dependencies;
-use crate::budget::MemoryBudget;
 use crate::texts::Texts;
+use crate::{Dependencies, run_blocking};
 
-mod catalog;
-mod content;
+pub(crate) mod catalog;
+mod checkpoint;
+pub(crate) mod content;
 mod erasing;
+mod finding;
 mod follower;
+mod keys;
+mod nearest;
+mod shared_copy;
+mod vectors;
 mod view;
+mod visibility;
 mod workers;
 
 #[cfg(test)]
 mod tests;
 
 pub(crate) use catalog::File;
-pub(crate) use content::{Content, Read, Reading};
-pub(crate) use view::{DirectoryView, View, VisibleFile};
-
-use catalog::Catalog;
-use workers::WorkQueue;
-
-/// The memory charged for a file in the catalog, in addition to its name and its content.
-const FILE_BYTES: usize = 2 * size_of::<File>();
+pub(crate) use finding::{Proposal, Proposals, Question};
+pub(crate) use keys::Key;
+pub(crate) use view::View;
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct Index {
@@ -49,25 +51,86 @@ pub(crate) struct Index {
     pub files: Session,
     pub dependencies: Dependencies,
     pub texts: Texts,
-    catalog: Arc<RwLock<Catalog>>,
-    /// The known contents, keyed by hash and by the format that the file name suggests.
-    contents: Mutex<HashMap<(Etag, Format), Weak<Content>>>,
-    queues: [WorkQueue; 3],
-    /// Updated whenever the index makes progress. Only waiting queries hold a receiver.
-    progress: watch::Sender<Progress>,
+    history: Arc<dyn RecordSource>,
+    journal: ProgressRecords,
+    storage: Storage,
+    /// Only waiting queries hold a receiver.
+    state: watch::Sender<Arc<State>>,
+    /// Tells the background tasks that the state has changed.
+    changed: watch::Sender<()>,
+    next_id: AtomicU32,
+    /// Held while the catalog, the table of texts or the checkpoint is being replaced.
+    writing_catalog: Mutex<()>,
+    writing_texts: Mutex<()>,
+    saving: Arc<Mutex<()>>,
+    /// Held exclusively by an erasure, so that no vectors of its contents are stored after it.
+    storing_vectors: RwLock<()>,
     hurry: Notify,
+    /// Notified when the catalog has lost rows.
+    must_list: Notify,
     /// Notified when a query encounters an expired memory.
     pub has_expired: Notify,
 }
 
-#[derive(Default)]
-struct Progress {
-    /// The catalog's revision, or `None` until the catalog has been built.
-    revision: Option<Revision>,
-    /// The error that prevents the catalog from advancing, if any.
-    problem: Option<String>,
+/// A consistent snapshot of the index.
+#[derive(Clone, Default, nexus_macros::SendSync)]
+struct State {
+    catalog: Rows,
+    texts: Rows,
+    /// The catalog's position in the log, or `None` while the zone must be listed.
+    position: Option<Mark>,
+    /// The catalogs of the past revisions that are being searched.
+    pasts: Vec<Weak<(Rows, Revision)>>,
+    /// The waiting contents that need a parser.
+    documents: Ids,
+    vectors: Arc<vectors::Progress>,
+    /// The last erasure that the index has been purged of.
+    erased: Revision,
+    /// When unused data was last removed, in nanoseconds since 1970.
+    swept: i64,
+    is_loaded: bool,
+    /// The errors that prevent the catalog and the texts from advancing.
+    catalog_problem: Option<String>,
+    texts_problem: Option<String>,
     /// When indexing started.
     began: Option<Instant>,
+}
+
+impl State {
+    fn revision(&self) -> Option<Revision> {
+        self.position.map(|mark| mark.revision)
+    }
+
+    /// Returns the current catalog and the past ones, each with its revision.
+    fn catalogs(&self) -> Vec<(Rows, Revision)> {
+        let pasts = self
+            .pasts
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(Arc::unwrap_or_clone);
+        [(self.catalog.clone(), self.revision().unwrap_or_default())]
+            .into_iter()
+            .chain(pasts)
+            .collect()
+    }
+
+    /// Returns the contents that belong to a file.
+    fn used(&self) -> Ids {
+        let mut ids = self
+            .catalogs()
+            .iter()
+            .fold(Ids::new(), |all, (catalog, _)| all | catalog.ids());
+        ids.remove(catalog::NO_CONTENT);
+        ids
+    }
+
+    fn is_finished(&self, contents: &Ids, with_vectors: bool) -> bool {
+        let is_done = |waiting: Ids| waiting.is_empty() || waiting.is_disjoint(&self.used());
+        (self.texts_problem.is_some() || is_done(contents - self.texts.ids()))
+            && (!with_vectors
+                || self.vectors.problem.is_some()
+                || is_done(self.without_vectors().unwrap_or_default() & contents))
+    }
 }
 
 /// How long a query waits for the index to catch up.
@@ -95,76 +158,144 @@ impl WaitPolicy {
 }
 
 impl Index {
-    pub(crate) fn new(files: Session, dependencies: Dependencies, texts: Texts) -> Self {
+    pub(crate) fn new(
+        zone: &Zone,
+        dependencies: Dependencies,
+        texts: Texts,
+        storage: Storage,
+    ) -> Self {
         Self {
-            files,
+            files: zone.session(Context::system()),
             dependencies,
             texts,
-            catalog: Arc::default(),
-            contents: Mutex::default(),
-            queues: Default::default(),
-            progress: watch::Sender::default(),
+            history: zone.record_source(&[]),
+            journal: zone.journal(),
+            storage,
+            state: watch::Sender::default(),
+            changed: watch::Sender::default(),
+            next_id: AtomicU32::new(catalog::NO_CONTENT + 1),
+            writing_catalog: Mutex::default(),
+            writing_texts: Mutex::default(),
+            saving: Arc::default(),
+            storing_vectors: RwLock::default(),
             hurry: Notify::new(),
+            must_list: Notify::new(),
             has_expired: Notify::new(),
         }
     }
 
     pub(crate) fn spawn_on(self: &Arc<Self>, tasks: &mut JoinSet<()>) {
-        self.progress
-            .send_modify(|progress| progress.began = Some(Instant::now()));
-        tasks.spawn(follower::follow(Arc::clone(self)));
-        tasks.spawn(follower::sweep(Arc::clone(self)));
-        workers::spawn_on(self, tasks);
+        self.update(|state| state.began = Some(Instant::now()));
+        tasks.spawn(Arc::clone(self).follow());
+        tasks.spawn(Arc::clone(self).keep_saving());
+        tasks.spawn(Arc::clone(self).keep_sweeping());
+        tasks.spawn(Arc::clone(self).keep_reading(workers::Lane::Plain));
+        tasks.spawn(Arc::clone(self).keep_reading(workers::Lane::Documents));
+        if let Some(model) = self.dependencies.meanings.clone() {
+            tasks.spawn(Arc::clone(self).keep_embedding(model));
+        }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        self.state.send_modify(|state| change(Arc::make_mut(state)));
+        self.changed.send_replace(());
+    }
+
+    /// Drops the rows whose files are damaged, so that they are indexed again. Returns the state.
+    fn checked(&self, is_thorough: bool) -> Arc<State> {
+        let state = Arc::clone(&self.state.borrow());
+        let (names, texts) = (
+            state.catalog.damaged(is_thorough),
+            state.texts.damaged(is_thorough),
+        );
+        if names.is_empty() && texts.is_empty() {
+            return state;
+        }
+        self.update(|state| {
+            (state.catalog, state.texts) =
+                (state.catalog.without(&names), state.texts.without(&texts));
+            state.position.take_if(|_| !names.is_empty());
+        });
+        self.must_list.notify_one();
+        Arc::clone(&self.state.borrow())
+    }
+
+    /// Runs work that reads the tables on the blocking thread pool. If it fails, the files are checked.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (send, receive) = tokio::sync::oneshot::channel();
+        let work = move |index: &Self| work(index).map(|done| drop(send.send(done)));
+        self.run_checking(Box::new(work)).await?;
+        Ok(receive.await.expect("the work has succeeded"))
+    }
+
+    /// This is not generic, so that only one kind of task is compiled.
+    #[compile_once]
+    async fn run_checking(self: &Arc<Self>, work: Work) -> Result<()> {
+        let (index, checker) = (Arc::clone(self), Arc::clone(self));
+        let done = run_blocking(move || work(&index)).await;
+        if done.as_ref().map_or(true, |done| {
+            done.as_ref()
+                .is_err_and(|error| error.kind() == Kind::Corrupt)
+        }) {
+            run_blocking(move || drop(checker.checked(true))).await?;
+        }
+        done?
+    }
+
+    #[compile_once]
+    async fn snapshot(self: &Arc<Self>) -> Result<Arc<State>> {
+        self.blocking(|index| Ok(index.checked(false))).await
     }
 
     /// Waits for the index, and returns a view of the files at or below `paths` that the caller may
-    /// read.
+    /// read. `narrow` selects the part of the current catalog that is of interest.
+    #[compile_once]
     pub(crate) async fn look(
-        &self,
+        self: &Arc<Self>,
         files: &Session,
         paths: &[String],
         at: &At,
         policy: WaitPolicy,
+        narrow: Narrow,
     ) -> Result<View> {
-        let (now, began) = (Instant::now(), self.progress.borrow().began);
+        let (now, began) = (Instant::now(), self.snapshot().await?.began);
+        let is_past = !matches!(at, At::Latest | At::AtLeast(_));
         let deadline = match policy {
             WaitPolicy::Words(wait) | WaitPolicy::All(wait) => now + wait,
-            WaitPolicy::Usual if !matches!(at, At::Latest | At::AtLeast(_)) => {
-                now + WaitPolicy::AT_FIRST
-            }
+            WaitPolicy::Usual if is_past => now + WaitPolicy::AT_FIRST,
             WaitPolicy::Usual => {
                 (began.unwrap_or(now) + WaitPolicy::AT_FIRST).max(now + WaitPolicy::MOMENT)
             }
         };
         let revision = files.revision_at(at).await?;
-        if !matches!(at, At::Latest | At::AtLeast(_)) {
-            let view = self.view_at_revision(files, paths, revision).await?;
-            self.wait_for(
-                view.unfinished(self.awaits_vectors(policy)),
-                policy,
-                deadline,
-            )
-            .await;
+        self.wait_for_revision(revision, deadline).await;
+        if !matches!(policy, WaitPolicy::Words(_)) {
+            drop(
+                timeout_at(
+                    deadline.max(now + WaitPolicy::MOMENT),
+                    self.check_vector_store(),
+                )
+                .await,
+            );
+        }
+        let past = match is_past {
+            true => Some(self.list_past(files, paths, revision).await?),
+            false => None,
+        };
+        let view = self
+            .view(files, paths, past.clone(), Arc::clone(&narrow))
+            .await?;
+        let contents = view.files.ids();
+        let is_finished = |state: &State| state.is_finished(&contents, self.awaits_vectors(policy));
+        if is_finished(&view.state) {
             return Ok(view);
         }
-        self.wait(deadline, |progress| {
-            progress.revision >= Some(revision) || progress.problem.is_some()
-        })
-        .await;
-        let view = self.view(files, paths).await?;
-        // Check the queues in the order in which contents pass through them, so that none is
-        // missed.
-        if self.queues.iter().all(WorkQueue::is_idle) {
-            return Ok(view);
-        }
-        let unfinished = view.unfinished(self.awaits_vectors(policy));
-        if unfinished.is_empty() {
-            return Ok(view);
-        }
-        // Release the read lock, so that the catalog can advance during the wait.
         drop(view);
-        self.wait_for(unfinished, policy, deadline).await;
-        self.view(files, paths).await
+        self.wait(deadline, is_finished).await;
+        self.view(files, paths, past, narrow).await
     }
 
     fn awaits_vectors(&self, policy: WaitPolicy) -> bool {
@@ -180,77 +311,22 @@ impl Index {
         })
     }
 
-    async fn wait_for(
-        &self,
-        mut contents: Vec<Arc<Content>>,
-        policy: WaitPolicy,
-        deadline: Instant,
-    ) {
-        self.wait(deadline, |_| {
-            let with_vectors = self.awaits_vectors(policy);
-            while contents
-                .pop_if(|content| content.is_finished(with_vectors))
-                .is_some()
-            {}
-            contents.is_empty()
+    async fn wait_for_revision(&self, revision: Revision, deadline: Instant) {
+        self.wait(deadline, |state| {
+            state.revision() >= Some(revision) || state.catalog_problem.is_some()
         })
         .await;
     }
 
-    async fn wait(&self, deadline: Instant, mut is_done: impl FnMut(&Progress) -> bool) {
-        let mut progress = self.progress.subscribe();
-        if !is_done(&progress.borrow()) {
+    async fn wait(&self, deadline: Instant, is_done: impl Fn(&State) -> bool) {
+        let mut state = self.state.subscribe();
+        if !is_done(&state.borrow()) {
             self.hurry.notify_one();
             // A timeout is not an error, because the response reports what is not indexed yet.
-            let _ = timeout_at(deadline, progress.wait_for(is_done)).await;
+            drop(timeout_at(deadline, state.wait_for(|state| is_done(state))).await);
         }
     }
-
-    /// Creates the catalog entry of a file. An unknown content is queued to be read from `path` at
-    /// `revision`.
-    fn file(
-        &self,
-        room: &Arc<MemoryBudget>,
-        path: &str,
-        revision: Revision,
-        named: NamedFile,
-    ) -> Result<File> {
-        let name = path.rsplit('/').next().unwrap_or(path);
-        let taken = room.take(FILE_BYTES + name.len())?;
-        let key = (named.etag, Format::by_name(name));
-        let mut contents = self.contents.lock();
-        let content = match contents.get(&key).and_then(Weak::upgrade) {
-            Some(known) => known,
-            None => {
-                let new = Arc::new(Content::new(
-                    key,
-                    named.size,
-                    (path.into(), revision),
-                    room,
-                )?);
-                if contents.len() == contents.capacity() {
-                    contents.retain(|_, content| content.strong_count() > 0);
-                    let alive = contents.len();
-                    contents.reserve(alive);
-                }
-                contents.insert(key, Arc::downgrade(&new));
-                self.queues[workers::TEXTS].push(&new);
-                new
-            }
-        };
-        Ok(File {
-            ino: named.ino,
-            modified: named.modified,
-            name: Name::of(name),
-            content,
-            _room: taken,
-        })
-    }
-
-    /// Drops everything that was derived from an erased file. This is needed because the operation
-    /// log records only one of the file's paths.
-    pub(crate) async fn forget(&self, erased: &Erased) -> Result<()> {
-        self.catalog.write().await.erase(erased.clone());
-        self.texts.forget(&erased.contents).await
-    }
 }
+
+type Work = Box<dyn FnOnce(&Index) -> Result<()> + Send>;
+pub(crate) type Narrow = Arc<dyn Fn(Rows) -> Result<Rows> + Send + Sync>;

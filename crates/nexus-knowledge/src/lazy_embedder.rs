@@ -64,8 +64,11 @@ impl LazyEmbedder {
         self.failure.lock().as_ref().map(|(_, why)| why.clone())
     }
 
-    pub(crate) async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
-        let vectors = self.embedder().await?.embed(texts).await;
+    async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
+        self.noted(self.embedder().await?.embed(texts).await)
+    }
+
+    fn noted<T>(&self, vectors: Result<T>) -> Result<T> {
         match &vectors {
             Err(error) if error.kind() == Kind::Unavailable => self.failed(error),
             _ => *self.failure.lock() = None,
@@ -77,7 +80,7 @@ impl LazyEmbedder {
     /// order, each with the index of its text. After an error, `vectors` holds all that arrived before it.
     pub(crate) async fn complete(
         &self,
-        vectors: &mut [Vec<u8>],
+        vectors: &mut [&mut Vec<u8>],
         mut passages: Vec<(usize, String)>,
         at_once: usize,
     ) -> Result<()> {
@@ -103,7 +106,7 @@ impl LazyEmbedder {
         while passages.peek().is_some() {
             let (texts, some): (Vec<usize>, Vec<String>) = passages.by_ref().take(at_once).unzip();
             for (text, vector) in texts.into_iter().zip(self.embed(some).await?) {
-                Vectors::append(&mut vectors[text], &vector);
+                Vectors::append(vectors[text], &vector);
             }
         }
         Ok(())
@@ -119,15 +122,15 @@ impl LazyEmbedder {
         {
             return Err(why.clone());
         }
-        let vectors = timeout(QUERY_WITHIN, self.embed(vec![query.to_owned()]))
-            .await
-            .unwrap_or_else(|_| {
-                let late = Error::unavailable("the model did not respond within 5 seconds");
-                self.failed(&late);
-                Err(late)
-            });
-        vectors
-            .map(|vectors| Meaning::new(&vectors.concat()))
+        let embedding =
+            async { self.noted(self.embedder().await?.embed_query(query.to_owned()).await) };
+        let vector = timeout(QUERY_WITHIN, embedding).await.unwrap_or_else(|_| {
+            let late = Error::unavailable("the model did not respond within 5 seconds");
+            self.failed(&late);
+            Err(late)
+        });
+        vector
+            .map(|vector| Meaning::new(&vector))
             .map_err(|error| crate::why(&error))
     }
 

@@ -10,25 +10,28 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nexus_fs::{Session, Zone};
+use nexus_index::{Cache, Storage};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, Entropy, LanguageModel, ServiceRows};
+use nexus_service_api::{Entropy, LanguageModel, ServiceRows};
 use nexus_store_api::DerivedStore;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-mod budget;
 mod context;
 mod duplicates;
 mod files;
 mod index;
 mod lazy_embedder;
 mod memories;
+mod memory_store;
+mod mentions;
 mod note;
 mod parser;
 mod personal;
 pub mod playbooks;
 mod reflection;
+mod reranking;
 mod search;
 pub mod skills;
 mod texts;
@@ -36,18 +39,21 @@ mod tokens;
 mod trajectories;
 
 pub use lazy_embedder::LazyEmbedder;
-pub use parser::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input};
+pub use parser::{
+    PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input, run_parser,
+};
+pub use reranking::LazyReranker;
 
 // The names under which these types were first released.
 #[doc(hidden)]
 pub use self::{Dependencies as Means, LazyEmbedder as Meanings, Requester as Asker};
 
-use budget::MemoryBudget;
 use index::Index;
+use memory_store::MemoryStore;
 use parser::Parser;
 use texts::Texts;
 
-/// The settings, models and memory budget that the [`Knowledge`] services of all zones on a node
+/// The settings, models and cache that the [`Knowledge`] services of all zones on a node
 /// share.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -58,11 +64,11 @@ pub struct Dependencies {
     pub meanings: Option<Arc<LazyEmbedder>>,
     /// The language model. Without one, [`Knowledge::reflect`] fails.
     pub model: Option<Arc<dyn LanguageModel>>,
+    /// The cross-encoder. Without one, a search cannot be reranked.
+    pub reranker: Option<Arc<LazyReranker>>,
     parser: Arc<Parser>,
-    room: Arc<MemoryBudget>,
-    /// A separate budget, so that searching a past revision cannot keep current files out of the
-    /// index.
-    history_budget: Arc<MemoryBudget>,
+    memory_bytes: u64,
+    cache: Arc<Cache>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -70,8 +76,8 @@ impl Dependencies {
     /// Creates dependencies with no models and no excluded directories.
     ///
     /// `parser` is a program that calls [`parse_standard_input`] when its first argument is
-    /// [`PARSE_COMMAND`]. All indexes together use at most `memory_bytes`, plus up to half as much
-    /// again while past revisions are searched.
+    /// [`PARSE_COMMAND`]. A zone whose index is in memory uses up to `memory_bytes` for it, and as
+    /// much for texts and vectors if it has no store. All zones share a cache of a sixteenth of that.
     #[must_use]
     pub fn new(parser: PathBuf, memory_bytes: u64, entropy: Arc<dyn Entropy>) -> Self {
         Self {
@@ -79,8 +85,9 @@ impl Dependencies {
             meanings: None,
             model: None,
             parser: Arc::new(Parser::new(parser)),
-            room: Arc::new(MemoryBudget::new(memory_bytes)),
-            history_budget: Arc::new(MemoryBudget::new(memory_bytes / 2)),
+            reranker: None,
+            memory_bytes,
+            cache: Arc::new(Cache::new(memory_bytes / 16)),
             entropy,
         }
     }
@@ -109,21 +116,43 @@ pub struct Knowledge {
 
 #[compile_once]
 impl Knowledge {
-    /// Creates the service for a zone. `store` caches parsed texts and vectors. Without it, they
-    /// are computed again after every restart.
+    /// Creates the service for a zone, with an index in memory. `store` keeps parsed texts and vectors.
+    /// Without it, they too are computed again after every restart.
     #[must_use]
     pub fn new(
         zone: &Zone,
         dependencies: Dependencies,
         store: Option<Arc<dyn DerivedStore>>,
     ) -> Self {
+        let storage =
+            Storage::in_memory(dependencies.memory_bytes, Arc::clone(&dependencies.cache));
+        Self::with(zone, dependencies, store, storage)
+    }
+
+    /// Like [`new`](Self::new), with an index on disk. It creates `folder` at its first use, and deletes
+    /// any other file in it. The index stops growing when only `reserve_bytes` of the disk are free.
+    #[must_use]
+    pub fn on_disk(
+        zone: &Zone,
+        dependencies: Dependencies,
+        store: Option<Arc<dyn DerivedStore>>,
+        folder: PathBuf,
+        reserve_bytes: u64,
+    ) -> Self {
+        let storage = Storage::in_folder(folder, reserve_bytes, Arc::clone(&dependencies.cache));
+        Self::with(zone, dependencies, store, storage)
+    }
+
+    fn with(
+        zone: &Zone,
+        dependencies: Dependencies,
+        store: Option<Arc<dyn DerivedStore>>,
+        storage: Storage,
+    ) -> Self {
+        let store = store.unwrap_or_else(|| Arc::new(MemoryStore::new(dependencies.memory_bytes)));
         let texts = Texts::new(Arc::clone(&dependencies.parser), store);
         Self {
-            index: Arc::new(Index::new(
-                zone.session(Context::system()),
-                dependencies,
-                texts,
-            )),
+            index: Arc::new(Index::new(zone, dependencies, texts, storage)),
             directories: zone
                 .settings()
                 .rows(memories::SERVICE)
@@ -153,10 +182,13 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Stops all background tasks, and waits until they have ended.
+    /// Stops all background tasks, waits until they have ended, and saves the index.
     pub async fn close(&self) {
         let tasks = self.tasks.lock().take();
-        tasks.unwrap_or_default().shutdown().await;
+        if let Some(mut tasks) = tasks {
+            tasks.shutdown().await;
+            self.index.close().await;
+        }
     }
 }
 

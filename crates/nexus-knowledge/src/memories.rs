@@ -6,8 +6,8 @@
 
 use nexus_api::path::{below, join};
 use nexus_api::{
-    Memory, MemoryDirectories, MemoryDirectory, MemoryScope, MemorySource, RegisterMemories,
-    UpdateMemory, personal,
+    Memory, MemoryDirectories, MemoryDirectory, MemoryPeriod, MemoryScope, MemorySource,
+    RegisterMemories, UpdateMemory, personal,
 };
 use nexus_fs::{At, MkdirOptions, Session, Stat};
 use nexus_kernel::{Error, Result, Timestamp};
@@ -21,6 +21,7 @@ use crate::personal::agent_name;
 use crate::search::rounded;
 use crate::{Knowledge, Requester, check_fraction};
 
+mod filter;
 mod forget;
 mod graph;
 mod recall;
@@ -39,6 +40,7 @@ const DIRECTORIES_MAX: usize = 1_000;
 const ABOUT_BYTES_MAX: usize = 4_096;
 
 /// The root directories whose files count as memories for one caller.
+#[derive(Clone)]
 pub(crate) struct Roots(Vec<String>);
 
 impl Roots {
@@ -87,6 +89,7 @@ fn scope_at(within: &str) -> (MemoryScope, &str) {
 }
 
 /// The names of a caller's personal memory directories.
+#[derive(Clone)]
 struct PersonalDirectories {
     /// The name of the agent directory. A user who requests the agent scope has one too.
     agent: String,
@@ -149,6 +152,8 @@ fn memory(
     written: Timestamp,
 ) -> Result<Memory> {
     let facts = Facts::of(&note.front).map_err(|error| error.with("path", path))?;
+    let facts = facts.with_mentions(&note.body);
+    let periods = facts.periods(Some(written)).into_iter();
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let source = |one: &Value| {
         Some(MemorySource {
@@ -171,6 +176,12 @@ fn memory(
         tags: labels.tags,
         entities: labels.entities,
         relations: labels.relations,
+        periods: periods
+            .map(|it| MemoryPeriod {
+                start: it.start,
+                end: it.end,
+            })
+            .collect(),
         sources: note.list("sources").iter().filter_map(source).collect(),
         valid_from: facts.valid_from(written),
         valid_until: facts.valid_until(),
@@ -269,8 +280,10 @@ impl Knowledge {
         check_fraction("importance", ask.importance)?;
         let roots = self.roots(files).await?;
         roots.check(&ask.path)?;
+        let before = if_accessible(files.stat(&ask.path, At::Latest).await)?;
         let change = |text: Option<&str>| {
             let mut note = living(text, files.now())?;
+            note.keep_stated(before.as_ref().map_or(files.now(), |it| it.modified))?;
             let given = [
                 ("state", json!(ask.state)),
                 ("pinned", json!(ask.pinned)),

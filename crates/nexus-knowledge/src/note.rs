@@ -1,14 +1,20 @@
 //! Parses and writes Markdown with YAML front matter, and reads a memory's attributes from the
 //! front matter.
 
+use std::ops::Range;
+
 use nexus_api::{MemoryRelation, MemoryState};
 use nexus_fs::time::{format_rfc3339, parse_time_or_date};
 use nexus_kernel::{Error, Result, Timestamp};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+use crate::mentions::model::{self, Extraction};
+use crate::mentions::{Mentions, TimeReference, is_same_name};
 
 /// The half-life of a memory's importance in nanoseconds: 90 days.
 const HALF_LIFE: f32 = 90.0 * 86_400e9;
-const NEVER: Timestamp = Timestamp(i64::MAX);
+const IMPORTANCE: f32 = 0.5;
 
 #[derive(Default)]
 pub(crate) struct Note {
@@ -18,42 +24,74 @@ pub(crate) struct Note {
 }
 
 /// The attributes by which recall filters and ranks a memory. The index holds them for every file,
-/// so the struct is kept small.
-#[derive(Clone)]
+/// so default values are not serialised. Times are in nanoseconds since 1970.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Facts {
+    #[serde(skip_serializing_if = "is_default")]
     pub state: MemoryState,
+    #[serde(skip_serializing_if = "is_default")]
     pub pinned: bool,
+    #[serde(skip_serializing_if = "is_default_importance")]
     pub importance: f32,
-    /// When the memory was last stated, and when it became valid. Both default to the file's
-    /// modification time.
-    told: Option<Timestamp>,
-    valid_from: Option<Timestamp>,
-    valid_until: Timestamp,
-    forget_after: Timestamp,
+    /// When the memory was first stated, when it was last stated, and when it became valid. All
+    /// default to the file's modification time.
+    #[serde(skip_serializing_if = "is_default")]
+    stated: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
+    told: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
+    valid_from: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
+    valid_until: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
+    forget_after: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
     labels: Option<Box<Labels>>,
 }
 
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Labels {
+    #[serde(skip_serializing_if = "is_default")]
     kind: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
     pub tags: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
     pub entities: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
     pub relations: Vec<MemoryRelation>,
+    #[serde(skip_serializing_if = "is_default")]
+    times: Vec<TimeReference>,
+    /// What a model found, until [`Facts::with_mentions`] has checked it against the text.
+    #[serde(skip)]
+    extraction: Option<Box<Extraction>>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+fn is_default_importance(importance: &f32) -> bool {
+    *importance == IMPORTANCE
 }
 
 /// Parses a text's front matter. Returns `None` if the text has none.
 pub(crate) fn front_of(text: &str) -> Option<Result<Map<String, Value>>> {
-    let (yaml, _) = nexus_documents::front_matter(text)?;
+    nexus_documents::front_matter(text).map(|(yaml, _)| parse_yaml(yaml))
+}
+
+pub(crate) fn parse_yaml(yaml: &str) -> Result<Map<String, Value>> {
     // Without strict booleans, YAML would read the country code `no` as `false`.
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
     let front = serde_saphyr::from_str_with_options::<Option<_>>(yaml, options);
-    Some(front.map(Option::unwrap_or_default).map_err(|problem| {
+    front.map(Option::unwrap_or_default).map_err(|problem| {
         Error::invalid(
             "the front matter is not YAML with names and values; put quotes around any value \
              that contains a colon",
         )
         .with("problem", problem)
-    }))
+    })
 }
 
 impl Note {
@@ -82,6 +120,18 @@ impl Note {
 
     pub(crate) fn set_time(&mut self, name: &str, time: Option<Timestamp>) {
         self.set(name, time.map(format_rfc3339));
+    }
+
+    /// Records the file's modification time if the text's references to time depend on it, so that
+    /// rewriting the front matter does not change what "yesterday" means.
+    pub(crate) fn keep_stated(&mut self, written: Timestamp) -> Result<()> {
+        let facts = Facts::of(&self.front)?.with_mentions(&self.body);
+        if facts.periods(None) != facts.periods(Some(written)) {
+            self.front
+                .entry("stated")
+                .or_insert_with(|| format_rfc3339(written).into());
+        }
+        Ok(())
     }
 
     pub(crate) fn list(&self, name: &str) -> &[Value] {
@@ -131,11 +181,12 @@ impl Default for Facts {
         Self {
             state: MemoryState::Active,
             pinned: false,
-            importance: 0.5,
+            importance: IMPORTANCE,
+            stated: None,
             told: None,
             valid_from: None,
-            valid_until: NEVER,
-            forget_after: NEVER,
+            valid_until: None,
+            forget_after: None,
             labels: None,
         }
     }
@@ -148,7 +199,7 @@ impl Facts {
                 front,
                 name,
                 "a time like 2026-01-31 or 2026-01-31T12:00:00Z",
-                time,
+                |value| Some(time(value)?.0),
             )
         };
         let relations = field(
@@ -176,6 +227,12 @@ impl Facts {
             tags: words(front.get("tags")),
             entities: words(front.get("entities")),
             relations: relations?.unwrap_or_default(),
+            times: Vec::new(),
+            // Users may have their own fields called `mentions` and `stated`, so other values are
+            // not errors.
+            extraction: front
+                .get(model::FIELD)
+                .and_then(|it| Deserialize::deserialize(it).ok()),
         };
         let state = field(front, "state", "active or pending", |state| {
             serde_json::from_value(state.as_str()?.to_lowercase().into()).ok()
@@ -188,17 +245,62 @@ impl Facts {
             .get("sources")
             .and_then(Value::as_array)
             .into_iter()
-            .flatten();
+            .flatten()
+            .filter_map(|source| Some(time(&source["time"])?.0));
         Ok(Self {
             state: state?.unwrap_or_default(),
             pinned: pinned?.unwrap_or_default(),
-            importance: importance?.unwrap_or(0.5) as f32,
-            told: sources.filter_map(|source| time(&source["time"])).max(),
+            importance: importance?.map_or(IMPORTANCE, |it| it as f32),
+            stated: when("stated").ok().flatten().or(sources.clone().min()),
+            told: sources.max(),
             valid_from: when("valid_from")?,
-            valid_until: when("valid_until")?.unwrap_or(NEVER),
-            forget_after: when("forget_after")?.unwrap_or(NEVER),
+            valid_until: when("valid_until")?,
+            forget_after: when("forget_after")?,
             labels: (labels != Labels::default()).then(|| labels.into()),
         })
+    }
+
+    /// Adds the entities, relations and references to time that the memory's text mentions.
+    pub(crate) fn with_mentions(mut self, body: &str) -> Self {
+        let mut labels = self.labels.map(|labels| *labels).unwrap_or_default();
+        let mut found = Mentions::of(body);
+        if let Some(extraction) = labels.extraction.take() {
+            extraction.improve(&mut found, body);
+        }
+        for name in found.entities {
+            if !labels.entities.iter().any(|it| is_same_name(it, &name)) {
+                labels.entities.push(name);
+            }
+        }
+        // A relation that the author gave takes precedence, whatever its verb.
+        found.relations.retain(|new| {
+            !labels.relations.iter().any(|given| {
+                is_same_name(&given.subject, &new.subject)
+                    && is_same_name(&given.object, &new.object)
+            })
+        });
+        labels.relations.extend(found.relations);
+        labels.times = found.times;
+        self.labels = (!is_default(&labels)).then(|| labels.into());
+        self
+    }
+
+    /// Returns the periods that the text refers to. Relative references count from when the memory
+    /// was first stated, or else from `written`, and are skipped if neither is known.
+    pub(crate) fn periods(&self, written: Option<Timestamp>) -> Vec<Range<Timestamp>> {
+        let (times, stated) = (&self.labels().times, self.first_stated().or(written));
+        let mut periods: Vec<_> = times.iter().filter_map(|it| it.resolve(stated)).collect();
+        periods.dedup();
+        periods
+    }
+
+    pub(crate) fn first_stated(&self) -> Option<Timestamp> {
+        self.stated.map(Timestamp)
+    }
+
+    /// Returns `valid_from` if the front matter gives it.
+    pub(crate) fn stated_valid_from(&self) -> Option<Timestamp> {
+        self.valid_from.map(Timestamp)
     }
 
     pub(crate) fn labels(&self) -> &Labels {
@@ -207,6 +309,8 @@ impl Facts {
             tags: Vec::new(),
             entities: Vec::new(),
             relations: Vec::new(),
+            times: Vec::new(),
+            extraction: None,
         };
         self.labels.as_deref().unwrap_or(&NONE)
     }
@@ -216,30 +320,19 @@ impl Facts {
     }
 
     pub(crate) fn valid_from(&self, written: Timestamp) -> Timestamp {
-        self.valid_from.unwrap_or(written)
+        self.stated_valid_from().unwrap_or(written)
     }
 
     pub(crate) fn valid_until(&self) -> Option<Timestamp> {
-        Some(self.valid_until).filter(|end| *end != NEVER)
+        self.valid_until.map(Timestamp)
     }
 
     pub(crate) fn forget_after(&self) -> Option<Timestamp> {
-        Some(self.forget_after).filter(|end| *end != NEVER)
+        self.forget_after.map(Timestamp)
     }
 
     pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
-        self.forget_after <= now
-    }
-
-    /// Returns whether the memory is valid at `then`, or now. A memory without `valid_from` is
-    /// valid now even if its modification time is in the future.
-    pub(crate) fn holds(
-        &self,
-        then: Option<Timestamp>,
-        now: Timestamp,
-        written: Timestamp,
-    ) -> bool {
-        (self.valid_from(written.min(now))..self.valid_until).contains(&then.unwrap_or(now))
+        self.forget_after().is_some_and(|end| end <= now)
     }
 
     /// Returns the memory's importance after decay with age.
@@ -247,7 +340,7 @@ impl Facts {
         let age = if self.pinned {
             0
         } else {
-            now.0.saturating_sub(self.told.unwrap_or(written).0).max(0)
+            now.0.saturating_sub(self.told.unwrap_or(written.0)).max(0)
         };
         self.importance * (-(age as f32) / HALF_LIFE).exp2()
     }

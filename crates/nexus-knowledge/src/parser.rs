@@ -1,13 +1,16 @@
 //! Parses documents in a child process, so that a hostile document cannot crash the node. This
 //! module contains both the parent's and the child's side.
 
-use std::io::{Read, Write};
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_documents::{Format, TEXT_BYTES_MAX};
+use nexus_documents::{Format, TEXT_BYTES_MAX, Tesseract};
 use nexus_kernel::{Error, Result};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
@@ -21,6 +24,8 @@ pub const PARSER_BYTES_MAX: u64 = 1 << 30;
 pub const PARSER_TIME_MAX: Duration = Duration::from_secs(60);
 /// The parser's exit status when its output is an error message rather than the document's text.
 const REFUSED: u8 = 3;
+/// In place of a format, asks the parser process whether tesseract runs in its confinement.
+const CHECK_OCR: &str = "check-ocr";
 const AT_ONCE: usize = 2;
 
 /// A document's text, or the reason why it cannot be extracted.
@@ -29,6 +34,7 @@ pub(crate) type Parsed = Result<String, String>;
 pub(crate) struct Parser {
     program: PathBuf,
     turns: Semaphore,
+    tesseract: OnceLock<Option<Tesseract>>,
 }
 
 impl Parser {
@@ -36,26 +42,62 @@ impl Parser {
         Self {
             program,
             turns: Semaphore::new(AT_ONCE),
+            tesseract: OnceLock::new(),
         }
+    }
+
+    /// Returns the languages of OCR, or `None` if OCR is not available. If tesseract is on the
+    /// `PATH`, the first call waits for it to start twice.
+    pub(crate) fn ocr(&self) -> Option<&str> {
+        self.tesseract().map(|tesseract| &*tesseract.languages)
+    }
+
+    fn tesseract(&self) -> Option<&Tesseract> {
+        let find = || {
+            let program = std::env::split_paths(&std::env::var_os("PATH")?)
+                .map(|folder| folder.join("tesseract"))
+                .find(|program| program.is_absolute() && program.is_file())?;
+            self.check_ocr(&program)
+                .inspect_err(|error| tracing::warn!(%error, "cannot use tesseract, so scans and images are not read"))
+                .ok()
+        };
+        self.tesseract.get_or_init(find).as_ref()
+    }
+
+    fn check_ocr(&self, program: &Path) -> io::Result<Tesseract> {
+        let tesseract = Tesseract::at(program.canonicalize()?)?;
+        let check = self.command(CHECK_OCR, Some(&tesseract)).output()?;
+        match check.status.success() {
+            true => Ok(tesseract),
+            false => Err(io::Error::other(
+                String::from_utf8_lossy(&check.stderr).trim(),
+            )),
+        }
+    }
+
+    fn command(&self, format: &str, tesseract: Option<&Tesseract>) -> std::process::Command {
+        let mut command = std::process::Command::new(&self.program);
+        command.args([PARSE_COMMAND, format]).env_clear();
+        if let Some(ocr) = tesseract {
+            command.args([&ocr.program, &ocr.data]).arg(&ocr.languages);
+        }
+        command
     }
 
     /// Parses a document. An outer error means that the parser failed, and is not a verdict on the
     /// document.
     pub(crate) async fn parse(&self, format: Format, bytes: Bytes) -> Result<Parsed> {
         let _turn = self.turns.acquire().await;
-        let cannot_run = |cause: std::io::Error| {
+        let cannot_run = |cause: io::Error| {
             Error::unsupported(
                 "cannot run the document parser; `nexus-node` must be next to this program or \
                  on the PATH",
             )
             .with("cause", cause)
         };
-        let mut command = Command::new(&self.program);
-        command
-            .args([PARSE_COMMAND, format.as_str()])
-            .env_clear()
-            .kill_on_drop(true);
-        let mut child = command
+        let tesseract = (format == Format::Pdf).then(|| self.tesseract()).flatten();
+        let mut child = Command::from(self.command(format.as_str(), tesseract))
+            .kill_on_drop(true)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -94,17 +136,57 @@ impl Parser {
     }
 }
 
-/// Runs the parser process: reads a document in the given format from standard input, and writes
-/// its text to standard output.
+/// Runs the parser process with the arguments that follow [`PARSE_COMMAND`]. It first calls
+/// `confine`, with tesseract's program and data folder if the process needs them for OCR.
+#[must_use]
+pub fn run_parser(
+    arguments: &[OsString],
+    confine: impl FnOnce(Option<(&Path, &Path)>) -> Result<(), Box<dyn std::error::Error>>,
+) -> ExitCode {
+    let tesseract = match arguments {
+        [_] => None,
+        [_, program, data, languages] => Some(Tesseract {
+            program: program.into(),
+            data: data.into(),
+            languages: languages.to_string_lossy().into_owned(),
+        }),
+        _ => return ExitCode::FAILURE,
+    };
+    let (format, tesseract) = (arguments[0].to_string_lossy(), tesseract.as_ref());
+    let failure = match (
+        confine(tesseract.map(|ocr| (&*ocr.program, &*ocr.data))),
+        tesseract,
+    ) {
+        (Err(failure), _) => failure,
+        (Ok(()), Some(ocr)) if format == CHECK_OCR => std::process::Command::new(&ocr.program)
+            .arg("--version")
+            .exec()
+            .into(),
+        (Ok(()), _) => return parse_with(&format, tesseract),
+    };
+    let _ = writeln!(io::stderr(), "{failure}");
+    ExitCode::FAILURE
+}
+
+/// Runs the parser process without OCR: reads a document in the given format from standard input,
+/// and writes its text to standard output.
 #[must_use]
 pub fn parse_standard_input(format: &str) -> ExitCode {
+    parse_with(format, None)
+}
+
+fn parse_with(format: &str, tesseract: Option<&Tesseract>) -> ExitCode {
     let mut bytes = Vec::new();
     let Some(format) =
         Format::called(format).filter(|_| std::io::stdin().read_to_end(&mut bytes).is_ok())
     else {
         return ExitCode::FAILURE;
     };
-    let (said, code) = match nexus_documents::text(format, &bytes) {
+    let text = match tesseract {
+        Some(tesseract) => tesseract.text(&bytes),
+        None => nexus_documents::text(format, &bytes),
+    };
+    let (said, code) = match text {
         Ok(text) => (text, 0),
         Err(refusal) => (crate::why(&refusal), REFUSED),
     };

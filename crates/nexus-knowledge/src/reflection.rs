@@ -17,7 +17,7 @@ const RECORD_BYTES_MAX: usize = 48 << 10;
 
 #[compile_once]
 impl Knowledge {
-    /// Returns the language model that is used for reflection.
+    /// Returns the language model that is used for reflection and reads new memories.
     ///
     /// # Errors
     ///

@@ -1,8 +1,6 @@
 //! Searches files by keyword and by meaning, reports the status of the index, and returns the
 //! extracted text of a file.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use nexus_api::{
@@ -11,12 +9,16 @@ use nexus_api::{
 };
 use nexus_documents::{Outline, outline};
 use nexus_fs::{At, Etag, PathPattern, Session};
+use nexus_index::Rows;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
-use nexus_ranking::{Query, Ranked, Wanted, rank};
+use nexus_ranking::{Query, Ranked, Wanted, rank_among};
 
 use crate::files::{if_accessible, point};
-use crate::index::{Content, Reading, View, VisibleFile, WaitPolicy};
+use crate::index::catalog::path_of;
+use crate::index::content::PASSAGES;
+use crate::index::{File, Key, Proposal, Proposals, Question, View, WaitPolicy};
+use crate::reranking::RERANKED;
 use crate::texts::{self, Text};
 use crate::{Knowledge, bounded, run_blocking};
 
@@ -24,58 +26,17 @@ const QUERY_BYTES_MAX: usize = 4_096;
 pub(crate) const LIMIT_MAX: usize = 1_000;
 const GLOBS_MAX: usize = 100;
 const COPIES_MAX: usize = 5;
+/// A shorter text is split into passages faster than it is passed to another thread.
+const SHORT_BYTES: usize = 4_096;
 
 /// The matching passages of one file.
 struct Found {
     path: String,
+    /// The part of the path whose words count.
+    name: String,
     etag: Etag,
     copies: Vec<String>,
     passages: Vec<Ranked>,
-}
-
-/// Counts of the files that are not fully indexed.
-#[derive(Default)]
-pub(crate) struct IndexGaps {
-    waiting: u64,
-    without_vectors: u64,
-    unreadable: u64,
-}
-
-impl IndexGaps {
-    pub(crate) fn count(&mut self, content: &Content) {
-        match content.reading.get() {
-            None => self.waiting += 1,
-            Some(Reading::Text(_)) => {
-                self.without_vectors += u64::from(content.vectors().is_none());
-            }
-            Some(Reading::Failed(_)) => self.unreadable += 1,
-            Some(Reading::NoText) => {}
-        }
-    }
-
-    pub(crate) fn told(&self, by_meaning: bool) -> impl Iterator<Item = String> {
-        let all = [
-            (
-                self.waiting,
-                "not indexed yet; try again, or wait for the index",
-            ),
-            (
-                if by_meaning { self.without_vectors } else { 0 },
-                "searched by keyword only, because there are no vectors yet",
-            ),
-            (
-                self.unreadable,
-                "not readable; see the search status for the cause",
-            ),
-        ];
-        let some = all.into_iter().filter(|(count, _)| *count > 0);
-        some.map(|(count, what)| {
-            format!(
-                "{count} {} {what}",
-                if count == 1 { "file is" } else { "files are" }
-            )
-        })
-    }
 }
 
 #[compile_once]
@@ -96,20 +57,77 @@ impl Knowledge {
             .map(|glob| PathPattern::for_names(glob, &path))
             .collect::<Result<Vec<_>>>()?;
         let limit = bounded("limit", ask.limit, 10, LIMIT_MAX)?;
-        let (wanted, query, mut missing) = self.wanted(&ask.query, ask.mode, limit).await?;
-        let wanted = Wanted {
-            one_per_file: ask.one_per_file,
-            ..wanted
-        };
-        let view = self
+        let reranker = self
             .index
-            .look(files, &[path], &at, WaitPolicy::of(ask.wait_ms))
+            .dependencies
+            .reranker
+            .as_ref()
+            .filter(|_| ask.rerank);
+        if ask.rerank && reranker.is_none() {
+            return Err(Error::unsupported(
+                "this node has no model to rerank with; configure one with the setting `search.reranker`",
+            ));
+        }
+        let (mut wanted, query, mut missing) = self
+            .wanted(
+                &ask.query,
+                ask.mode,
+                reranker.map_or(limit, |_| limit.max(RERANKED)),
+            )
             .await?;
-        let revision = view.revision();
-        let (found, lacking) = run_blocking(move || best(&view, &globs, &wanted)).await?;
-        missing.extend(lacking);
+        wanted.one_per_file = ask.one_per_file;
+        let mut view = self
+            .index
+            .look(
+                files,
+                std::slice::from_ref(&path),
+                &at,
+                WaitPolicy::of(ask.wait_ms),
+                Arc::new(Ok),
+            )
+            .await?;
+        let (revision, by_meaning, filter) = (
+            view.revision,
+            wanted.meaning.is_some(),
+            format!("{path:?} {:?}", ask.include),
+        );
+        let narrowed = self.index.blocking(move |_| {
+            if !globs.is_empty() {
+                view.keep_files(view.files.filter(&filter, &|file| {
+                    path_of(file).map(|path| globs.iter().any(|glob| glob.matches(&path)))
+                })?)?;
+            }
+            view.note_gaps(by_meaning).map(|()| view)
+        });
+        let question = Question {
+            wanted,
+            directory: Some(path),
+            hinted: Rows::default(),
+        };
+        let mut proposals = self.index.propose(narrowed.await?, question).await?;
+        missing.append(&mut proposals.missing);
+        let mut hits = self.hits(files, proposals, &query, revision).await?;
+        if let Some(reranker) = reranker {
+            missing.extend(reranker.rerank(&ask.query, &mut hits).await.err());
+            hits.truncate(limit);
+        }
+        Ok(SearchAnswer {
+            hits,
+            revision,
+            missing,
+        })
+    }
+
+    /// Returns the best passages of the proposed contents with their texts, best first.
+    async fn hits(
+        &self,
+        files: &Session,
+        proposals: Proposals,
+        query: &Query,
+        revision: Revision,
+    ) -> Result<Vec<Hit>> {
         let mut hits = Vec::new();
-        for file in found {
+        for file in run_blocking(move || best(&proposals)).await? {
             // Read the file as the caller, so that nothing unreadable is shown even if the catalog
             // is wrong.
             if let Some(text) = self
@@ -117,15 +135,14 @@ impl Knowledge {
                 .await?
             {
                 let query = query.clone();
-                hits.extend(run_blocking(move || hits_in(file, &text, &query)).await?);
+                hits.extend(match text.text.len() {
+                    ..SHORT_BYTES => hits_in(file, &text, &query),
+                    _ => run_blocking(move || hits_in(file, &text, &query)).await?,
+                });
             }
         }
         hits.sort_by(|a, b| b.score.total_cmp(&a.score));
-        Ok(SearchAnswer {
-            hits,
-            revision,
-            missing,
-        })
+        Ok(hits)
     }
 
     /// Prepares a query for ranking, and starts the index. Also returns the query's words and, if
@@ -161,7 +178,9 @@ impl Knowledge {
                 Err(why) => (None, vec![format!("searched by keyword only: {why}")]),
             },
         };
-        let words = (mode != SearchMode::Meaning || meaning.is_none()).then(|| query.clone());
+        let words =
+            (mode != SearchMode::Meaning || meaning.is_none() || !query.phrases().is_empty())
+                .then(|| query.clone());
         Ok((
             Wanted {
                 words,
@@ -202,53 +221,57 @@ impl Knowledge {
             .await?;
         self.start()?;
         let newest = files.revision().await?;
-        let view = self
+        let mut view = self
             .index
-            .look(files, &[path], &At::Latest, WaitPolicy::of(ask.wait_ms))
+            .look(
+                files,
+                &[path],
+                &At::Latest,
+                WaitPolicy::of(ask.wait_ms),
+                Arc::new(Ok),
+            )
             .await?;
         let model = self.index.dependencies.meanings.clone();
-        run_blocking(move || {
-            let embedder = model.as_ref().and_then(|model| model.opened());
-            let (mut lack, mut files, mut passages, mut without_text, mut unreadable) =
-                (IndexGaps::default(), 0, 0, 0, Vec::new());
-            for seen in view.files() {
-                let content = &seen.file.content;
-                lack.count(content);
-                files += u64::from(content.read().is_some());
-                passages += content
-                    .read()
-                    .map_or(0, |read| read.digest.passages() as u64);
-                without_text += u64::from(matches!(content.reading.get(), Some(Reading::NoText)));
-                unreadable.extend(
-                    content
-                        .problem()
-                        .filter(|_| unreadable.len() < LIMIT_MAX)
-                        .map(|why| Unreadable {
-                            path: seen.path(),
-                            why,
-                        }),
-                );
+        if let Some(model) = &model {
+            view.missing.extend(
+                model
+                    .problem()
+                    .into_iter()
+                    .chain(self.index.texts.store.limitation().await),
+            );
+        }
+        let status = self.index.blocking(move |_| {
+            let (embedder, mut unreadable) = (
+                model.as_ref().and_then(|model| model.opened()),
+                problems(&view, Key::Failed)?,
+            );
+            for (file, why) in view.rejected(LIMIT_MAX - unreadable.len())? {
+                unreadable.push(Unreadable {
+                    path: file.path,
+                    why: format!("it is found by keyword search only: {why}"),
+                });
             }
-            let problem = model.as_ref().and_then(|model| model.problem());
-            SearchStatus {
-                revision: view.revision(),
-                newest: newest.max(view.revision()),
-                files,
-                passages,
-                without_text,
-                waiting: lack.waiting,
+            view.note_problems()?;
+            Ok(SearchStatus {
+                revision: view.revision,
+                newest: newest.max(view.revision),
+                files: view.files_that_are(Key::Readable)?.len(),
+                passages: view.texts.sum(PASSAGES),
+                without_text: view.files_that_are(Key::NoText)?.len(),
+                waiting: view.waiting()?,
                 without_vectors: if model.is_some() {
-                    lack.without_vectors
+                    view.without_vectors()?
                 } else {
                     0
                 },
                 model: embedder.map(|embedder| embedder.model().to_owned()),
                 dimension: embedder.map(|embedder| embedder.dimension() as u32),
                 unreadable,
-                missing: view.missing.iter().cloned().chain(problem).collect(),
-            }
-        })
-        .await
+                incomplete: problems(&view, Key::Incomplete)?,
+                missing: view.missing,
+            })
+        });
+        status.await
     }
 
     /// Returns the extracted text of a file. See [`ReadText`].
@@ -270,70 +293,49 @@ impl Knowledge {
     }
 }
 
-/// Ranks the visible files. Of several files with the same content, the one with the shortest path
-/// represents the rest.
-fn best(view: &View, globs: &[PathPattern], wanted: &Wanted) -> (Vec<Found>, Vec<String>) {
-    let is_chosen = |seen: &VisibleFile<'_>| {
-        globs.is_empty() || globs.iter().any(|glob| glob.matches(&seen.path()))
-    };
-    let length = |seen: &VisibleFile<'_>| seen.directory_view.directory().len() + seen.name.len();
-    let (mut lack, mut chosen, mut candidates) = (
-        IndexGaps::default(),
-        Vec::<VisibleFile<'_>>::new(),
-        Vec::new(),
-    );
-    let (mut shared, mut copies) = (HashMap::new(), Vec::new());
-    for seen in view.files().filter(is_chosen) {
-        let content = &seen.file.content;
-        lack.count(content);
-        let Some(read) = content.read() else { continue };
-        match (Arc::strong_count(content) > 1).then(|| shared.entry(Arc::as_ptr(content))) {
-            Some(Entry::Occupied(first)) if length(&seen) < length(&chosen[*first.get()]) => {
-                candidates[*first.get()] = seen.candidate(read, 1.0);
-                copies.push((
-                    *first.get(),
-                    std::mem::replace(&mut chosen[*first.get()], seen),
-                ));
-            }
-            Some(Entry::Occupied(first)) => copies.push((*first.get(), seen)),
-            first => {
-                first.map(|first| first.or_insert(chosen.len()));
-                chosen.push(seen);
-                candidates.push(seen.candidate(read, 1.0));
-            }
-        }
-    }
-    let mut ranked = rank(&candidates, wanted);
+/// Lists the files whose content has a key, each with what could not be read.
+fn problems(view: &View, key: Key<'_>) -> Result<Vec<Unreadable>> {
+    let files = File::some_of(&view.files_that_are(key)?, LIMIT_MAX)?.into_iter();
+    files
+        .map(|file| {
+            Ok(Unreadable {
+                why: view.content_of(&file)?.problem,
+                path: file.path,
+            })
+        })
+        .collect()
+}
+
+/// Ranks the passages of the proposed contents. Of several files with the same content, the one with
+/// the shortest path represents the rest.
+fn best(proposals: &Proposals) -> Vec<Found> {
+    let candidates = Vec::from_iter(proposals.all.iter().map(|it| it.candidate(1.0)));
+    let mut ranked = rank_among(&candidates, &proposals.wanted, &proposals.statistics);
     ranked.sort_by_key(|one| (one.candidate, one.passage));
     let found = ranked
         .chunk_by(|a, b| a.candidate == b.candidate)
         .map(|passages| {
-            let number = passages[0].candidate;
-            let copies = copies
-                .iter()
-                .filter(|(of, _)| *of == number)
-                .map(|(_, copy)| copy.path());
+            let Proposal { files, name, .. } = &proposals.all[passages[0].candidate];
             Found {
-                path: chosen[number].path(),
-                etag: chosen[number].file.content.etag,
-                copies: copies.take(COPIES_MAX).collect(),
+                path: files[0].path.clone(),
+                name: name.clone(),
+                etag: files[0].etag,
+                copies: files[1..]
+                    .iter()
+                    .take(COPIES_MAX)
+                    .map(|copy| copy.path.clone())
+                    .collect(),
                 passages: passages.to_vec(),
             }
         });
-    (
-        found.collect(),
-        view.missing
-            .iter()
-            .cloned()
-            .chain(lack.told(wanted.meaning.is_some()))
-            .collect(),
-    )
+    found.collect()
 }
 
-fn hits_in(file: Found, Text { text, format }: &Text, query: &Query) -> Vec<Hit> {
+fn hits_in(mut file: Found, Text { text, format }: &Text, query: &Query) -> Vec<Hit> {
     let Outline { passages, headings } = outline(text, format.layout());
+    // A scan that has been read again may have less text than was indexed.
+    file.passages.retain(|one| one.passage < passages.len());
     let place = |one: &Ranked| (passages[one.passage].section, passages[one.passage].page);
-    let name = file.path.rsplit('/').next().unwrap_or_default();
     let neighbours = file
         .passages
         .chunk_by(|a, b| a.passage + 1 == b.passage && place(a) == place(b));
@@ -354,7 +356,7 @@ fn hits_in(file: Found, Text { text, format }: &Text, query: &Query) -> Vec<Hit>
             heading: Some(heading.clone()).filter(|heading| !heading.is_empty()),
             text: text.to_owned(),
             score: rounded(run.iter().map(|one| one.score).fold(0.0, f32::max)),
-            words: query.found_in(&[text, heading, name]),
+            words: query.found_in(&[text, heading, &file.name]),
             similarity: run
                 .iter()
                 .filter_map(|one| one.similarity)

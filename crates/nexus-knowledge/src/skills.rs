@@ -19,6 +19,7 @@ use crate::search::LIMIT_MAX;
 
 mod archive;
 mod format;
+mod lenient;
 mod package;
 mod proposals;
 
@@ -100,42 +101,47 @@ impl<'f> Tiers<'f> {
         Package::read(self.files, path).await
     }
 
-    /// Adds the dependencies of `packages`. Each is looked up next to the skill that needs it, and
-    /// then in the tiers. Dependencies that exist in the directories `there` are skipped.
+    /// Looks for a dependency next to the skill at `path`, and then in the tiers.
+    async fn find_dependency(&self, path: &str, name: &str) -> Result<Option<String>> {
+        let beside = path.rsplit_once('/').map(|(above, _)| above);
+        let directories = beside.into_iter().chain(self.directories(None)).collect();
+        self.find_in(name, directories).await
+    }
+
+    /// Describes a skill, with a warning for each dependency that is not found. That is not an
+    /// error, because authors also list packages such as `pandas` as dependencies.
+    async fn describe(&self, package: &Package, tier: Option<SkillTier>) -> Skill {
+        let mut skill = package.described(tier);
+        for name in &skill.dependencies {
+            skill
+                .warnings
+                .push(match self.find_dependency(&skill.path, name).await {
+                    Ok(Some(_)) => continue,
+                    Ok(None) => format!(
+                        "the dependency `{name}` was not found among the skills; install it, or \
+                     name it under `compatibility` if it is a package"
+                    ),
+                    Err(error) => format!("could not look for the dependency `{name}`: {error}"),
+                });
+        }
+        skill
+    }
+
+    /// Adds the dependencies of `packages` that can be found, except those that exist in the
+    /// directories `there`.
     async fn complete(&self, packages: &mut Vec<Package>, there: &[&str]) -> Result<()> {
         let (mut next, given) = (0, packages.len());
         while let Some(package) = packages.get(next) {
-            let (skill, beside) = (
-                package.summary(None),
-                package
-                    .path
-                    .rsplit_once('/')
-                    .map(|(above, _)| above.to_owned()),
-            );
+            let skill = package.summary(None);
             for name in &skill.dependencies {
                 if packages.iter().any(|other| other.name() == name)
                     || self.find_in(name, there.to_vec()).await?.is_some()
                 {
                     continue;
                 }
-                let found = self
-                    .find_in(
-                        name,
-                        beside
-                            .as_deref()
-                            .into_iter()
-                            .chain(self.directories(None))
-                            .collect::<Vec<_>>(),
-                    )
-                    .await?;
-                let missing = || {
-                    Error::not_found(
-                        "a dependency of this skill was not found; install the dependency first",
-                    )
-                    .with("skill", &skill.name)
-                    .with("needs", name)
-                };
-                packages.push(Package::read(self.files, found.ok_or_else(missing)?).await?);
+                if let Some(path) = self.find_dependency(&skill.path, name).await? {
+                    packages.push(Package::read(self.files, path).await?);
+                }
                 if packages.len() > given + NEEDED_MAX {
                     return Err(
                         Error::limit("the skill depends on more than 64 other skills")
@@ -148,20 +154,14 @@ impl<'f> Tiers<'f> {
         Ok(())
     }
 
-    /// Returns the batch steps that install the packages and their dependencies in a tier, and the
-    /// packages with their new paths.
+    /// Returns the batch steps that install the packages in a tier, and the packages with their new
+    /// paths.
     async fn placing(
         &self,
         mut packages: Vec<Package>,
         tier: SkillTier,
         replace: bool,
     ) -> Result<(Vec<BatchStep>, Vec<Package>)> {
-        let reachable = Self::ALL
-            .into_iter()
-            .skip_while(|other| *other != tier)
-            .map(|tier| self.directory(tier));
-        self.complete(&mut packages, &reachable.collect::<Vec<_>>())
-            .await?;
         let mut steps = Vec::new();
         for package in &mut packages {
             package.check()?;
@@ -187,7 +187,7 @@ impl<'f> Tiers<'f> {
 
     async fn install(
         &self,
-        packages: Vec<Package>,
+        mut packages: Vec<Package>,
         tier: SkillTier,
         replace: bool,
     ) -> Result<SkillList> {
@@ -200,11 +200,17 @@ impl<'f> Tiers<'f> {
             };
             self.files.check_administers().await.map_err(others)?;
         }
+        let reachable = Self::ALL
+            .into_iter()
+            .skip_while(|other| *other != tier)
+            .map(|tier| self.directory(tier));
+        self.complete(&mut packages, &reachable.collect::<Vec<_>>())
+            .await?;
         let (steps, packages) = self.placing(packages, tier, replace).await?;
         self.files.batch(steps, Durability::Sync).await?;
         let mut skills = Vec::new();
         for package in packages {
-            let mut skill = package.described(Some(tier));
+            let mut skill = self.describe(&package, Some(tier)).await;
             skill.warnings.extend(package.new_readers(self.files).await);
             skills.push(skill);
         }
@@ -275,7 +281,7 @@ pub async fn list(files: &Session, ask: ListSkills) -> Result<SkillList> {
 pub async fn get(files: &Session, ask: GetSkill) -> Result<Skill> {
     let tiers = Tiers::of(files, ask.workspace.as_deref());
     let package = tiers.read(&ask.name, ask.tier).await?;
-    Ok(package.described(tiers.tier_of(&package.path)))
+    Ok(tiers.describe(&package, tiers.tier_of(&package.path)).await)
 }
 
 /// Returns the path of `file` if it belongs to a valid skill of this name. Only the content of
@@ -302,7 +308,7 @@ pub async fn locate_file(
 ///
 /// # Errors
 ///
-/// `InvalidArgument` if the skill is invalid, `NotFound` if a dependency is missing,
+/// `InvalidArgument` if the skill is invalid, `NotFound` if it does not exist,
 /// `AlreadyExists` if the name is taken, and the errors of writing a file.
 #[compile_once]
 pub async fn install(files: &Session, ask: InstallSkill) -> Result<SkillList> {

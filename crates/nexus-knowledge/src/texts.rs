@@ -1,4 +1,4 @@
-//! Extracts the text of files, and caches parsed texts and vectors in a store so that they are
+//! Extracts the text of files, and caches parsed texts in a store so that they are
 //! computed only once.
 
 use std::collections::HashMap;
@@ -18,18 +18,16 @@ use crate::run_blocking;
 /// The size of the first read of a file. It covers most files entirely, and fetches little of a
 /// large binary file such as a video.
 const FIRST_BYTES: u64 = 16 * HEAD_BYTES as u64;
-/// The kinds of entries in the store. Increase the number when a parser or the splitting into
-/// passages changes.
-const TEXT: &str = "text-1";
-pub(crate) const VECTORS: &str = "vectors-1";
-const CONTENTS_PAGE: usize = 1_000;
-/// How long an erased content is kept out of the store. This is far longer than parsing or
-/// embedding one file takes.
+/// The kind of the entries in the store. Increase the number, and the version of the index, when a
+/// parser changes.
+const TEXT: &str = "text-2";
+/// How long an erased content is kept out of the store. This is far longer than parsing one
+/// file takes.
 const FORGOTTEN_FOR: Duration = Duration::from_hours(24);
 
 pub(crate) struct Texts {
     parser: Arc<Parser>,
-    store: Option<Arc<dyn DerivedStore>>,
+    pub store: Arc<dyn DerivedStore>,
     /// Prevents a task that read a content before its erasure from storing derived data afterwards.
     forgotten: RwLock<Forgotten>,
 }
@@ -100,7 +98,7 @@ impl Opened {
 }
 
 impl Texts {
-    pub(crate) fn new(parser: Arc<Parser>, store: Option<Arc<dyn DerivedStore>>) -> Self {
+    pub(crate) fn new(parser: Arc<Parser>, store: Arc<dyn DerivedStore>) -> Self {
         Self {
             parser,
             store,
@@ -119,8 +117,16 @@ impl Texts {
         })
     }
 
+    /// Returns the format in which a file is read. An image is read like a scanned PDF, if that is possible.
+    pub(crate) fn format_of(&self, file: &Opened) -> Option<Format> {
+        file.format.or_else(|| {
+            (nexus_documents::is_image(&file.first) && self.parser.ocr().is_some())
+                .then_some(Format::Pdf)
+        })
+    }
+
     pub(crate) async fn of(&self, files: &Session, file: Opened) -> Result<Text> {
-        let format = file.format.ok_or_else(|| {
+        let format = self.format_of(&file).ok_or_else(|| {
             Error::wrong_type(
                 "the file contains no text; it is an image, a program, an archive or another \
                  binary file",
@@ -151,7 +157,11 @@ impl Texts {
     }
 
     async fn parsed(&self, files: &Session, file: Opened, format: Format) -> Result<Parsed> {
-        let (etag, kind) = (file.etag, format!("{TEXT} {}", format.as_str()));
+        let ocr = (format == Format::Pdf)
+            .then(|| self.parser.ocr())
+            .flatten()
+            .unwrap_or_default();
+        let (etag, kind) = (file.etag, format!("{TEXT} {} {ocr}", format.as_str()));
         let kept = self.kept(etag, &kind).await;
         if let Some(parsed) = kept.and_then(|kept| serde_json::from_slice(&kept).ok()) {
             return Ok(parsed);
@@ -166,30 +176,18 @@ impl Texts {
         Ok(parsed)
     }
 
-    /// Returns whether the store has ever held an entry.
-    pub(crate) fn is_stored(&self) -> bool {
-        self.store.as_ref().is_some_and(|store| store.is_in_use())
-    }
-
     /// Returns a cached value. A store failure is logged and treated as a cache miss.
-    pub(crate) async fn kept(&self, etag: Etag, kind: &str) -> Option<Vec<u8>> {
-        let kept = self
-            .store
-            .as_ref()
-            .filter(|store| store.is_in_use())?
-            .get(&etag.to_string(), kind)
-            .await;
+    async fn kept(&self, etag: Etag, kind: &str) -> Option<Vec<u8>> {
+        self.store.is_in_use().then_some(())?;
+        let kept = self.store.get(&etag.to_string(), kind).await;
         kept.inspect_err(|error| tracing::warn!(%error, "cannot read from the search cache"))
             .ok()?
     }
 
-    pub(crate) async fn keep(&self, etag: Etag, kind: &str, value: Vec<u8>) {
+    async fn keep(&self, etag: Etag, kind: &str, value: Vec<u8>) {
         let forgotten = self.forgotten.read().await;
-        if let Some(store) = self
-            .store
-            .as_ref()
-            .filter(|_| !forgotten.0.contains_key(&etag))
-            && let Err(error) = store.put(&etag.to_string(), kind, value).await
+        if !forgotten.0.contains_key(&etag)
+            && let Err(error) = self.store.put(&etag.to_string(), kind, value).await
         {
             tracing::warn!(%error, "cannot write to the search cache");
         }
@@ -197,32 +195,13 @@ impl Texts {
 
     pub(crate) async fn forget(&self, contents: &[Etag]) -> Result<()> {
         self.forgotten.write().await.add(contents, Instant::now());
-        match self.store.as_ref().filter(|store| store.is_in_use()) {
-            Some(store) => {
-                store
+        match self.store.is_in_use() {
+            true => {
+                self.store
                     .erase(contents.iter().map(Etag::to_string).collect())
                     .await
             }
-            None => Ok(()),
-        }
-    }
-
-    /// Removes the cached data of contents that are no longer in use.
-    pub(crate) async fn sweep(&self, is_in_use: impl Fn(Etag) -> bool) -> Result<()> {
-        let Some(store) = self.store.as_ref().filter(|store| store.is_in_use()) else {
-            return Ok(());
-        };
-        let mut after = String::new();
-        loop {
-            let mut contents = store.contents(&after, CONTENTS_PAGE).await?;
-            let Some(last) = contents.last() else {
-                return Ok(());
-            };
-            after.clone_from(last);
-            contents.retain(|content| !content.parse().is_ok_and(&is_in_use));
-            if !contents.is_empty() {
-                store.erase(contents).await?;
-            }
+            false => Ok(()),
         }
     }
 }

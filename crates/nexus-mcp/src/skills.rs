@@ -99,7 +99,10 @@ fn uri(skill: &Value, file: &str) -> String {
 /// which would fail the whole list.
 fn entry(skill: &Value) -> Option<Skill> {
     let file = |file: &Value| json!({"uri": uri(skill, text(file, "path")), "digest": format!("sha256:{}", text(file, "sha256")), "size": file["size"]});
-    let entry = json!({"uri": uri(skill, MAIN), "frontmatter": skill["front_matter"], "resources": each(skill, "files").map(file).collect::<Vec<_>>()});
+    // The extension requires both fields, and a name that matches the URI.
+    let mut front = skill["front_matter"].as_object()?.clone();
+    front.extend(["name", "description"].map(|field| (field.to_owned(), skill[field].clone())));
+    let entry = json!({"uri": uri(skill, MAIN), "frontmatter": front, "resources": each(skill, "files").map(file).collect::<Vec<_>>()});
     serde_json::from_value(entry)
         .ok()
         .filter(|entry: &Skill| entry.validate().is_ok())

@@ -161,14 +161,22 @@ pub(crate) fn record_store(config: &Config) -> StoreUri {
 
 /// Returns the store for the data that search derives from files. An in-memory zone has none, so
 /// that it writes nothing to disk.
-pub(crate) fn derived_store(config: &Config, folder: &Path) -> Option<Arc<dyn DerivedStore>> {
+pub(crate) fn derived_store(
+    config: &Config,
+    folder: &Path,
+    in_database: Option<Arc<dyn DerivedStore>>,
+) -> Option<Arc<dyn DerivedStore>> {
     #[cfg(feature = "driver-sqlite")]
     if config.stores.metastore.scheme() != "memory" {
         let mut file = nexus_driver_sql::SqliteConfig::new(folder.join("search.sqlite"));
         file.reserve_bytes = config.disk_reserve_bytes;
-        return Some(Arc::new(nexus_driver_sql::SqliteDerivedStore::new(file)));
+        let file = nexus_driver_sql::SqliteDerivedStore::new(file);
+        return Some(match in_database {
+            Some(database) => file.move_into(database),
+            None => Arc::new(file),
+        });
     }
-    let _ = (config, folder);
+    drop((config, folder, in_database));
     None
 }
 

@@ -6,6 +6,7 @@
 pub mod address;
 pub mod catalog;
 pub mod certificate;
+pub mod confinement;
 pub mod data_folder;
 pub mod folders;
 pub mod guards;

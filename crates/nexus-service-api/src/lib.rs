@@ -10,7 +10,7 @@
 //! * [`ServiceRows`] stores a service's data in a zone, with history and entries in the operation
 //!   log.
 //! * [`KeyService`] manages API keys.
-//! * [`Embedder`] and [`LanguageModel`] are the machine learning models that services call.
+//! * [`Embedder`], [`Reranker`] and [`LanguageModel`] are the models that services call.
 //! * [`HttpClient`] and [`Brokers`] send the node's outbound requests and messages.
 //! * [`Plugin`] is third-party code that runs inside the node.
 //! * [`Clock`] and [`Entropy`] supply time and randomness.
@@ -49,7 +49,7 @@ pub use guest::Guest;
 pub use keys::{
     CreatedKey, Delegation, KeyInfo, KeyPage, KeyService, KeyUpdate, NewKey, RETRY_AFTER_MS, Rate,
 };
-pub use models::{Embedder, LanguageModel};
+pub use models::{Embedder, LanguageModel, Reranker};
 pub use outbound::{Brokers, HttpAnswer, HttpClient, HttpRequest, Message, Topic};
 pub use places::{Place, Places, RunForkPath};
 pub use plugins::{HookCall, Plugin, PluginEngine, PluginFiles, Verdict};

@@ -1,4 +1,4 @@
-//! Traits for the embedding models and language models that services call.
+//! Traits for the embedding, reranking and language models that services call.
 
 use async_trait::async_trait;
 use nexus_kernel::Result;
@@ -26,6 +26,28 @@ pub trait Embedder: Send + Sync + 'static {
     ///
     /// `Unavailable` if a later retry may succeed.
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>>;
+
+    /// Returns the vector of a search query. Some models embed a query differently from the
+    /// passages that it should find.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`embed`](Self::embed).
+    async fn embed_query(&self, query: String) -> Result<Vec<f32>> {
+        Ok(self.embed(vec![query]).await?.concat())
+    }
+}
+
+/// A reranking model, such as a cross-encoder, which reads a query together with each passage.
+#[async_trait]
+pub trait Reranker: Send + Sync + 'static {
+    /// Returns the relevance of each passage to the query, in order, as a number from 0 to 1 that
+    /// does not depend on the other passages. Dropping the future stops the work.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if a later retry may succeed.
+    async fn relevance(&self, query: &str, passages: Vec<String>) -> Result<Vec<f64>>;
 }
 
 /// A model that generates text.

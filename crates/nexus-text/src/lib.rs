@@ -10,4 +10,4 @@ mod paths;
 pub use diff::{Replacement, diff_lines, diff_tokens, equal_pairs};
 pub use encoding::decode;
 pub use lines::{LINE_STEPS_MAX, Merged, TEXT_BYTES_MAX, as_text, merge_lines, steps_to_compare};
-pub use paths::{ExpandError, escape_path, expand_path, is_unexpanded};
+pub use paths::{ExpandError, escape_path, expand_path, is_unexpanded, models_folder};

@@ -6,17 +6,19 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use nexus_api::{GetSearchStatus, Recall, SearchPassages, SearchStatus, ask};
+use nexus_driver_sql::{SqliteConfig, SqliteDerivedStore};
 use nexus_fs::{BatchStep, WriteOptions};
 use nexus_kernel::Durability;
 use nexus_knowledge::{Asker, Knowledge, Meanings, Means};
 use nexus_service_api::SystemEntropy;
 use rustix::time::{ClockId, clock_gettime};
+use tempfile::TempDir;
 
 use crate::report::{Report, rate, time};
 use crate::sample::concurrent;
-use crate::scale::resident_mib;
-use crate::zone::{TestZone, noise};
+use crate::zone::{TestZone, folder, noise};
 
+mod growth;
 mod locomo;
 
 const STATIC: Option<&str> = Some("wordllama");
@@ -24,10 +26,18 @@ const STATIC: Option<&str> = Some("wordllama");
 const FILES: usize = 10_240;
 const MEMORIES: usize = 100_000;
 
-pub(crate) async fn run(report: &mut Report, locomo: Option<&Path>, rows: &[String]) -> Result<()> {
+pub(crate) async fn run(
+    report: &mut Report,
+    files: usize,
+    locomo: Option<&Path>,
+    rows: &[String],
+) -> Result<()> {
     let wanted = |row: &str| rows.is_empty() || rows.iter().any(|wanted| wanted == row);
     let prose = Arc::new(Prose::read()?);
-    // Indexing runs first, before other benchmarks increase the process's memory use.
+    // This runs first, before other benchmarks increase the process's memory use.
+    if wanted("growth") {
+        growth::run(report, &prose, files).await?;
+    }
     if wanted("index") {
         indexing(report, &prose).await?;
     }
@@ -89,15 +99,25 @@ impl Prose {
     }
 }
 
-async fn service(zone: &TestZone, model: Option<&str>) -> Result<Arc<Knowledge>> {
-    let mut means = Means::new("nexus-node".into(), 4 << 30, Arc::new(SystemEntropy));
+/// Opens the search service as a node does, with its index and store in `folder`.
+fn service(zone: &TestZone, folder: &TempDir, model: Option<&str>) -> Result<Arc<Knowledge>> {
+    let mut means = Means::new("nexus-node".into(), 1 << 30, Arc::new(SystemEntropy));
     if let Some(model) = model {
         let embedder = nexus_driver_models::in_folder(&Path::new(".tools/models").join(model))?;
         means.meanings = Some(Arc::new(Meanings::new(move || {
             Box::pin(std::future::ready(Ok(Arc::clone(&embedder))))
         })));
     }
-    Ok(Arc::new(Knowledge::new(&zone.zone, means, None)))
+    let store = Arc::new(SqliteDerivedStore::new(SqliteConfig::new(
+        folder.path().join("search.sqlite"),
+    )));
+    Ok(Arc::new(Knowledge::on_disk(
+        &zone.zone,
+        means,
+        Some(store),
+        folder.path().join("search"),
+        0,
+    )))
 }
 
 async fn indexed(zone: &TestZone, service: &Knowledge) -> Result<SearchStatus> {
@@ -166,20 +186,10 @@ async fn indexing(report: &mut Report, prose: &Prose) -> Result<()> {
         Vec::new(),
     );
     for model in [STATIC, None] {
-        let (service, start) = (service(&zone, model).await?, processor_time());
-        let passages = indexed(&zone, &service).await?.passages;
+        let folder = folder()?;
+        let (service, start) = (service(&zone, &folder, model)?, processor_time());
+        indexed(&zone, &service).await?;
         rates.push(megabytes / (processor_time() - start));
-        if model.is_some() {
-            let mib = resident_mib("self")?;
-            report.row(
-                format!("memory of the process with {passages} passages and their vectors"),
-                format!("{mib} MiB"),
-                format!("{megabytes:.0} MB of text"),
-                None,
-                "<= 512 MiB",
-                mib <= 512,
-            );
-        }
         service.close().await;
     }
     let passages = (0..FILES * 20).map(|number| prose.words(number, 508));
@@ -209,7 +219,7 @@ fn options() -> WriteOptions {
 }
 
 async fn recalling(report: &mut Report, prose: &Arc<Prose>) -> Result<()> {
-    let zone = Arc::new(TestZone::new().await?);
+    let (zone, folder) = (Arc::new(TestZone::new().await?), folder()?);
     for first in (0..MEMORIES).step_by(1_000) {
         let memory = |number| BatchStep::Write {
             path: format!(
@@ -231,7 +241,7 @@ async fn recalling(report: &mut Report, prose: &Arc<Prose>) -> Result<()> {
             .await?;
     }
     let (service, asker) = (
-        service(&zone, STATIC).await?,
+        service(&zone, &folder, STATIC)?,
         Asker {
             files: zone.files.clone(),
             user: None,
@@ -264,14 +274,14 @@ async fn recalling(report: &mut Report, prose: &Arc<Prose>) -> Result<()> {
     let (ours, theirs) = (p99(ours), p99(theirs));
     let (figure, met) = (
         format!("{}, up to {tokens} tokens", time(ours)),
-        ours.as_millis() < 20 && tokens <= 2_000,
+        ours * 10 <= theirs && tokens <= 2_000,
     );
     report.row(
         "recall among 100,000 memories, static, p99",
         figure,
         format!("FTS5, words only {}", time(theirs)),
         Some(ours.div_duration_f64(theirs)),
-        "<= 20 ms",
+        "<= 0.1",
         met,
     );
     freshness(report, prose, &zone, &service).await
@@ -344,8 +354,8 @@ async fn writers(report: &mut Report, prose: &Prose) -> Result<()> {
         for turn in 0..9 {
             let mut rates = [0.0; 2];
             for is_indexed in [turn % 2, 1 - turn % 2] {
-                let zone = TestZone::new().await?;
-                let service = service(&zone, STATIC).await?;
+                let (zone, folder) = (TestZone::new().await?, folder()?);
+                let service = service(&zone, &folder, STATIC)?;
                 if is_indexed == 1 {
                     indexed(&zone, &service).await?;
                 }

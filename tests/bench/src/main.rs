@@ -52,7 +52,7 @@ struct Args {
     /// cluster-snapshot, database, knowledge, automation, mount, run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Files in the groups `scale`, `history`, `start`, `diff` and `run`; also the number of `revocations`.
+    /// Files in the groups `scale`, `history`, `start`, `diff`, `knowledge` and `run`; also the number of `revocations`.
     #[arg(long, default_value_t = 1_000_000)]
     files: usize,
     /// MiB in the groups `stream`, `stores` and `federation`, and in that row of the group `mount`.
@@ -60,7 +60,7 @@ struct Args {
     stream_mib: usize,
     /// Only these rows of the group `mount`: create, fsync, stat, read, medium, list, git, copy,
     /// stream, build, remote. Or of the group `run`: small, unchanged, npm, network, keep, build, large. Or of the group
-    /// `knowledge`: index, recall, writers, locomo.
+    /// `knowledge`: growth, index, recall, writers, locomo.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,
     /// How often each row of the group `mount` is measured; the long ones half as often.
@@ -190,7 +190,7 @@ async fn measure_the_rest(args: &Args, report: &mut Report) -> Result<()> {
         records::run(report, args.files).await?;
     }
     if wanted("knowledge") {
-        knowledge::run(report, args.locomo.as_deref(), &args.rows).await?;
+        knowledge::run(report, args.files, args.locomo.as_deref(), &args.rows).await?;
     }
     if wanted("automation") {
         automation::run(report).await?;

@@ -1,5 +1,8 @@
 //! Tests for memories, trajectories and playbooks.
 
+use std::io::Write;
+use std::net::TcpListener;
+
 use nexus_tests::{Cli, Home, Polling};
 use serde_json::json;
 
@@ -207,6 +210,104 @@ fn a_superseded_fact_answers_for_its_time_and_importance_orders_equals() {
             "/memories/a-faded.md"
         ]
     );
+}
+
+#[test]
+fn memories_are_recalled_by_the_times_and_entities_in_their_text() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let (boiler, pump) = (
+        "The boiler burst last Tuesday",
+        "The pump failed two days ago",
+    );
+    write(
+        &cli,
+        "/memories/boiler.md",
+        &format!("---\nstated: 2025-03-06\n---\n{boiler}"),
+    );
+    write(&cli, "/memories/pump.md", pump);
+    write(
+        &cli,
+        "/memories/acme.md",
+        "---\n**Harbour Office**\nPier 4\n---\nAcme is based in Oslo",
+    );
+    let ada = &answer(&cli, "remember Ada joined Acme on 2024-05-17")["memory"];
+    assert_eq!(ada["entities"], json!(["Ada", "Acme"]));
+    assert!(each(&ada["periods"], "end")[0].starts_with("2024-05-18T00"));
+
+    assert_eq!(recalled(&cli, "what happened during March 2025"), [boiler]);
+    assert_eq!(recalled(&cli, "2025-03-04"), [boiler]);
+    assert_eq!(recalled(&cli, "2025-03-11"), [""; 0]);
+    let periods = &answer(&cli, "recall pump")["memories"][0]["periods"];
+    let day = &each(periods, "start")[0][..10];
+    assert!(recalled(&cli, day).contains(&pump.to_owned()));
+    assert_eq!(
+        &answer(&cli, "memories pin /memories/pump.md")["periods"],
+        periods
+    );
+    assert!(ok(&cli, "cat /memories/pump.md").contains("stated: "));
+
+    assert_eq!(recalled(&cli, "--entity acme").len(), 2);
+    let graph = ok(&cli, "memories graph ada");
+    for edge in ["Ada --joined--> Acme", "Acme --based in--> Oslo"] {
+        assert!(graph.contains(edge), "{graph}");
+    }
+}
+
+#[test]
+fn a_model_reads_new_memories_without_blocking_others_and_rules_stand_in_for_it() {
+    let (home, model) = (Home::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    model.set_nonblocking(true).unwrap();
+    let url = format!("http://{}/v1", model.local_addr().unwrap());
+    let node = home.start_with(&[
+        ("NEXUS_MODEL_URL", &*url),
+        ("NEXUS_MODEL_NAME", "m"),
+        ("NEXUS_MODEL_KEY", "env:KEY"),
+        ("KEY", "sesame"),
+    ]);
+    let (cli, text) = (node.cli(), "ada dirige la caisse depuis Noël");
+    let next_call = || {
+        let mut call = None;
+        Polling::by_process().until("the model is called", || {
+            call = model.accept().ok();
+            call.is_some()
+        });
+        let (stream, _) = call.unwrap();
+        stream.set_nonblocking(false).unwrap();
+        super::models::request(&stream);
+        move |content: String| {
+            let body = json!({"choices": [{"message": {"content": content}}]});
+            write!(
+                &stream,
+                "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}"
+            )
+            .unwrap();
+        }
+    };
+    let path = std::thread::scope(|scope| {
+        let slow = scope.spawn(|| ok(&cli, &format!("remember {text} --scope zone")));
+        let respond = next_call();
+        let other = scope.spawn(|| answer(&cli, "remember Bob works at Acme"));
+        next_call()("I cannot help with that.".into());
+        assert_eq!(
+            other.join().unwrap()["memory"]["entities"],
+            json!(["Bob", "Acme"])
+        );
+        let found = json!({
+            "entities": ["ada"],
+            "relations": [["ada", "dirige", "caisse"]],
+            "times": [["Noël", "2024-12-25", "2024-12-25"]],
+        });
+        respond(found.to_string());
+        drop(respond);
+        slow.join().unwrap()
+    });
+    assert_eq!(recalled(&cli, "December 2024"), [text]);
+    assert!(ok(&cli, "memories graph ada").contains("ada --dirige--> caisse"));
+    assert_eq!(ok(&cli, &format!("remember {text}")), path);
+    assert_eq!(answer(&cli, &format!("stat {path}"))["version"], 1);
+    assert!(model.accept().is_err(), "a duplicate went to the model");
 }
 
 #[test]

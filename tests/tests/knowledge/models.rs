@@ -12,12 +12,15 @@ use serde_json::{Value, json};
 use super::{answer, each, found, write};
 use crate::sharing::ok;
 
+mod installing;
+mod reranking;
+
 /// Asserts that a search finds a text that shares no word with the query. `expected` is the cosine
 /// similarity that the models' reference libraries compute (`tokenizers` with `NumPy`, and ONNX
 /// Runtime).
-fn finds_by_meaning(model: &str, expected: f64) {
-    let (home, folder) = (Home::new(), installed_tools().join("models").join(model));
-    let node = home.start_with(&[("NEXUS_SEARCH_EMBEDDER", folder.to_str().unwrap())]);
+fn finds_by_meaning(settings: &[(&str, &str)], expected: f64) {
+    let home = Home::new();
+    let node = home.start_with(settings);
     let cli = node.cli();
     write(&cli, "/a", "My automobile's engine is dead!");
     write(&cli, "/b", "Bake it with cinnamon.");
@@ -39,12 +42,11 @@ fn finds_by_meaning(model: &str, expected: f64) {
 
 #[test]
 fn a_static_model_finds_what_has_no_word_in_common() {
-    finds_by_meaning("wordllama", 0.565);
-}
-
-#[test]
-fn minilm_finds_what_has_no_word_in_common() {
-    finds_by_meaning("minilm", 0.479);
+    let folder = installed_tools().join("models/wordllama");
+    finds_by_meaning(
+        &[("NEXUS_SEARCH_EMBEDDER", folder.to_str().unwrap())],
+        0.565,
+    );
 }
 
 #[test]
@@ -58,17 +60,17 @@ fn without_its_model_search_goes_on_and_says_so() {
         said["missing"][0]
             .as_str()
             .unwrap()
-            .contains("tokenizer.json"),
+            .contains("nexus models install"),
         "{said}"
     );
 }
 
 /// What the endpoint does, and the texts that it was asked about.
 #[derive(Default)]
-struct Endpoint {
+pub(super) struct Endpoint {
     /// With 0 it answers nothing.
     dimension: usize,
-    asked: Vec<String>,
+    pub(super) asked: Vec<String>,
     /// After so many more requests it answers 429, with this `Retry-After`.
     limit: Option<(usize, u64)>,
     paused_until: Option<Instant>,
@@ -93,7 +95,7 @@ impl Endpoint {
     }
 }
 
-fn serve() -> (String, Arc<Mutex<Endpoint>>) {
+pub(super) fn serve() -> (String, Arc<Mutex<Endpoint>>) {
     let (port, state) = (
         TcpListener::bind("127.0.0.1:0").unwrap(),
         Arc::new(Mutex::new(Endpoint {
@@ -155,7 +157,7 @@ fn serve() -> (String, Arc<Mutex<Endpoint>>) {
     (url, state)
 }
 
-fn request(stream: &TcpStream) -> Value {
+pub(super) fn request(stream: &TcpStream) -> Value {
     let mut reader = BufReader::new(stream);
     let head: Vec<String> = reader
         .by_ref()

@@ -30,7 +30,6 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
     let node = home.start();
     let [ann, bob] = ["ann", "bob"].map(|name| node.cli_with(&key(&node, name)));
     draft(&ann, "forms", "Fills in forms.", "pdf");
-    draft(&ann, "Bad", "x", "");
     write(
         &ann,
         "/drafts/own/SKILL.md",
@@ -42,8 +41,7 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
         "`argument-hint` is not a field",
     );
     ok(&ann, "skills install /drafts/own --workspace /v");
-    refused(&ann, "skills install /drafts/Bad", "lower-case letters");
-    refused(&ann, "skills install /drafts/forms", "needs: pdf");
+    refused(&ann, "skills validate /drafts/forms", "`pdf` was not found");
     draft(&ann, "pdf", "Reads documents.", "forms");
     assert_eq!(
         names(&ok(&ann, "skills install /drafts/forms --workspace /w")),
@@ -86,6 +84,64 @@ fn a_skill_is_installed_with_what_it_needs_and_shared_once_another_approves() {
 }
 
 #[test]
+fn skills_that_other_programs_load_are_installed_and_served_with_a_warning() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    let long = format!("description: {}", "long ".repeat(300));
+    let cases = [
+        ("bare", "", "should begin with front matter"),
+        ("colon", "description: Use when: asked", "plain text"),
+        ("hint", "argument-hint: [a] [b]", "plain text"),
+        ("long", &long, "1024 characters"),
+        (
+            "pinned",
+            "metadata:\n  dependencies: python>=3.8, @a/b",
+            "lists packages",
+        ),
+        (
+            "plain",
+            "metadata:\n  dependencies: pandas",
+            "`pandas` was not found",
+        ),
+        ("title", "name: Release Notes", "which is used instead"),
+    ];
+    let warnings = |line: &str| {
+        let output = cli.run(line.split(' '));
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    for (name, yaml, warning) in cases {
+        let text = format!("---\n{yaml}\n---\n# Steps\n\nDo it.").replace("---\n\n---\n", "");
+        write(&cli, &format!("/drafts/{name}/SKILL.md"), &text);
+        let said = warnings(&format!("skills install /drafts/{name}"));
+        assert!(said.contains(warning), "{name}: {said}");
+    }
+    assert_eq!(warnings("skills list").lines().count(), cases.len());
+    assert!(warnings("skills publish plain").contains("`pandas`"));
+    assert_eq!(warnings("skills install colon --name mended").trim(), "");
+    let served = Program::start(&cli, &[]).ask("skills/list", &json!({}));
+    let served = served["result"]["skills"].as_array().unwrap();
+    assert_eq!(served.len(), cases.len() + 1);
+    assert_eq!(
+        served[0]["frontmatter"],
+        json!({"name": "bare", "description": "Do it."})
+    );
+
+    ok(&cli, "skills export title title.zip");
+    assert_eq!(
+        answer(&cli, "skills import title.zip --replace")["name"],
+        "title"
+    );
+    // A skill without any name must not replace the directory of the tier.
+    sh(
+        cli.folder(),
+        "echo Do it. > SKILL.md && python3 -m zipfile -c nameless.zip SKILL.md",
+    );
+    refused(&cli, "skills import nameless.zip --replace", "a name must");
+}
+
+#[test]
 fn archives_of_skills_go_out_and_come_in_and_hostile_ones_do_not() {
     let home = Home::new();
     let node = home.start();
@@ -123,7 +179,7 @@ fn an_agents_program_searches_remembers_and_loads_skills() {
     let cli = node.cli();
     draft(&cli, "pdf", "Reads documents.", "");
     ok(&cli, "skills install /drafts/pdf");
-    write(&cli, "/.agents/skills/broken/SKILL.md", "no front matter");
+    write(&cli, "/.agents/skills/broken/SKILL.md", "");
     node.http()
         .write(
             "/c.pdf",

@@ -149,6 +149,7 @@ Each line shows a memory, followed by its path. The exit status is 1 if no memor
 
 Examples:
   nexus recall which port does billing use
+  nexus recall what happened last Tuesday      Recall what refers to that day
   nexus recall billing port --at 2026-03-01    Recall what was valid on that date
   nexus recall                                 List pinned memories, then the newest
   nexus recall --pending                       List the memories that wait for approval")]

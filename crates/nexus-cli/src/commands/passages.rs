@@ -22,12 +22,15 @@ const LINES_MAX: usize = 12;
     subcommand_negates_reqs = true,
     disable_help_subcommand = true,
     after_help = "\
-Keywords match in any order and any inflection. If the node has an embedding model, passages also
-match by meaning. The exit status is 1 if nothing is found.
+Keywords match in any order and any inflection. Words in double quotes must occur as a phrase. If
+the node has an embedding model, passages also match by meaning. The exit status is 1 if nothing is
+found.
 
 Examples:
   nexus search 'how do we rotate keys' /docs
   nexus search invoice 2026 --include '*.pdf' --files
+  nexus search '\"notice period\" contractor'
+  nexus search 'who may sign a contract' --rerank
   nexus search 'old port' --at yesterday
   nexus search status --wait                 Wait for indexing, and list unreadable files
   nexus search status /docs                  Show the state of the index for one directory
@@ -55,6 +58,9 @@ pub struct Search {
     /// How to match: words, meaning or both
     #[arg(long, default_value = "both", value_parser = named::<SearchMode>)]
     by: SearchMode,
+    /// Reorder the best hits with the node's reranking model, which is slower and more accurate
+    #[arg(long)]
+    rerank: bool,
     #[command(flatten)]
     wait: WaitArgument,
     #[command(flatten)]
@@ -63,7 +69,7 @@ pub struct Search {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the progress of indexing, and the files that could not be read
+    /// Show the progress of indexing, and the files that could not be read in whole or in part
     Status {
         /// Show only this directory; the path must begin with /
         path: Option<RemotePath>,
@@ -108,7 +114,8 @@ impl Search {
             wait_ms: self.wait.milliseconds(),
             include: self.include,
             one_per_file: self.files,
-            mode: self.by
+            mode: self.by,
+            rerank: self.rerank
         });
         let found = client.call(request).await?;
         report::warn_all(&found.missing);
@@ -234,5 +241,7 @@ fn status_text(status: &SearchStatus) -> String {
             .iter()
             .map(|file| format!("{}: {}", file.path, file.why)),
     );
+    let incomplete = status.incomplete.iter();
+    lines.extend(incomplete.map(|file| format!("{} (incomplete): {}", file.path, file.why)));
     printable_lines(&lines)
 }

@@ -147,11 +147,7 @@ impl Skills {
                 {
                     app.exit = Exit::Failure;
                 }
-                for skill in skills.iter().filter(|_| !lists) {
-                    skill.warnings.iter().for_each(|warning| {
-                        report::warn(&printable(&format!("{}: {warning}", skill.name)));
-                    });
-                }
+                skills.iter().for_each(|skill| warn(skill, lists));
                 return app.out.show_each(&skills, line);
             }
             Action::Publish {
@@ -254,6 +250,20 @@ async fn read(file: PathBuf) -> Result<Vec<u8>> {
         )
         .with("file", file.display())),
         _ => Ok(bytes),
+    }
+}
+
+/// Prints a skill's warnings. In a list, each skill gets at most one line.
+fn warn(skill: &Skill, is_listed: bool) {
+    let print = |warning: &String| report::warn(&printable(&format!("{}: {warning}", skill.name)));
+    match &skill.warnings[..] {
+        [first, rest @ ..] if is_listed && !rest.is_empty() => {
+            print(&format!(
+                "{first} (`nexus skills validate` shows {} more)",
+                rest.len()
+            ));
+        }
+        all => all.iter().for_each(print),
     }
 }
 

@@ -66,6 +66,12 @@ impl Progress {
         self.bar.inc(bytes);
     }
 
+    /// Sets the number of completed bytes, without counting the change towards the rate.
+    pub(crate) fn skip_to(&self, bytes: u64) {
+        self.bar.set_position(bytes);
+        self.bar.reset_eta();
+    }
+
     /// Counts one more file.
     pub(crate) fn file(&self) {
         let files = self.files.fetch_add(1, Ordering::Relaxed) + 1;

@@ -266,9 +266,21 @@ impl Router {
                 )),
             }
         }
-        answer.hits = by_rank(rankings, search.limit.unwrap_or(PASSAGES_DEFAULT));
+        let limit = search.limit.unwrap_or(PASSAGES_DEFAULT);
+        answer.hits = match search.rerank && answer.why_not_reranked().is_none() {
+            true => by_score(rankings, limit),
+            false => by_rank(rankings, limit),
+        };
         Ok(answer)
     }
+}
+
+/// Merges reranked hits, whose scores do not depend on the zone that they come from.
+fn by_score(rankings: Vec<Vec<Hit>>, limit: usize) -> Vec<Hit> {
+    let mut hits: Vec<Hit> = rankings.into_iter().flatten().collect();
+    hits.sort_by(|a, b| b.score.total_cmp(&a.score));
+    hits.truncate(limit);
+    hits
 }
 
 /// Merges the rankings of several zones, whose scores are not comparable. Among hits of equal rank,

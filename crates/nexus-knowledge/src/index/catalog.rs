@@ -1,167 +1,200 @@
-//! The catalog: an in-memory tree of a zone's directories and files at one revision.
+//! The catalog: a table with a row for each directory and file of a zone at one revision.
 
-use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 
-use nexus_fs::{Erased, Ino};
-use nexus_kernel::{Revision, Timestamp};
-use nexus_ranking::Name;
+use nexus_documents::Format;
+use nexus_fs::{Etag, Ino, NameChange, NamedFile};
+use nexus_index::{Entry, Row, Rows};
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_ranking::path_terms;
 
-use super::Content;
-use crate::budget::Reservation;
+use super::{Index, Key};
 
-#[derive(Default)]
-pub(super) struct Catalog {
-    pub root: Directory,
-    pub revision: Revision,
-    /// The reason why files are missing from the catalog, if any are.
-    pub lack: Option<String>,
-    /// The erasures since edits were last applied.
-    erased: Vec<Erased>,
-}
+/// The id of a directory's row.
+pub(super) const NO_CONTENT: u32 = 0;
+/// The number of changes that are applied at a time.
+pub(super) const CHANGES_AT_ONCE: usize = 16_384;
 
-#[derive(Default)]
-pub(super) struct Directory {
-    pub ino: u64,
-    pub directories: BTreeMap<Box<str>, Directory>,
-    /// Shared only with holders of the catalog's read lock, so that they can move it to another
-    /// thread.
-    pub files: Arc<Files>,
-}
+/// The column that orders rows whatever their history. In the catalog, shorter paths are greater.
+pub(crate) const ORDER: usize = 0;
+/// The format that the file's name suggests. The texts have this column too.
+pub(super) const FORMAT: usize = 1;
+pub(super) const INODE: usize = 2;
+pub(super) const SIZE: usize = 3;
+pub(crate) const MODIFIED: usize = 4;
 
-#[derive(Default)]
-pub(super) struct Files {
-    /// The path of the directory that contains the files, which is empty for the root.
-    pub directory: Box<str>,
-    pub by_name: BTreeMap<Box<str>, File>,
-}
-
+#[derive(Clone)]
 pub(crate) struct File {
-    pub ino: Ino,
+    pub path: String,
+    pub etag: Etag,
     pub modified: Timestamp,
-    pub name: Name,
-    pub content: Arc<Content>,
-    pub(super) _room: Reservation,
+    pub content: u32,
 }
 
-pub(super) enum Edit {
-    Gone(String, bool),
-    Directory(String, Ino),
-    File(String, File),
-}
-
-impl Directory {
-    fn files_mut(&mut self) -> &mut BTreeMap<Box<str>, File> {
-        &mut Arc::get_mut(&mut self.files)
-            .expect("files are shared only while the catalog's read lock is held")
-            .by_name
-    }
-}
-
-impl Catalog {
-    pub(super) fn as_of(revision: Revision) -> Self {
-        Self {
-            revision,
-            ..Self::default()
-        }
+impl File {
+    pub(crate) fn of(entry: &Entry) -> Result<Self> {
+        let [path, etag] = entry.values()?;
+        Ok(Self {
+            path: String::from_utf8_lossy(&path).into_owned(),
+            etag: Etag::from_bytes(&etag)?,
+            modified: Timestamp(entry.number(MODIFIED).cast_signed() ^ i64::MIN),
+            content: entry.id(),
+        })
     }
 
-    pub(super) fn directory(&self, path: &str) -> Option<&Directory> {
-        path.split('/')
-            .filter(|name| !name.is_empty())
-            .try_fold(&self.root, |above, name| above.directories.get(name))
-    }
-
-    /// Returns the directory at `path`, and creates it and its ancestors if necessary.
-    fn made(&mut self, path: &str) -> &mut Directory {
-        let (mut directory, mut end) = (&mut self.root, 0);
-        for name in path.split('/').filter(|name| !name.is_empty()) {
-            end += 1 + name.len();
-            let files = || {
-                Arc::new(Files {
-                    directory: path[..end].into(),
-                    ..Files::default()
-                })
-            };
-            directory = directory
-                .directories
-                .entry(name.into())
-                .or_insert_with(|| Directory {
-                    files: files(),
-                    ino: 0,
-                    directories: BTreeMap::new(),
-                });
-        }
-        directory
-    }
-
-    /// Applies an edit. Returns any directory that was removed, because dropping it can be slow.
-    pub(super) fn apply(&mut self, edit: Edit) -> Option<Directory> {
-        match edit {
-            Edit::Gone(path, true) if path == "/" => return Some(std::mem::take(&mut self.root)),
-            Edit::Gone(path, with_all_below) => {
-                let (above, name) = path.rsplit_once('/')?;
-                self.directory(above)?;
-                let above = self.made(above);
-                above.files_mut().remove(name);
-                // A directory that still exists is reported again by a later edit, and a directory
-                // that was removed was empty.
-                let is_empty =
-                    |it: &Directory| it.directories.is_empty() && it.files.by_name.is_empty();
-                if with_all_below || above.directories.get(name).is_some_and(is_empty) {
-                    return above.directories.remove(name);
-                }
-            }
-            Edit::Directory(path, ino) => self.made(&path).ino = ino.0,
-            Edit::File(path, file) => {
-                let (above, name) = path.rsplit_once('/')?;
-                let above = self.made(above);
-                above.files_mut().insert(name.into(), file);
-                return above.directories.remove(name);
-            }
-        }
-        None
-    }
-
-    pub(super) fn erase(&mut self, erased: Erased) {
-        self.remove(&erased);
-        self.erased.push(erased);
-    }
-
-    /// Repeats recent erasures. Call this after applying edits, which may have been read before an
-    /// erasure.
-    pub(super) fn erase_again(&mut self) {
-        std::mem::take(&mut self.erased)
+    /// Returns the files with the shortest paths, sorted by path.
+    pub(crate) fn some_of(files: &Rows, limit: usize) -> Result<Vec<Self>> {
+        let mut some = files
+            .greatest(ORDER, limit)
             .iter()
-            .for_each(|erased| self.remove(erased));
+            .map(Self::of)
+            .collect::<Result<Vec<_>>>()?;
+        some.sort_by(|a, b| a.path.cmp(&b.path));
+        Ok(some)
     }
+}
 
-    fn remove(&mut self, erased: &Erased) {
-        let inodes: HashSet<_> = erased.inodes.iter().collect();
-        let contents: HashSet<_> = erased.contents.iter().collect();
-        let mut directories = vec![&mut self.root];
-        while let Some(directory) = directories.pop() {
-            directory.files_mut().retain(|_, file| {
-                !(inodes.contains(&file.ino) && contents.contains(&file.content.etag))
-            });
-            directories.extend(directory.directories.values_mut());
+/// Converts a time to the value of a column, in the same order.
+pub(crate) fn time_value(time: Timestamp) -> u64 {
+    (time.0 ^ i64::MIN).cast_unsigned()
+}
+
+pub(super) fn hash_value(bytes: &[u8]) -> u64 {
+    u64::from_be_bytes(
+        *blake3::hash(bytes)
+            .as_bytes()
+            .first_chunk()
+            .expect("a hash has 32 bytes"),
+    )
+}
+
+pub(crate) fn path_of(entry: &Entry) -> Result<String> {
+    entry
+        .values()
+        .map(|[path, _]| String::from_utf8_lossy(&path).into_owned())
+}
+
+/// Selects the entry at a path and all entries below it.
+pub(crate) fn subtree(catalog: &Rows, path: &str) -> Result<Rows> {
+    Ok(match path.trim_end_matches('/') {
+        "" => catalog.clone(),
+        path => Rows::union(vec![
+            catalog.with(&Key::Below(path).bytes())?,
+            catalog.with(&Key::Path(path).bytes())?,
+        ]),
+    })
+}
+
+fn row(path: String, ino: Ino, file: Option<(u32, NamedFile)>) -> Row {
+    let mut keys = vec![Key::Path(&path)];
+    keys.extend(
+        path.rsplit_once('/')
+            .filter(|_| path != "/")
+            .map(|(above, _)| Key::In(above)),
+    );
+    keys.extend(
+        path.match_indices('/')
+            .skip(1)
+            .map(|(end, _)| Key::Below(&path[..end])),
+    );
+    let (mut row, mut etag) = (Row::default(), Vec::new());
+    row.numbers[ORDER] = !((path.len() as u64) << 48 | hash_value(path.as_bytes()) >> 16);
+    row.numbers[INODE] = ino.0;
+    match file {
+        Some((id, file)) => {
+            let (name, directories) = path_terms(&path);
+            keys.push(Key::Content(file.etag));
+            keys.extend(
+                name.into_iter()
+                    .map(Key::InName)
+                    .chain(directories.into_iter().map(Key::InDirectoryName)),
+            );
+            (row.id, etag) = (id, file.etag.to_bytes().into());
+            row.numbers[FORMAT] = Format::by_name(&path) as u64;
+            row.numbers[SIZE] = file.size;
+            row.numbers[MODIFIED] = time_value(file.modified);
         }
+        None => keys.push(Key::Directory),
     }
+    row.keys = keys.into_iter().map(Key::bytes).collect();
+    row.values = vec![path.into(), etag];
+    row
+}
 
-    /// Returns the path of any file that has this content.
-    pub(super) fn path_of(&self, content: &Arc<Content>) -> Option<String> {
-        let mut directories = vec![&self.root];
-        while let Some(directory) = directories.pop() {
-            if let Some((name, _)) = directory
-                .files
-                .by_name
+impl Index {
+    pub(super) fn skips(&self, path: &str) -> bool {
+        path.split('/').any(|name| {
+            self.dependencies
+                .skipped
                 .iter()
-                .find(|(_, file)| Arc::ptr_eq(&file.content, content))
-            {
-                return Some(format!("{}/{name}", directory.files.directory));
+                .any(|skipped| skipped == name)
+        })
+    }
+
+    /// Returns a catalog with the changes applied. Removals must come first.
+    pub(super) fn apply(&self, catalog: &Rows, changes: Vec<NameChange>) -> Result<Rows> {
+        let state = self.checked(false);
+        // A content that could not be read is tried again when a new file has it.
+        let texts = state
+            .texts
+            .without(&state.texts.with(&Key::Failed.bytes())?);
+        let known = [catalog, &state.catalog.without(catalog), &texts];
+        let (mut gone, mut rows, mut ids) = (Vec::new(), Vec::new(), HashMap::new());
+        for change in changes {
+            match change {
+                NameChange::Gone(path, true) => gone.push(subtree(catalog, &path)?),
+                // A directory that still exists is reported again, and one that was removed was empty.
+                NameChange::Gone(path, false) => {
+                    gone.push(catalog.with(&Key::Path(&path).bytes())?);
+                }
+                NameChange::Directory(path, ino) if !self.skips(&path) => {
+                    rows.push(row(path, ino, None));
+                }
+                NameChange::File(path, file) if !self.skips(&path) => {
+                    let content = (file.etag, Format::by_name(&path));
+                    let id = ids
+                        .get(&content)
+                        .copied()
+                        .map_or_else(|| self.id_of(content, &known), Ok)?;
+                    ids.insert(content, id);
+                    gone.push(catalog.with(&Key::Below(&path).bytes())?);
+                    rows.push(row(path, file.ino, Some((id, file))));
+                }
+                _ => {}
             }
-            directories.extend(directory.directories.values());
         }
-        None
+        let gone = Rows::union(gone);
+        if rows.len() as u64 > gone.len() {
+            self.storage.check_room()?;
+        }
+        let catalog = self.storage.compact(Rows::union(vec![
+            catalog.without(&gone),
+            self.storage.table(rows)?,
+        ]))?;
+        // The ids are computed here, because waiting queries use them on asynchronous threads.
+        drop(catalog.ids());
+        Ok(catalog)
+    }
+
+    /// Returns the id that a content has in the first table that knows it, or else a new one.
+    fn id_of(&self, (etag, format): (Etag, Format), tables: &[&Rows]) -> Result<u32> {
+        for table in tables {
+            if let Some(entry) = table
+                .with(&Key::Content(etag).bytes())?
+                .entries()
+                .find(|it| it.number(FORMAT) == format as u64)
+            {
+                return Ok(entry.id());
+            }
+        }
+        let new = self
+            .next_id
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |id| id.checked_add(1));
+        new.map_err(|_| {
+            Error::limit(
+                "the index has numbered four billion contents; restart the node to build it again",
+            )
+        })
     }
 }

@@ -1,144 +1,200 @@
-//! The index data of one file content: its terms, vectors and memory attributes. Files with
-//! identical contents share it.
+//! The table of texts, with a row for each distinct content: its terms, its passages and its
+//! attributes as a memory. Files with identical contents share the row.
 
-use std::sync::{Arc, OnceLock};
-
-use nexus_documents::{Format, Outline, outline};
+use nexus_api::MemoryState;
+use nexus_documents::{Format, Layout, Outline, omissions, outline};
 use nexus_fs::Etag;
-use nexus_kernel::{Result, Revision};
-use nexus_ranking::{Analyzer, Digest, DigestBuilder, Vectors};
+use nexus_index::{Entry, Row};
+use nexus_kernel::{Error, Result, Timestamp};
+use nexus_ranking::{Analyzer, DigestBuilder, Sequence};
 
-use crate::budget::{MemoryBudget, Reservation};
+use super::catalog::{FORMAT, ORDER, hash_value, time_value};
+use super::{File, Key};
 use crate::note::{self, Facts};
 use crate::texts::Text;
+use crate::why;
 
 /// The front matter fields whose values are searchable.
 const KEYWORDS: [&str; 4] = ["title", "description", "tags", "entities"];
 
-/// The index data of one content. The workers set `reading` and `vectors` once each.
+/// The number of terms.
+pub(super) const LENGTH: usize = 2;
+pub(crate) const PASSAGES: usize = 3;
+/// The times of a memory. Each is 0 if the memory has none.
+pub(crate) const VALID_FROM: usize = 4;
+pub(crate) const VALID_UNTIL: usize = 5;
+pub(crate) const FORGET_AFTER: usize = 6;
+/// The span of all times that the text refers to.
+pub(crate) const ABOUT_FROM: usize = 7;
+pub(crate) const ABOUT_UNTIL: usize = 8;
+
+/// The stored values of a row.
 pub(crate) struct Content {
-    pub reading: OnceLock<Reading>,
-    /// The vectors of the passages, or the reason why they cannot be computed.
-    pub(super) vectors: OnceLock<Result<(Vectors, Reservation), Box<str>>>,
-    pub etag: Etag,
-    pub(super) named: Format,
-    pub(super) size: u64,
-    /// The path and the revision at which the content was first seen.
-    pub(super) origin: (Box<str>, Revision),
-    /// The content's memory reservation. Its terms and vectors are charged to the same budget.
-    pub(super) taken: Reservation,
-}
-
-pub(crate) enum Reading {
-    Text(Read),
-    NoText,
-    Failed(Box<str>),
-}
-
-pub(crate) struct Read {
-    pub digest: Digest,
-    /// The text's attributes as a memory, or the reason why its front matter is invalid.
-    pub facts: Result<Facts, Box<str>>,
-    _room: Reservation,
+    pub(super) etag: Etag,
+    /// How the text is divided into passages.
+    pub(super) shapes: Vec<u8>,
+    /// Names the passages in the keys of their stored vectors.
+    pub(super) variant: String,
+    /// Why the content, or a part of it, could not be read.
+    pub problem: String,
+    facts: Vec<u8>,
 }
 
 impl Content {
-    pub(super) fn new(
-        (etag, named): (Etag, Format),
-        size: u64,
-        origin: (Box<str>, Revision),
-        room: &Arc<MemoryBudget>,
-    ) -> Result<Self> {
-        let taken = room.take(size_of::<Self>() * 3 / 2 + origin.0.len())?;
+    pub(crate) fn of(entry: &Entry) -> Result<Self> {
+        let [etag, shapes, variant, problem, facts] = entry.values()?;
+        let [variant, problem] =
+            [variant, problem].map(|it| String::from_utf8_lossy(&it).into_owned());
         Ok(Self {
-            reading: OnceLock::new(),
-            vectors: OnceLock::new(),
-            etag,
-            named,
-            size,
-            origin,
-            taken,
+            etag: Etag::from_bytes(&etag)?,
+            shapes,
+            variant,
+            problem,
+            facts,
         })
     }
 
-    pub(crate) fn read(&self) -> Option<&Read> {
-        match self.reading.get()? {
-            Reading::Text(read) => Some(read),
-            Reading::NoText | Reading::Failed(_) => None,
-        }
-    }
-
-    pub(crate) fn vectors(&self) -> Option<&Vectors> {
-        self.vectors
-            .get()?
-            .as_ref()
-            .ok()
-            .map(|(vectors, _)| vectors)
-    }
-
-    /// Reads a little of each allocation, to prefetch the content into the CPU cache.
-    pub(crate) fn touch(&self) -> u64 {
-        let of_text = self.read().map_or(0, |read| {
-            read.digest.bytes() + usize::from(read.facts.as_ref().is_ok_and(|facts| facts.pinned))
-        });
-        (of_text + self.vectors().map_or(0, Vectors::bytes)) as u64
-    }
-
-    /// Returns the reason why the content cannot be searched, or cannot be searched by meaning.
-    pub(crate) fn problem(&self) -> Option<String> {
-        match (self.reading.get()?, self.vectors.get()) {
-            (Reading::Failed(why), _) => Some(why.to_string()),
-            (_, Some(Err(why))) => Some(format!("it is found by keyword search only: {why}")),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn is_finished(&self, with_vectors: bool) -> bool {
-        match self.reading.get() {
-            Some(Reading::Text(_)) => !with_vectors || self.vectors.get().is_some(),
-            other => other.is_some(),
-        }
+    /// Returns the attributes of a readable text, or why its front matter is invalid.
+    pub(crate) fn facts(&self) -> Result<Facts> {
+        let facts: Result<Facts, String> = serde_json::from_slice(&self.facts).map_err(|_| {
+            Error::corrupt("the search index is damaged, and will be built again; try again")
+        })?;
+        facts.map_err(Error::invalid)
     }
 }
 
-impl Read {
-    pub(super) fn of(
-        Text { text, format }: &Text,
-        analyzer: &mut Analyzer,
-        room: &Arc<MemoryBudget>,
-    ) -> Result<Self> {
-        let front = (*format == Format::Markdown)
-            .then(|| note::front_of(text))
-            .flatten()
-            .transpose();
-        let given = front
-            .iter()
-            .flatten()
-            .flat_map(|front| KEYWORDS.map(|name| note::words(front.get(name))));
-        let mut keywords = given.flatten().collect::<Vec<_>>().join(" ");
-        let facts = front.and_then(|front| {
-            front.map_or_else(|| Ok(Facts::default()), |front| Facts::of(&front))
-        });
-        let Outline { passages, headings } = outline(text, format.layout());
-        let mut digest = DigestBuilder::default();
-        for passage in passages {
-            digest.passage(
-                analyzer,
-                // Passages count as neighbours only within the same section and page.
-                passage.section + passage.page.unwrap_or_default() as usize,
-                &[
-                    &text[passage.bytes],
-                    &headings[passage.section],
-                    &std::mem::take(&mut keywords),
+/// Builds the row of a file's content. `text` is `None` if it has no text.
+pub(super) fn row(file: &File, text: Result<Option<Text>>, analyzer: &mut Analyzer) -> Row {
+    let (named, etag) = (Format::by_name(&file.path), file.etag.to_bytes());
+    let mut row = Row {
+        id: file.content,
+        keys: vec![Key::Content(file.etag).bytes()],
+        ..Row::default()
+    };
+    (row.numbers[ORDER], row.numbers[FORMAT]) = (hash_value(&etag) ^ named as u64, named as u64);
+    let (state, values): (_, [Vec<u8>; 4]) = match text {
+        Ok(Some(text)) => {
+            let (sequence, facts) = analyse(&text, analyzer);
+            let left_out = if text.format.needs_parser() {
+                omissions(&text.text).join("; ")
+            } else {
+                String::new()
+            };
+            row.keys
+                .extend((!left_out.is_empty()).then(|| Key::Incomplete.bytes()));
+            match &facts {
+                Ok(facts) => add_facts(&mut row, facts),
+                Err(_) => row.keys.push(Key::InvalidFrontMatter.bytes()),
+            }
+            (row.numbers[LENGTH], row.numbers[PASSAGES]) =
+                (sequence.terms.len() as u64, sequence.passages.into());
+            row.words = sequence.terms;
+            let facts =
+                serde_json::to_vec(&facts.map_err(|error| why(&error))).expect("it is plain data");
+            (
+                Key::Readable,
+                [
+                    sequence.shapes,
+                    variant(named, &text).into(),
+                    left_out.into(),
+                    facts,
                 ],
-            );
+            )
         }
-        let digest = digest.finish();
-        let labels = nexus_documents::front_matter(text).map_or(0, |(yaml, _)| yaml.len());
-        Ok(Self {
-            _room: room.take(digest.bytes() + labels)?,
-            digest,
-            facts: facts.map_err(|error| crate::why(&error).into()),
-        })
+        Ok(None) => (Key::NoText, Default::default()),
+        Err(error) => (
+            Key::Failed,
+            [Vec::new(), Vec::new(), why(&error).into(), Vec::new()],
+        ),
+    };
+    row.keys.push(state.bytes());
+    row.values = [etag.into()].into_iter().chain(values).collect();
+    row
+}
+
+/// Vectors cost money, so version 1 stays in use wherever it has the same passages as today.
+pub(super) fn variant(named: Format, Text { text, format }: &Text) -> String {
+    let has_banner = text.starts_with("---") && nexus_documents::front_matter(text).is_none();
+    match format.needs_parser() || format.layout() == Layout::Code || has_banner {
+        true => format!(
+            "vectors-2 {} {:x}",
+            named.as_str(),
+            hash_value(text.as_bytes())
+        ),
+        false => format!("vectors-1 {}", named.as_str()),
+    }
+}
+
+fn analyse(Text { text, format }: &Text, analyzer: &mut Analyzer) -> (Sequence, Result<Facts>) {
+    let front = (*format == Format::Markdown)
+        .then(|| note::front_of(text))
+        .flatten()
+        .transpose();
+    let given = front
+        .iter()
+        .flatten()
+        .flat_map(|front| KEYWORDS.map(|name| note::words(front.get(name))));
+    let mut keywords = given.flatten().collect::<Vec<_>>().join(" ");
+    let facts = front
+        .and_then(|front| front.map_or_else(|| Ok(Facts::default()), |front| Facts::of(&front)));
+    let Outline { passages, headings } = outline(text, format.layout());
+    let (body, is_code) = (
+        passages
+            .first()
+            .map_or("", |first| &text[first.bytes.start..]),
+        format.layout() == Layout::Code,
+    );
+    let (mut digest, mut section) = (DigestBuilder::default(), 0);
+    for passage in passages {
+        digest.passage(
+            analyzer,
+            // Passages count as neighbours only within the same section and page.
+            passage.section + passage.page.unwrap_or_default() as usize,
+            &[
+                &text[passage.bytes],
+                &headings[passage.section],
+                &std::mem::take(&mut keywords),
+            ],
+        );
+        if std::mem::replace(&mut section, passage.section) != section && is_code {
+            digest.defines(&headings[section]);
+        }
+    }
+    (
+        digest.into_sequence(),
+        facts.map(|facts| {
+            if is_code {
+                facts
+            } else {
+                facts.with_mentions(body)
+            }
+        }),
+    )
+}
+
+fn add_facts(row: &mut Row, facts: &Facts) {
+    let (labels, periods) = (facts.labels(), facts.periods(None));
+    let flags = [
+        (facts.state == MemoryState::Pending).then_some(Key::Pending),
+        facts.pinned.then_some(Key::Pinned),
+        labels.all_entities().next().map(|_| Key::AnyEntity),
+        (facts.periods(Some(Timestamp::EPOCH)) != periods).then_some(Key::RelativeTime),
+        Some(Key::Kind(facts.kind())),
+    ];
+    let labels = labels
+        .tags
+        .iter()
+        .map(|tag| Key::Tag(tag))
+        .chain(labels.all_entities().map(|name| Key::Entity(name)));
+    row.keys
+        .extend(flags.into_iter().flatten().chain(labels).map(Key::bytes));
+    for (column, time) in [
+        (VALID_FROM, facts.stated_valid_from()),
+        (VALID_UNTIL, facts.valid_until()),
+        (FORGET_AFTER, facts.forget_after()),
+        (ABOUT_FROM, periods.iter().map(|it| it.start).min()),
+        (ABOUT_UNTIL, periods.iter().map(|it| it.end).max()),
+    ] {
+        row.numbers[column] = time.map_or(0, |time| time_value(time).max(1));
     }
 }

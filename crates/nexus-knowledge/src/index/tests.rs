@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use nexus_api::{GetSearchStatus, ask};
+use nexus_api::{GetSearchStatus, SearchPassages, ask};
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::{
-    ForkOptions, ListOptions, MoveOptions, RemoveOptions, Stores, UndoOptions, UndoWhat,
+    ForkOptions, Ino, ListOptions, MoveOptions, RemoveOptions, Stores, UndoOptions, UndoWhat,
     WriteOptions, Zone, ZoneConfig,
 };
 use nexus_service_api::{Context, SystemClock, SystemEntropy};
@@ -121,16 +121,18 @@ async fn the_catalog_is_the_tree_whatever_happens_to_it() {
                     &["/".into()],
                     &At::Latest,
                     WaitPolicy::of(Some(60_000)),
+                    Arc::new(Ok),
                 )
                 .await
                 .unwrap();
-            let catalog = view.files().map(|seen| {
+            let catalog = view.files.entries().map(|entry| {
+                let (file, ino) = (File::of(&entry).unwrap(), Ino(entry.number(catalog::INODE)));
                 (
-                    seen.path(),
+                    file.path.clone(),
                     (
-                        seen.file.ino,
-                        seen.file.content.etag,
-                        seen.file.content.read().is_some(),
+                        ino,
+                        file.etag,
+                        view.content_of(&file).unwrap().etag == file.etag,
                     ),
                 )
             });
@@ -143,9 +145,9 @@ async fn the_catalog_is_the_tree_whatever_happens_to_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_index_says_so_and_has_room_again_when_files_go() {
-    let (_zone, files, knowledge) = fresh(100_000).await;
+    let (_zone, files, knowledge) = fresh(50_000).await;
     let words = |first: usize| {
         (first..first + 8_000)
             .map(|number| format!("w{number} "))
@@ -165,9 +167,97 @@ async fn a_full_index_says_so_and_has_room_again_when_files_go() {
     write(&files, "/a", words(0)).await.unwrap();
     assert_eq!(status().await.files, 1);
     write(&files, "/b", words(1)).await.unwrap();
-    assert!(status().await.unreadable[0].why.contains("search.memory"));
+    assert!(status().await.missing[0].contains("search.memory"));
     files.remove("/a", RemoveOptions::default()).await.unwrap();
-    assert_eq!(status().await.files, 0);
-    write(&files, "/b", words(2)).await.unwrap();
-    assert_eq!(status().await.files, 1);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let status = status().await;
+    assert_eq!(
+        (status.files, status.waiting, status.missing.len()),
+        (1, 0, 0)
+    );
+}
+
+async fn found(knowledge: &Knowledge, files: &Session, query: &str) -> Vec<String> {
+    let ask = ask!(SearchPassages {
+        query: query.into(),
+        wait_ms: Some(60_000)
+    });
+    let answer = knowledge.search(files, ask).await.unwrap();
+    assert_eq!(answer.missing, [""; 0]);
+    answer.hits.into_iter().map(|hit| hit.path).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_index_on_disk_continues_and_survives_damage_and_an_erasure_elsewhere() {
+    let ((zone, files, elsewhere), folder) = (fresh(1 << 30).await, tempfile::tempdir().unwrap());
+    let open = || {
+        Knowledge::on_disk(
+            &zone,
+            elsewhere.index.dependencies.clone(),
+            None,
+            folder.path().into(),
+            0,
+        )
+    };
+    let stored = || -> BTreeMap<_, _> {
+        let paths = std::fs::read_dir(&folder)
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        paths
+            .map(|path| {
+                (
+                    String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned(),
+                    path,
+                )
+            })
+            .collect()
+    };
+    let found_after_start = async |query| {
+        let knowledge = open();
+        let paths = found(&knowledge, &files, query).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        knowledge.close().await;
+        paths
+    };
+    write(
+        &files,
+        "/a/secret.md",
+        "---\ntags: marker\n---\napple".into(),
+    )
+    .await
+    .unwrap();
+    write(&files, "/kept", "pear".into()).await.unwrap();
+    files
+        .fork("/a", "/fork", ForkOptions::default())
+        .await
+        .unwrap();
+    assert_eq!(found_after_start("apple").await, ["/a/secret.md"]);
+
+    let before = stored();
+    write(&files, "/later", "plum".into()).await.unwrap();
+    assert_eq!(found_after_start("plum").await, ["/later"]);
+    assert!(
+        before.values().all(|file| file.exists()),
+        "nothing was built again"
+    );
+
+    let (_, names) = before
+        .iter()
+        .find(|(bytes, _)| bytes.contains("/kept"))
+        .unwrap();
+    let (_, texts) = before
+        .iter()
+        .find(|(bytes, _)| bytes.contains("marker"))
+        .unwrap();
+    for file in [names, texts, &folder.path().join("manifest")] {
+        std::fs::write(file, "damaged").unwrap();
+        assert_eq!(found_after_start("pear plum").await, ["/kept", "/later"]);
+    }
+
+    elsewhere
+        .erase(&files.erase("/a/secret.md", None, None).await.unwrap())
+        .await
+        .unwrap();
+    assert_eq!(found_after_start("apple pear").await, ["/kept"]);
+    assert!(!stored().keys().any(|bytes| bytes.contains("marker")));
 }

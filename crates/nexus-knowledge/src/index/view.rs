@@ -1,289 +1,268 @@
-//! Views of the search catalog, each of which contains only the files that one caller may read.
+//! Views of the index, each of which contains only the files that one caller may read.
 
 use std::sync::Arc;
 
-use nexus_api::path::below;
-use nexus_fs::{At, FileKind, ListOptions, NamedFile, Session, Stat};
-use nexus_kernel::{Result, Revision};
-use nexus_ranking::Candidate;
-use nexus_service_api::Target;
-use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+use nexus_fs::{At, FileKind, ListOptions, NameChange, NamedFile, Session, Stat};
+use nexus_index::Rows;
+use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
 
-use super::catalog::{Catalog, Directory, Edit, File, Files};
-use super::{Content, Index, Read};
+use super::catalog::{INODE, subtree};
+use super::content::Content;
+use super::{File, Index, Key, Narrow, State};
 use crate::files::if_accessible;
 
-/// The files that one caller may read. A view holds the catalog's read lock, so the catalog cannot
-/// change while the view exists.
+const BEING_BUILT: &str = "the index is still being built; try again, or wait for the index";
+
+/// The files that one caller may read, and their contents. Its methods block.
+#[derive(Clone)]
 pub(crate) struct View {
-    /// Declared before `catalog`, so that it is dropped before the lock is released.
-    pub directory_views: Vec<DirectoryView>,
+    pub files: Rows,
+    pub texts: Rows,
+    pub revision: Revision,
     /// The reasons why any result from this view is incomplete.
     pub missing: Vec<String>,
-    catalog: OwnedRwLockReadGuard<Catalog>,
-}
-
-/// The visible files of one directory.
-pub(crate) struct DirectoryView {
-    files: Arc<Files>,
-    /// Whether each file is visible, or `None` if all are.
-    seen: Option<Vec<bool>>,
-}
-
-/// A file in a view.
-#[derive(Clone, Copy)]
-pub(crate) struct VisibleFile<'s> {
-    pub directory_view: &'s DirectoryView,
-    pub name: &'s str,
-    pub file: &'s File,
+    /// Whether the caller may read every file of the zone.
+    pub(super) hides_nothing: bool,
+    pub(super) state: Arc<State>,
 }
 
 impl View {
-    pub(crate) fn revision(&self) -> Revision {
-        self.catalog.revision
+    pub(crate) fn keep_files(&mut self, files: Rows) -> Result<()> {
+        (self.texts, self.files) = (self.texts.with_ids(&files.ids())?, files);
+        Ok(())
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = VisibleFile<'_>> {
-        self.directory_views.iter().flat_map(DirectoryView::files)
+    pub(crate) fn files_with(&self, texts: &Rows) -> Result<Rows> {
+        self.files.with_ids(&texts.ids())
     }
 
-    pub(super) fn unfinished(&self, with_vectors: bool) -> Vec<Arc<Content>> {
-        let contents = self.files().map(|seen| &seen.file.content);
-        contents
-            .filter(|content| !content.is_finished(with_vectors))
-            .cloned()
-            .collect()
-    }
-}
-
-impl DirectoryView {
-    /// Returns the directory's path, which is empty for the root.
-    pub(crate) fn directory(&self) -> &str {
-        &self.files.directory
+    /// Selects the files whose content has a key.
+    pub(crate) fn files_that_are(&self, key: Key<'_>) -> Result<Rows> {
+        self.files_with(&self.texts.with(&key.bytes())?)
     }
 
-    /// Returns an upper bound on the number of visible files.
-    pub(crate) fn len(&self) -> usize {
-        self.files.by_name.len()
-    }
-
-    pub(crate) fn files(&self) -> impl Iterator<Item = VisibleFile<'_>> {
-        let all = self.files.by_name.iter().enumerate();
-        let seen = all.filter(|(number, _)| self.seen.as_ref().is_none_or(|seen| seen[*number]));
-        seen.map(|(_, (name, file))| VisibleFile {
-            directory_view: self,
-            name,
-            file,
-        })
-    }
-}
-
-impl<'s> VisibleFile<'s> {
-    pub(crate) fn path(&self) -> String {
-        format!("{}/{}", self.directory_view.directory(), self.name)
-    }
-
-    pub(crate) fn candidate(&self, read: &'s Read, weight: f32) -> Candidate<'s> {
-        Candidate::new(
-            &read.digest,
-            self.file.content.vectors(),
-            &self.file.name,
-            weight,
+    /// Returns the content of a file that has been read.
+    pub(crate) fn content_of(&self, file: &File) -> Result<Content> {
+        let text = self.texts.with_id(file.content)?.entries().next();
+        Content::of(
+            &text.ok_or_else(|| Error::corrupt("the search index lacks a text; try again"))?,
         )
+    }
+
+    pub(crate) fn waiting(&self) -> Result<u64> {
+        Ok(self
+            .files
+            .with_ids(&(self.files.ids() - self.texts.ids()))?
+            .len())
+    }
+
+    pub(crate) fn without_vectors(&self) -> Result<u64> {
+        Ok(self
+            .files
+            .with_ids(&(self.state.without_vectors()? | &self.state.vectors.rejected))?
+            .len())
+    }
+
+    /// Returns files that the model has rejected, each with the reason.
+    pub(crate) fn rejected(&self, limit: usize) -> Result<Vec<(File, &str)>> {
+        let files = File::some_of(&self.files.with_ids(&self.state.vectors.rejected)?, limit)?;
+        let why = |file: &File| {
+            self.state
+                .vectors
+                .reasons
+                .get(&file.content)
+                .map_or("the model rejected it", String::as_str)
+        };
+        Ok(files
+            .into_iter()
+            .map(|file| (why(&file), file))
+            .map(|(why, file)| (file, why))
+            .collect())
+    }
+
+    /// Adds to `missing` why files are not indexed, if some are not.
+    pub(crate) fn note_problems(&mut self) -> Result<()> {
+        if let Some(why) = &self.state.texts_problem
+            && self.waiting()? > 0
+        {
+            self.missing
+                .push(format!("new texts are not being indexed: {why}"));
+        }
+        if let Some(why) = &self.state.vectors.problem
+            && self.without_vectors()? > 0
+        {
+            self.missing
+                .push(format!("new texts are searched by keyword only: {why}"));
+        }
+        Ok(())
+    }
+
+    /// Adds to `missing` how many files are not fully indexed.
+    pub(crate) fn note_gaps(&mut self, by_meaning: bool) -> Result<()> {
+        for (count, what) in [
+            (
+                self.waiting()?,
+                "not indexed yet; try again, or wait for the index",
+            ),
+            (
+                if by_meaning {
+                    self.without_vectors()?
+                } else {
+                    0
+                },
+                "searched by keyword only, because there are no vectors yet",
+            ),
+            (
+                self.files_that_are(Key::Failed)?.len(),
+                "not readable; see the search status for the cause",
+            ),
+        ] {
+            self.missing.extend((count > 0).then(|| {
+                format!(
+                    "{count} {} {what}",
+                    if count == 1 { "file is" } else { "files are" }
+                )
+            }));
+        }
+        self.note_problems()
     }
 }
 
 impl Index {
-    /// Returns the caller's view of the current catalog. The catalog may lag slightly, but current
-    /// permissions apply. Paths that do not exist are skipped.
-    pub(super) async fn view(&self, files: &Session, paths: &[String]) -> Result<View> {
+    /// Returns the view of a past catalog, or the caller's view of the current one. That may lag
+    /// slightly, but current permissions apply. Paths that do not exist are skipped.
+    #[compile_once]
+    pub(super) async fn view(
+        self: &Arc<Self>,
+        files: &Session,
+        paths: &[String],
+        past: Option<Arc<(Rows, Revision)>>,
+        narrow: Narrow,
+    ) -> Result<View> {
+        let (state, mut missing) = (Arc::clone(&self.state.borrow()), Vec::new());
         let mut places = Vec::new();
-        for path in paths {
+        for path in paths.iter().filter(|_| past.is_none()) {
             places.extend(if_accessible(files.locate(path, At::Latest).await)?);
         }
-        let catalog = Arc::clone(&self.catalog).read_owned().await;
-        let mut missing = Vec::from_iter(catalog.lack.clone());
+        let skipped = places.iter().filter(|(path, _)| self.skips(path));
         missing.extend(
-            self.progress
-                .borrow()
-                .problem
-                .as_ref()
-                .map(|why| format!("the index is behind: {why}")),
+            skipped.map(|(path, _)| {
+                format!("{path} is excluded by the setting `search.skip`; use grep")
+            }),
         );
-        missing.extend((catalog.root.ino == 0).then(|| {
-            "the index is still being built; try again, or wait for the index".to_owned()
-        }));
-        missing.extend(
-            places
-                .iter()
-                .filter(|(path, _)| self.skips(path))
-                .map(|(path, _)| {
-                    format!("{path} is excluded by the setting `search.skip`; use grep")
-                }),
-        );
-        let mut view = View {
-            directory_views: Vec::new(),
-            missing,
-            catalog,
-        };
-        let tops: Vec<String> = places.iter().map(|(path, _)| path.clone()).collect();
-        for (number, (path, inodes)) in places.into_iter().enumerate() {
-            // Symbolic links can make two paths resolve to the same place, which must be added only
-            // once.
-            let covers = |(other, top): (usize, &String)| {
-                below(&path, top).is_some_and(|rest| other < number || !rest.is_empty())
-            };
-            if !tops.iter().enumerate().any(covers) {
-                add_visible(
-                    files,
-                    &view.catalog,
-                    &path,
-                    inodes,
-                    &mut view.directory_views,
-                )
-                .await?;
-            }
+        if past.is_none() {
+            missing.extend(
+                state
+                    .catalog_problem
+                    .as_ref()
+                    .map(|why| format!("the index is behind: {why}")),
+            );
+            missing.extend(state.position.is_none().then(|| BEING_BUILT.to_owned()));
         }
-        Ok(view)
+        let (visible, revision) = match (past, state.revision()) {
+            (Some(past), _) => Arc::unwrap_or_clone(past),
+            (None, None) => Default::default(),
+            (None, Some(revision)) => {
+                let catalog = state.catalog.clone();
+                let places = self.blocking(move |_| {
+                    let (catalog, mut found) = (narrow(catalog)?, Vec::new());
+                    for (path, inodes) in places {
+                        // In the catalog, the path may still belong to something that is hidden.
+                        if catalog
+                            .with(&Key::Path(&path).bytes())?
+                            .entries()
+                            .any(|it| inodes.last() == Some(&it.number(INODE)))
+                        {
+                            found
+                                .push(subtree(&catalog, &path).map(|rows| ((path, inodes), rows))?);
+                        }
+                    }
+                    Ok(found)
+                });
+                (self.visible(files, places.await?).await?, revision)
+            }
+        };
+        let root = nexus_service_api::Target {
+            path: "/",
+            inodes: &[nexus_fs::Ino::ROOT.0],
+        };
+        let hides_nothing = files.sees_all_below(root).await;
+        self.blocking(move |_| {
+            let files = visible.without(&visible.with(&Key::Directory.bytes())?);
+            Ok(View {
+                texts: state.texts.with_ids(&files.ids())?,
+                files,
+                revision,
+                missing,
+                hides_nothing,
+                state,
+            })
+        })
+        .await
     }
 
-    /// Returns a view of a past revision. It builds a temporary catalog from what the caller can
-    /// list at that revision.
-    pub(super) async fn view_at_revision(
-        &self,
+    /// Builds a temporary catalog from what the caller can list at a past revision. The workers index
+    /// its contents for as long as it is held.
+    #[compile_once]
+    pub(super) async fn list_past(
+        self: &Arc<Self>,
         files: &Session,
         paths: &[String],
         revision: Revision,
-    ) -> Result<View> {
-        let (at, mut catalog) = (At::Revision(revision), Catalog::as_of(revision));
-        let mut add = |path: String, stat: &Stat| -> Result<()> {
-            if let Some(etag) = stat
-                .etag
-                .filter(|_| stat.kind == FileKind::File && !self.skips(&path))
-            {
-                let file = self.file(
-                    &self.dependencies.history_budget,
-                    &path,
-                    revision,
-                    NamedFile {
-                        ino: stat.ino,
-                        etag,
-                        size: stat.size,
-                        modified: stat.modified,
-                    },
-                )?;
-                catalog.apply(Edit::File(path, file));
-            }
-            Ok(())
-        };
+    ) -> Result<Arc<(Rows, Revision)>> {
+        if !self.state.borrow().is_loaded {
+            return Err(Error::unavailable(BEING_BUILT));
+        }
+        let (at, mut catalog) = (At::Revision(revision), Rows::default());
         for path in paths {
             let ((path, _), stat) = (
                 files.locate(path, at.clone()).await?,
                 files.stat(path, at.clone()).await?,
             );
-            let mut options = stat.is_dir().then(|| ListOptions {
+            let mut options = ListOptions {
                 at: at.clone(),
                 recursive: true,
                 details: true,
                 ..ListOptions::default()
-            });
-            while let Some(asked) = options {
-                let page = files.list(&path, asked.clone()).await?;
-                for entry in page.entries {
-                    entry.stat.map_or(Ok(()), |stat| add(entry.path, &stat))?;
+            };
+            loop {
+                let mut listed = Vec::from_iter(named(path.clone(), &stat));
+                if stat.is_dir() {
+                    let page = files.list(&path, options.clone()).await?;
+                    listed.extend(
+                        page.entries
+                            .into_iter()
+                            .filter_map(|entry| named(entry.path, &entry.stat?)),
+                    );
+                    options.cursor = page.next;
                 }
-                options = page.next.map(|next| ListOptions {
-                    cursor: Some(next),
-                    ..asked
-                });
+                catalog = self
+                    .blocking(move |index| index.apply(&catalog, listed))
+                    .await?;
+                if options.cursor.is_none() {
+                    break;
+                }
             }
-            add(path, &stat)?;
         }
-        let mut directory_views = Vec::new();
-        add_subtree(&catalog.root, &mut directory_views);
-        Ok(View {
-            directory_views,
-            missing: Vec::new(),
-            catalog: Arc::new(RwLock::new(catalog)).read_owned().await,
-        })
+        let past = Arc::new((catalog, revision));
+        self.update(|state| {
+            state.pasts.retain(|it| it.strong_count() > 0);
+            state.pasts.push(Arc::downgrade(&past));
+        });
+        Ok(past)
     }
 }
 
-/// Adds the visible files at or below `path`, without descending into directories that are hidden
-/// from the caller.
-async fn add_visible(
-    files: &Session,
-    catalog: &Catalog,
-    path: &str,
-    inodes: Vec<u64>,
-    directory_views: &mut Vec<DirectoryView>,
-) -> Result<()> {
-    let is_there = |ino: u64| inodes.last() == Some(&ino);
-    let Some(top) = catalog.directory(path).filter(|top| is_there(top.ino)) else {
-        let (above, name) = path.rsplit_once('/').unwrap_or_default();
-        directory_views.extend(catalog.directory(above).map(|above| {
-            DirectoryView {
-                seen: Some(
-                    above
-                        .files
-                        .by_name
-                        .iter()
-                        .map(|(other, file)| **other == *name && is_there(file.ino.0))
-                        .collect(),
-                ),
-                files: Arc::clone(&above.files),
-            }
-        }));
-        return Ok(());
-    };
-    let mut open = vec![(top, inodes)];
-    while let Some((directory, inodes)) = open.pop() {
-        let above = &*directory.files.directory;
-        let target = Target {
-            path: if above.is_empty() { "/" } else { above },
-            inodes: &inodes,
-        };
-        if files.sees_all_below(target).await {
-            add_subtree(directory, directory_views);
-            continue;
-        }
-        let inner = directory
-            .directories
-            .iter()
-            .map(|(name, inner)| (&**name, inner.ino));
-        let entries: Vec<_> = directory
-            .files
-            .by_name
-            .iter()
-            .map(|(name, file)| (&**name, file.ino.0))
-            .chain(inner)
-            .collect();
-        let mut seen = files.sees_entries(target, &entries).await?;
-        let entered = seen
-            .split_off(directory.files.by_name.len())
-            .into_iter()
-            .zip(directory.directories.values());
-        open.extend(
-            entered
-                .filter(|(is_seen, _)| *is_seen)
-                .rev()
-                .map(|(_, inner)| (inner, [&inodes[..], &[inner.ino]].concat())),
-        );
-        directory_views.push(DirectoryView {
-            files: Arc::clone(&directory.files),
-            seen: Some(seen),
-        });
-    }
-    Ok(())
-}
-
-fn add_subtree(top: &Directory, directory_views: &mut Vec<DirectoryView>) {
-    let mut open = vec![top];
-    while let Some(directory) = open.pop() {
-        directory_views.push(DirectoryView {
-            files: Arc::clone(&directory.files),
-            seen: None,
-        });
-        open.extend(directory.directories.values().rev());
-    }
+fn named(path: String, stat: &Stat) -> Option<NameChange> {
+    let etag = stat.etag.filter(|_| stat.kind == FileKind::File)?;
+    Some(NameChange::File(
+        path,
+        NamedFile {
+            ino: stat.ino,
+            etag,
+            size: stat.size,
+            modified: stat.modified,
+        },
+    ))
 }

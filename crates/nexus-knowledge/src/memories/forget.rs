@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use nexus_api::Forgotten;
 use nexus_api::path::join;
-use nexus_fs::{At, RemoveOptions, Session};
+use nexus_fs::{At, Erased, RemoveOptions, Session};
 use nexus_kernel::{Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::ServiceRows;
 use tokio::time::timeout;
 
+use super::filter::expired;
 use super::{NAME, Roots};
 use crate::Knowledge;
-use crate::index::{Index, VisibleFile, WaitPolicy};
+use crate::index::{File, Index, WaitPolicy};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
+const EXPIRED_AT_ONCE: usize = 10_000;
 
 #[compile_once]
 impl Knowledge {
@@ -33,6 +35,7 @@ impl Knowledge {
         let (directory, name) = path.rsplit_once('/').unwrap_or_default();
         let path = join(&files.locate(directory, At::Latest).await?.0, name);
         roots.check(&path)?;
+        self.start_if_stored().await?;
         let (index, files) = (Arc::clone(&self.index), files.clone());
         // Use a separate task, so that the index is purged after the commit even if the caller
         // disconnects.
@@ -69,8 +72,8 @@ pub(crate) async fn erase_expired_periodically(
     }
 }
 
-async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<()> {
-    let (files, mut expired) = (&index.files, Vec::new());
+async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Result<()> {
+    let files = &index.files;
     let (roots, now) = (Roots::of(files, registered).await?, files.now());
     let view = index
         .look(
@@ -78,37 +81,33 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
             &["/".to_owned()],
             &At::Latest,
             WaitPolicy::Words(Duration::ZERO),
+            Arc::new(Ok),
         )
         .await?;
-    for directory_view in &view.directory_views {
+    let listed = index.blocking(move |_| {
         // A key that is restricted to a directory keeps its memories in that directory. No
         // administrator has registered those memories, so they are deleted but keep their history.
-        if roots.within(directory_view.directory()).is_some()
-            || directory_view
-                .directory()
-                .split('/')
-                .any(|name| name == NAME)
-        {
-            let is_over = |seen: &VisibleFile<'_>| {
-                seen.file.content.read().is_some_and(|read| {
-                    read.facts
-                        .as_ref()
-                        .is_ok_and(|facts| facts.has_expired(now))
-                })
-            };
-            expired.extend(
-                directory_view
-                    .files()
-                    .filter(is_over)
-                    .map(|seen| (seen.path(), seen.file.content.etag)),
-            );
-        }
-    }
-    drop(view);
-    let mut outcome = Ok(());
-    for (path, etag) in expired {
+        let is_memory = |file: &File| {
+            roots.within(&file.path).is_some()
+                || file.path.rsplit('/').skip(1).any(|name| name == NAME)
+        };
+        let files = view.files_with(&expired(&view, now))?;
+        let memories = files
+            .entries()
+            .map(|it| File::of(&it))
+            .filter(|it| it.as_ref().map_or(true, is_memory));
+        Ok((
+            memories.take(EXPIRED_AT_ONCE).collect::<Result<Vec<_>>>()?,
+            roots,
+        ))
+    });
+    let ((memories, roots), mut outcome, mut all) = (listed.await?, Ok(()), Vec::new());
+    for File { path, etag, .. } in memories {
         let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {
-            Ok(erased) => index.forget(&erased).await,
+            Ok(erased) => {
+                all.push(erased);
+                Ok(())
+            }
             // An expiry time in front matter must not erase more than the file's writer could, so
             // fall back to an ordinary deletion.
             Err(error) if error.kind() == Kind::PermissionDenied => {
@@ -127,6 +126,14 @@ async fn forget_expired(index: &Index, registered: &dyn ServiceRows) -> Result<(
         {
             outcome = outcome.and(forgotten);
         }
+    }
+    if let Some(last) = all.last() {
+        let erased = Erased {
+            revision: last.revision,
+            inodes: all.iter().flat_map(|it| it.inodes.clone()).collect(),
+            contents: all.iter().flat_map(|it| it.contents.clone()).collect(),
+        };
+        index.forget(&erased).await?;
     }
     outcome
 }

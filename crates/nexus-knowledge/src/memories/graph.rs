@@ -3,15 +3,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nexus_api::{GetMemoryGraph, MemoryEntity, MemoryGraph, Recall, ToldRelation, ask};
+use nexus_api::{
+    GetMemoryGraph, MemoryEntity, MemoryGraph, MemoryRelation, Recall, ToldRelation, ask,
+};
+use nexus_index::Rows;
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
-use crate::index::WaitPolicy;
+use crate::index::{File, Key, View, WaitPolicy};
+use crate::note::Facts;
 use crate::search::LIMIT_MAX;
-use crate::{Knowledge, Requester, bounded, run_blocking};
+use crate::{Knowledge, Requester, bounded};
 
 const MEMORIES_MAX: usize = 20;
+/// The maximum number of memories from which a graph is drawn.
+const READ_MAX: usize = 20_000;
 const DEPTH_MAX: usize = 10;
 
 #[compile_once]
@@ -36,63 +42,98 @@ impl Knowledge {
                 }),
             )
             .await?;
-        let view = self.view_for(caller, &choice, WaitPolicy::Usual).await?;
-        run_blocking(move || {
-            let (mut entities, mut relations) = (BTreeMap::new(), Vec::new());
-            choice.each(&view, |seen, _, facts| {
-                for name in facts.labels().all_entities() {
-                    let entity =
-                        entities
-                            .entry(name.to_lowercase())
-                            .or_insert_with(|| MemoryEntity {
-                                name: name.clone(),
-                                memories: Vec::new(),
-                            });
-                    if entity.memories.len() < MEMORIES_MAX
-                        && entity.memories.last() != Some(&seen.path())
-                    {
-                        entity.memories.push(seen.path());
+        let mut view = self.view_for(caller, &choice, WaitPolicy::Usual).await?;
+        self.index
+            .blocking(move |index| {
+                choice.apply(&mut view, index)?;
+                let near = ask
+                    .entity
+                    .map(|entity| near(&view, &entity, depth))
+                    .transpose()?;
+                let is_near = |name: &String| {
+                    near.as_ref()
+                        .is_none_or(|near| near.contains(&name.to_lowercase()))
+                };
+                let memories = match &near {
+                    Some(near) => memories_with(&view, near.iter().map(|name| Key::Entity(name)))?,
+                    None => memories_with(&view, [Key::AnyEntity].into_iter())?,
+                };
+                let (mut entities, mut relations) = (BTreeMap::new(), Vec::new());
+                for (facts, path) in &memories {
+                    for name in facts.labels().all_entities().filter(|name| is_near(name)) {
+                        let entity =
+                            entities
+                                .entry(name.to_lowercase())
+                                .or_insert_with(|| MemoryEntity {
+                                    name: name.clone(),
+                                    memories: Vec::new(),
+                                });
+                        if entity.memories.len() < MEMORIES_MAX
+                            && entity.memories.last() != Some(path)
+                        {
+                            entity.memories.push(path.clone());
+                        }
                     }
+                    let told = facts
+                        .labels()
+                        .relations
+                        .iter()
+                        .filter(|it| is_near(&it.subject) && is_near(&it.object));
+                    relations.extend(told.map(|it| ToldRelation {
+                        relation: it.clone(),
+                        memory: path.clone(),
+                    }));
                 }
-                relations.extend(facts.labels().relations.iter().map(|it| ToldRelation {
-                    relation: it.clone(),
-                    memory: seen.path(),
-                }));
-            });
-            if let Some(entity) = ask.entity {
-                let near = near(entity.to_lowercase(), depth, &relations);
-                entities.retain(|name, _| near.contains(name));
-                relations.retain(|told| ends(told).iter().all(|end| near.contains(end)));
-            }
-            relations.sort_by_cached_key(ends);
-            let truncated = entities.len().max(relations.len()) > LIMIT_MAX;
-            relations.truncate(LIMIT_MAX);
-            MemoryGraph {
-                entities: entities.into_values().take(LIMIT_MAX).collect(),
-                relations,
-                truncated,
-            }
-        })
-        .await
+                relations.sort_by_cached_key(|told| ends(&told.relation));
+                let truncated =
+                    entities.len().max(relations.len()) > LIMIT_MAX || memories.len() == READ_MAX;
+                relations.truncate(LIMIT_MAX);
+                Ok(MemoryGraph {
+                    entities: entities.into_values().take(LIMIT_MAX).collect(),
+                    relations,
+                    truncated,
+                })
+            })
+            .await
     }
 }
 
-fn ends(told: &ToldRelation) -> [String; 2] {
-    [&told.relation.subject, &told.relation.object].map(|name| name.to_lowercase())
+fn ends(relation: &MemoryRelation) -> [String; 2] {
+    [&relation.subject, &relation.object].map(|name| name.to_lowercase())
+}
+
+/// Returns the attributes and the paths of the memories that have one of the keys.
+fn memories_with<'k>(
+    view: &View,
+    keys: impl Iterator<Item = Key<'k>>,
+) -> Result<Vec<(Facts, String)>> {
+    let texts = Rows::union(
+        keys.map(|key| view.texts.with(&key.bytes()))
+            .collect::<Result<_>>()?,
+    );
+    let files = File::some_of(&view.files_with(&texts)?, READ_MAX)?.into_iter();
+    files
+        .map(|file| Ok((view.content_of(&file)?.facts()?, file.path)))
+        .collect()
 }
 
 /// Returns the entities within `depth` relations of `entity`, following relations in both
-/// directions.
-fn near(entity: String, depth: usize, relations: &[ToldRelation]) -> BTreeSet<String> {
-    let mut near = BTreeSet::from([entity]);
+/// directions. It stops once there are more than a response can hold.
+fn near(view: &View, entity: &str, depth: usize) -> Result<BTreeSet<String>> {
+    let mut newest = BTreeSet::from([entity.to_lowercase()]);
+    let mut near = newest.clone();
     for _ in 0..depth {
-        let next: Vec<_> = relations
+        let memories = memories_with(view, newest.iter().map(|name| Key::Entity(name)))?;
+        let relations = memories
             .iter()
-            .map(ends)
-            .filter(|ends| ends.iter().any(|end| near.contains(end)))
-            .flatten()
+            .flat_map(|(facts, _)| &facts.labels().relations)
+            .map(ends);
+        let reached = relations
+            .filter(|ends| ends.iter().any(|end| newest.contains(end)))
+            .flatten();
+        newest = reached
+            .filter(|name| near.len() <= LIMIT_MAX && near.insert(name.clone()))
             .collect();
-        near.extend(next);
     }
-    near
+    Ok(near)
 }

@@ -2,44 +2,31 @@
 //! token budget.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use nexus_api::{MemoryScope, MemoryState, Recall, Recollection};
 use nexus_documents::outline;
 use nexus_fs::{At, Etag};
+use nexus_index::Rows;
 use nexus_kernel::{Result, Revision, Timestamp};
 use nexus_macros::compile_once;
-use nexus_ranking::{Wanted, fetched_ahead, rank};
+use nexus_ranking::{Wanted, rank_among};
 
-use super::{PersonalDirectories, Roots, memory};
-use crate::index::{DirectoryView, Read, View, VisibleFile, WaitPolicy};
-use crate::note::{Facts, Note};
-use crate::search::{IndexGaps, rounded};
+use super::filter::MemoryFilter;
+use super::{PersonalDirectories, memory};
+use crate::index::catalog::{MODIFIED, time_value};
+use crate::index::content::{ABOUT_FROM, ABOUT_UNTIL, VALID_FROM};
+use crate::index::{File, Key, Proposals, Question, View, WaitPolicy};
+use crate::mentions::Cues;
+use crate::note::Note;
+use crate::search::rounded;
 use crate::texts::Text;
 use crate::tokens::tokens;
-use crate::{Knowledge, Requester, bounded, run_blocking};
+use crate::{Knowledge, Requester, bounded};
 
 const TOKENS: usize = 2_000;
 /// For a memory longer than this, recall returns only one passage.
 const WHOLE_BYTES_MAX: usize = 2_000;
-
-/// The criteria that select memories.
-pub(super) struct MemoryFilter {
-    pub roots: Roots,
-    pub own: PersonalDirectories,
-    pub now: Timestamp,
-    pub ask: Recall,
-    /// Whether to include memories in every state, including those that await approval.
-    pub in_any_state: bool,
-}
-
-/// The problems that were noticed while scanning memories.
-#[derive(Default)]
-pub(super) struct ScanReport {
-    lack: IndexGaps,
-    /// The number of memories with invalid front matter, and the error of the first.
-    wrong: Option<(u64, String)>,
-    has_expired: bool,
-}
 
 pub(super) struct RecallCandidate {
     pub path: String,
@@ -49,114 +36,90 @@ pub(super) struct RecallCandidate {
     score: Option<f32>,
 }
 
-impl MemoryFilter {
-    pub(super) fn each<'s>(
-        &self,
-        view: &'s View,
-        mut take: impl FnMut(VisibleFile<'s>, &'s Read, &'s Facts),
-    ) -> ScanReport {
-        let is_covered = |directory| {
-            self.roots
-                .within(directory)
-                .is_some_and(|within| self.own.covers(self.ask.scope, within))
-        };
-        let mut met = ScanReport::default();
-        let directory_views = view
-            .directory_views
-            .iter()
-            .filter(|directory_view| is_covered(directory_view.directory()));
-        let all: Vec<VisibleFile<'s>> = directory_views.flat_map(DirectoryView::files).collect();
-        for &seen in fetched_ahead(&all, |seen| seen.file.content.touch()) {
-            met.lack.count(&seen.file.content);
-            let Some(read) = seen.file.content.read() else {
-                continue;
-            };
-            match &read.facts {
-                Err(why) => {
-                    met.wrong
-                        .get_or_insert_with(|| (0, format!("{}: {why}", seen.path())))
-                        .0 += 1;
-                }
-                Ok(facts) if facts.has_expired(self.now) => met.has_expired = true,
-                Ok(facts) if self.takes(facts, seen.file.modified) => take(seen, read, facts),
-                Ok(_) => {}
-            }
-        }
-        met
-    }
-
-    fn takes(&self, facts: &Facts, written: Timestamp) -> bool {
-        let Recall {
-            kind,
-            tags,
-            entity,
-            state,
-            at,
-            ..
-        } = &self.ask;
-        (self.in_any_state || facts.state == *state)
-            && (facts.holds(*at, self.now, written) || *state == MemoryState::Pending)
-            && kind.as_ref().is_none_or(|kind| kind == facts.kind())
-            && tags.iter().all(|tag| facts.labels().tags.contains(tag))
-            && entity.as_ref().is_none_or(|entity| {
-                facts
-                    .labels()
-                    .all_entities()
-                    .any(|other| other.to_lowercase() == entity.to_lowercase())
-            })
-    }
-
-    /// Returns the memories that best match the query. Without a query, returns pinned memories
-    /// first and then the newest.
-    fn best(
-        &self,
-        view: &View,
-        wanted: Option<&Wanted>,
-        limit: usize,
-    ) -> (Vec<RecallCandidate>, ScanReport) {
-        let count = view.directory_views.iter().map(DirectoryView::len).sum();
-        let (mut all, mut candidates) = (
-            Vec::with_capacity(count),
-            Vec::with_capacity(wanted.map_or(0, |_| count)),
-        );
-        let met = self.each(view, |seen, read, facts| {
-            all.push((seen, facts));
-            // Importance only breaks near-ties in relevance. It does not promote an irrelevant
-            // memory.
-            candidates.extend(wanted.map(|_| {
-                seen.candidate(
-                    read,
-                    0.85 + 0.3 * facts.weight(self.now, seen.file.modified),
-                )
-            }));
-        });
-        let chosen = |seen: &VisibleFile<'_>, passage, score| RecallCandidate {
-            path: seen.path(),
-            etag: seen.file.content.etag,
-            written: seen.file.modified,
+impl RecallCandidate {
+    fn new(file: &File, passage: usize, score: Option<f32>) -> Self {
+        Self {
+            path: file.path.clone(),
+            etag: file.etag,
+            written: file.modified,
             passage,
             score,
-        };
-        let Some(wanted) = wanted else {
-            all.sort_by_cached_key(|(seen, facts)| {
-                Reverse((facts.pinned, facts.valid_from(seen.file.modified)))
-            });
-            return (
-                all.iter()
-                    .take(limit)
-                    .map(|(seen, _)| chosen(seen, 0, None))
-                    .collect(),
-                met,
-            );
-        };
-        (
-            rank(&candidates, wanted)
-                .iter()
-                .map(|one| chosen(&all[one.candidate].0, one.passage, Some(one.score)))
-                .collect(),
-            met,
-        )
+        }
     }
+}
+
+/// Returns the pinned memories first, and then the newest.
+fn newest(view: &View, limit: usize) -> Result<Vec<RecallCandidate>> {
+    let (pinned, mut all) = (view.texts.with(&Key::Pinned.bytes())?, Vec::new());
+    for texts in [view.texts.without(&pinned), pinned] {
+        let dated = texts.within(VALID_FROM, 1..=u64::MAX);
+        let mut files = view
+            .files_with(&texts.without(&dated))?
+            .greatest(MODIFIED, limit);
+        for text in dated.greatest(VALID_FROM, limit) {
+            let copies = view.files.with_id(text.id())?;
+            files.extend(copies.greatest(MODIFIED, (2 * limit).saturating_sub(files.len())));
+        }
+        for file in files {
+            let file = File::of(&file)?;
+            let facts = view.content_of(&file)?.facts()?;
+            all.push((
+                Reverse((facts.pinned, facts.valid_from(file.modified))),
+                file,
+            ));
+        }
+    }
+    all.sort_by(|a, b| (a.0, &a.1.path).cmp(&(b.0, &b.1.path)));
+    Ok(all
+        .iter()
+        .take(limit)
+        .map(|(_, file)| RecallCandidate::new(file, 0, None))
+        .collect())
+}
+
+/// Selects the texts that may be about the entities or the times that a query names.
+fn hinted(view: &View, cues: &Cues) -> Result<Rows> {
+    let about = cues
+        .entities
+        .iter()
+        .map(|name| view.texts.with(&Key::Entity(name).bytes()));
+    let mut all = about.collect::<Result<Vec<_>>>()?;
+    for period in &cues.periods {
+        let (start, end) = (time_value(period.start), time_value(period.end));
+        all.push(
+            view.texts
+                .within(ABOUT_FROM, 1..=end)
+                .within(ABOUT_UNTIL, start..=u64::MAX),
+        );
+        all.push(
+            view.texts
+                .with_ids(&view.files.within(MODIFIED, start..=end).ids())?,
+        );
+        all.push(view.texts.with(&Key::RelativeTime.bytes())?);
+    }
+    Ok(Rows::union(all))
+}
+
+fn best(proposals: &Proposals, cues: &Cues, now: Timestamp) -> Result<Vec<RecallCandidate>> {
+    let (mut files, mut candidates) = (Vec::new(), Vec::new());
+    for proposal in &proposals.all {
+        let (facts, first) = (proposal.content.facts()?, &proposal.files[0]);
+        // Importance only breaks near-ties in relevance. It does not promote an irrelevant memory.
+        let weight = 0.85 + 0.3 * facts.weight(now, first.modified);
+        candidates.push(
+            proposal
+                .candidate(weight)
+                .with_bonus(cues.bonus(&facts, first.modified)),
+        );
+        files.push(&proposal.files);
+    }
+    let ranked = rank_among(&candidates, &proposals.wanted, &proposals.statistics);
+    let all = ranked.iter().flat_map(|one| {
+        files[one.candidate]
+            .iter()
+            .map(|file| RecallCandidate::new(file, one.passage, Some(one.score)))
+    });
+    Ok(all.take(proposals.wanted.limit).collect())
 }
 
 #[compile_once]
@@ -188,8 +151,15 @@ impl Knowledge {
             .directory
             .as_ref()
             .map_or(&choice.roots.0[..], std::slice::from_ref);
+        let filter = choice.clone();
         self.index
-            .look(&caller.files, paths, &At::Latest, policy)
+            .look(
+                &caller.files,
+                paths,
+                &At::Latest,
+                policy,
+                Arc::new(move |catalog| filter.in_scope(&catalog)),
+            )
             .await
     }
 
@@ -197,27 +167,45 @@ impl Knowledge {
     /// results, and the filter that was passed in.
     pub(super) async fn choose(
         &self,
-        view: View,
+        mut view: View,
         choice: MemoryFilter,
         wanted: Option<Wanted>,
         limit: usize,
     ) -> Result<(Vec<RecallCandidate>, Revision, Vec<String>, MemoryFilter)> {
-        let (revision, mut missing) = (view.revision(), view.missing.clone());
+        let (revision, now) = (view.revision, choice.now);
         let by_meaning = wanted
             .as_ref()
             .is_some_and(|wanted| wanted.meaning.is_some());
-        let ((chosen, met), choice) =
-            run_blocking(move || (choice.best(&view, wanted.as_ref(), limit), choice)).await?;
-        if met.has_expired {
-            self.index.has_expired.notify_one();
-        }
-        missing.extend(met.lack.told(by_meaning));
-        missing.extend(met.wrong.map(|(count, first)| {
-            format!(
-                "memories left out because of invalid front matter: {count}; for example, \
-                     {first}"
-            )
-        }));
+        let cues = Cues::of_query(choice.ask.query.as_deref().unwrap_or_default(), now);
+        let filtered = self.index.blocking(move |index| {
+            view.note_gaps(by_meaning)?;
+            choice.apply(&mut view, index)?;
+            Ok((hinted(&view, &cues)?, view, cues, choice))
+        });
+        let (hinted, view, cues, choice) = filtered.await?;
+        let (chosen, missing) = match wanted {
+            Some(wanted) => {
+                let proposals = self
+                    .index
+                    .propose(
+                        view,
+                        Question {
+                            wanted,
+                            directory: None,
+                            hinted,
+                        },
+                    )
+                    .await?;
+                self.index
+                    .blocking(move |_| Ok((best(&proposals, &cues, now)?, proposals.missing)))
+                    .await?
+            }
+            None => {
+                self.index
+                    .blocking(move |_| Ok((newest(&view, limit)?, view.missing)))
+                    .await?
+            }
+        };
         Ok((chosen, revision, missing, choice))
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_api::{
-    Memory, MemoryScope, MemoryState, Recall, Remember, RememberOutcome, Remembered, ask,
+    Memory, MemoryScope, MemoryState, Recall, Remember, RememberOutcome, Remembered, Rights, ask,
 };
 use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, BatchStep, Session, Stat};
@@ -16,6 +16,7 @@ use super::{Roots, memory, read, scope_at};
 use crate::duplicates::{normal_form, one_line};
 use crate::files::{if_accessible, lost_race, over};
 use crate::index::WaitPolicy;
+use crate::mentions::model::{self, Extraction};
 use crate::note::{self, Facts, Note};
 use crate::personal::check_no_link;
 use crate::{Knowledge, Requester, check_fraction};
@@ -66,7 +67,7 @@ impl Knowledge {
         check(&ask, files)?;
         let roots = self.roots(files).await?;
         let (text, recalled) = without_recalled(files, &roots, &ask.text).await?;
-        let Some(query) = Query::new(&text) else {
+        let Some(query) = Query::new(&text).map(Query::without_phrases) else {
             let recalled = recalled.map(|memory| Remembered {
                 memory,
                 outcome: RememberOutcome::Recalled,
@@ -93,12 +94,25 @@ impl Knowledge {
             let inside = within.splitn(3, '/').last().unwrap_or_default();
             check_no_link(files, &path[..path.len() - inside.len() - 1]).await?;
         }
-        let _alone = self.remembering.lock().await;
+        let may_write = files.context().principal.rights != Rights::ReadOnly;
+        let (mut model, mut mentions) = (self.language_model().ok().filter(|_| may_write), None);
         for _ in 0..ATTEMPTS_MAX {
-            let (draft, outcome) = match &ask.name {
+            let alone = self.remembering.lock().await;
+            let (mut draft, outcome) = match &ask.name {
                 Some(_) => named(files, &path).await?,
                 None => self.unnamed(caller, &ask, &path, query.clone()).await?,
             };
+            // Only a new text goes to the model. The lock is released for that call, so the search
+            // for a duplicate is repeated afterwards.
+            if outcome != RememberOutcome::Merged {
+                if let Some(model) = model.take() {
+                    drop(alone);
+                    let asked = Extraction::ask(model, &ask.text, files.now()).await;
+                    mentions = asked.inspect_err(warn_of_model).ok();
+                    continue;
+                }
+                draft.note.set(model::FIELD, json!(mentions));
+            }
             match write(files, &roots, &ask, draft, outcome).await {
                 Err(error) if lost_race(&error) => {}
                 written => return written.map(|memory| Remembered { memory, outcome }),
@@ -171,6 +185,10 @@ impl Knowledge {
         }
         Ok((Draft::new(path, None), RememberOutcome::Stored))
     }
+}
+
+fn warn_of_model(error: &Error) {
+    tracing::warn!(%error, "the language model could not read a new memory, so only rules find its entities and times");
 }
 
 fn check(ask: &Remember, files: &Session) -> Result<()> {
@@ -288,6 +306,9 @@ async fn write(
         draft.note.set_time("forget_after", ask.forget_after);
     }
     if !draft.is_fixed {
+        if let (RememberOutcome::Merged, Some(before)) = (outcome, &draft.before) {
+            draft.note.keep_stated(before.modified)?;
+        }
         add(&mut draft.note, ask, files)?;
     }
     let mut drafts = Vec::new();
@@ -304,7 +325,10 @@ async fn write(
         .chain(Some(&draft).filter(|draft| draft.note.front != was))
         .map(step)
         .collect();
-    if Value::from(draft.note.front.clone()).to_string().len() > FRONT_BYTES_MAX {
+    // What the model found has its own limits, and must not make the request fail.
+    let mut given = draft.note.front.clone();
+    given.remove(model::FIELD);
+    if Value::from(given).to_string().len() > FRONT_BYTES_MAX {
         return Err(Error::limit(
             "a memory's tags, entities, relations and sources can have at most 24 KiB in \
              total",
@@ -429,6 +453,7 @@ async fn superseded(
             "the superseded memory's validity would end before it began; give a later time",
         ),
         None => {
+            note.keep_stated(stat.modified)?;
             note.set_time("valid_from", Some(facts.valid_from(stat.modified)));
             note.set_time("valid_until", Some(end));
             note.set("superseded_by", new.path.clone());

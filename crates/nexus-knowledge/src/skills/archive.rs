@@ -9,8 +9,8 @@ use nexus_kernel::{Error, Result};
 use zip::write::SimpleFileOptions;
 use zip::{ZipArchive, ZipWriter};
 
+use super::format::{is_name, name_from};
 use super::package::{BYTES_MAX, FILES_MAX, MAIN, Package, too_large};
-use crate::files::check_name;
 
 pub(super) fn pack(packages: &[Package]) -> Result<Vec<u8>> {
     let all = || {
@@ -70,14 +70,14 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Vec<Package>> {
             continue;
         }
         // Prefer the name in the front matter, because a repository's archive has a top directory
-        // such as `name-main`, or none.
+        // such as `name-main`, or none. A title is used only if the directory has no valid name.
         let named = package
             .note()
             .ok()
-            .and_then(|note| note.front.get("name")?.as_str().map(str::to_owned));
-        package.path = named
-            .filter(|name| check_name("name", name).is_ok())
-            .unwrap_or(package.path);
+            .and_then(|(note, _)| note.front.get("name")?.as_str().map(str::to_owned));
+        if let Some(name) = named.filter(|name| is_name(name) || !is_name(&package.path)) {
+            package.path = name_from(&name);
+        }
         if packages.iter().any(|other| other.path == package.path) {
             return Err(
                 Error::invalid("the archive contains two skills with the same name")

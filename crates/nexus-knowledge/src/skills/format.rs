@@ -2,6 +2,10 @@
 
 use serde_json::{Map, Value};
 
+use crate::duplicates::one_line;
+use crate::note::{Note, words};
+
+const DESCRIPTION_CHARS_MAX: usize = 1_024;
 const FIELDS: [&str; 6] = [
     "name",
     "description",
@@ -11,55 +15,78 @@ const FIELDS: [&str; 6] = [
     "allowed-tools",
 ];
 
-/// Validates the front matter of the skill in the directory called `directory`. Returns the errors,
-/// which make the skill unusable, and the warnings.
-pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<String>, Vec<String>) {
+/// Returns whether the format allows this name.
+pub(super) fn is_name(name: &str) -> bool {
+    (1..=64).contains(&name.chars().count()) && name == name_from(name)
+}
+
+/// Turns a title such as "Release Notes" into `release-notes`.
+pub(super) fn name_from(title: &str) -> String {
+    let words = title
+        .split(|it: char| !it.is_alphanumeric())
+        .filter(|word| !word.is_empty());
+    words.collect::<Vec<_>>().join("-").to_lowercase()
+}
+
+/// Returns the field `description`, or else the first paragraph or heading of the body.
+pub(super) fn description(note: &Note) -> String {
+    let given = note.front.get("description").and_then(Value::as_str);
+    if let Some(given) = given.filter(|text| !text.trim().is_empty()) {
+        return given.to_owned();
+    }
+    let is_prose = |line: &&str| !line.starts_with('#') && line.contains(char::is_alphanumeric);
+    let lines = note.body.lines().skip_while(|line| !is_prose(line));
+    let text = match lines.take_while(is_prose).collect::<Vec<_>>().join(" ") {
+        none if none.is_empty() => note.body.replace('#', ""),
+        paragraph => paragraph,
+    };
+    one_line(&text.chars().take(DESCRIPTION_CHARS_MAX).collect::<String>())
+}
+
+/// Returns the rules that the front matter of the skill in the directory called `directory` breaks.
+pub(super) fn warnings(front: &Map<String, Value>, directory: &str) -> Vec<String> {
     let text = |name: &str| front.get(name).and_then(Value::as_str);
     let has_length = |name, most| {
         text(name).is_some_and(|text| !text.trim().is_empty() && text.chars().count() <= most)
     };
-    let name = text("name").unwrap_or_default();
-    let is_word = |word: &str| {
-        !word.is_empty()
-            && word
-                .chars()
-                .all(|it| it.is_alphanumeric() && !it.is_uppercase())
-    };
     let is_absent_or = |name, fits: fn(&Value) -> bool| front.get(name).is_none_or(fits);
-    let needed = [
+    let rules = [
         (
-            has_length("name", 64) && name.split('-').all(is_word),
-            "`name` must be 1 to 64 lower-case letters and digits, optionally separated \
-             by single hyphens",
+            is_name(directory),
+            "`name` and the skill's directory should be 1 to 64 lower-case letters and digits, \
+             optionally separated by single hyphens; rename the skill so that MCP can serve it",
         ),
         (
-            name.is_empty() || name == directory,
-            "`name` must match the name of the skill's directory",
+            text("name") == Some(directory),
+            "`name` should match the name of the skill's directory, which is used instead",
         ),
         (
-            has_length("description", 1_024),
-            "`description` must be a string of 1 to 1024 characters",
+            has_length("description", DESCRIPTION_CHARS_MAX),
+            "`description` should be a string of 1 to 1024 characters",
         ),
-    ];
-    let others = [
+        (
+            listed_dependencies(front).iter().all(|it| names_skills(it)),
+            "`metadata.dependencies` lists packages, which Nexus does not install; name them \
+             under `compatibility`",
+        ),
         (
             !front.contains_key("compatibility") || has_length("compatibility", 500),
-            "`compatibility` must be a string of 1 to 500 characters",
+            "`compatibility` should be a string of 1 to 500 characters",
         ),
         (
             is_absent_or("license", Value::is_string),
-            "`license` must be a string",
+            "`license` should be a string",
         ),
         (
             is_absent_or("allowed-tools", Value::is_string),
-            "`allowed-tools` must be one string, with spaces between the tools",
+            "`allowed-tools` should be one string, with spaces between the tools",
         ),
         (
             is_absent_or("metadata", |all| {
                 all.as_object()
                     .is_some_and(|all| all.values().all(Value::is_string))
             }),
-            "`metadata` must have only strings as values; put quotes around numbers, and \
+            "`metadata` should have only strings as values; put quotes around numbers, and \
              spaces between dependencies",
         ),
     ];
@@ -74,25 +101,29 @@ pub(super) fn problems(front: &Map<String, Value>, directory: &str) -> (Vec<Stri
         )
     });
     let broken = |(holds, rule): (bool, &str)| (!holds).then(|| rule.to_owned());
-    (
-        needed.into_iter().filter_map(broken).collect(),
-        others
-            .into_iter()
-            .filter_map(broken)
-            .chain(unknown)
-            .collect(),
-    )
+    rules
+        .into_iter()
+        .filter_map(broken)
+        .chain(unknown)
+        .collect()
 }
 
-/// Returns the names of the skills that this skill depends on.
+fn listed_dependencies(front: &Map<String, Value>) -> Vec<String> {
+    words(front.get("metadata").map(|it| &it["dependencies"]))
+}
+
+/// Distinguishes `pdf forms` from packages such as `pandas >= 2.0` and `@scope/name`.
+fn names_skills(entry: &str) -> bool {
+    entry
+        .split_whitespace()
+        .all(|name| is_name(&name.to_lowercase().replace('_', "-")))
+}
+
+/// Returns the dependencies that can be names of skills.
 pub(super) fn dependencies(front: &Map<String, Value>) -> Vec<String> {
-    let named = crate::note::words(
-        front
-            .get("metadata")
-            .map(|metadata| &metadata["dependencies"]),
-    );
-    named
+    listed_dependencies(front)
         .iter()
+        .filter(|entry| names_skills(entry))
         .flat_map(|names| names.split_whitespace())
         .map(str::to_owned)
         .collect()
@@ -109,11 +140,10 @@ mod tests {
         let with = |field: &str, value: Value| {
             let mut front = json!({"name": "pdf-2", "description": "Reads PDFs.", "metadata": {"dependencies": "a, b"}});
             front[field] = value;
-            <[_; 2]>::from(problems(
+            warnings(
                 front.as_object().unwrap(),
                 front["name"].as_str().unwrap_or_default(),
-            ))
-            .concat()
+            )
         };
         assert_eq!(with("license", json!("MIT")), [""; 0]);
         let names = ["PDF", "-pdf", "pdf-", "p--df", "p_df", "", &"a".repeat(65)]

@@ -10,7 +10,7 @@ use nexus_fs::{At, BatchStep, FileKind, ListOptions, Session, WriteOptions};
 use nexus_kernel::{Error, Result};
 use sha2::{Digest, Sha256};
 
-use super::format;
+use super::{NEEDED_MAX, format, lenient};
 use crate::files;
 use crate::note::Note;
 
@@ -151,17 +151,13 @@ impl Package {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    pub(super) fn note(&self) -> Result<Note> {
+    /// Returns the content of `SKILL.md`, and warnings about its syntax.
+    pub(super) fn note(&self) -> Result<(Note, Vec<String>)> {
         let (main, _) = self
             .files
             .get(MAIN)
             .ok_or_else(|| Error::invalid("the skill has no SKILL.md"))?;
-        match nexus_documents::text(Format::Plain, main)? {
-            text if nexus_documents::front_matter(&text).is_some() => Note::parse(&text),
-            _ => Err(Error::invalid(
-                "SKILL.md must begin with front matter between two lines of ---",
-            )),
-        }
+        Ok(lenient::read(&nexus_documents::text(Format::Plain, main)?))
     }
 
     pub(super) fn described(&self, tier: Option<SkillTier>) -> Skill {
@@ -178,10 +174,28 @@ impl Package {
 
     /// Describes the skill without its list of files, which would require hashing them.
     pub(super) fn summary(&self, tier: Option<SkillTier>) -> Skill {
-        let (front, (mut problems, warnings)) = match self.note() {
-            Ok(Note { front, .. }) => (front.clone(), format::problems(&front, self.name())),
-            Err(error) => (Default::default(), (vec![crate::why(&error)], Vec::new())),
+        let (note, warnings, mut problems) = match self.note() {
+            Ok((note, mut warnings)) => {
+                warnings.extend(format::warnings(&note.front, self.name()));
+                (note, warnings, Vec::new())
+            }
+            Err(error) => (Note::default(), Vec::new(), vec![crate::why(&error)]),
         };
+        let description = format::description(&note);
+        if problems.is_empty() && description.is_empty() {
+            problems.push("SKILL.md has neither a `description` nor instructions".to_owned());
+        }
+        problems.extend(
+            files::check_name("name", self.name())
+                .err()
+                .as_ref()
+                .map(crate::why),
+        );
+        let mut dependencies = format::dependencies(&note.front);
+        if dependencies.len() > NEEDED_MAX {
+            dependencies.truncate(NEEDED_MAX);
+            problems.push("a skill can depend on at most 64 other skills".to_owned());
+        }
         let is_other_encoding = |(main, _): &(Bytes, bool)| {
             str::from_utf8(main).is_err_and(|why| why.error_len().is_some())
         };
@@ -193,15 +207,11 @@ impl Package {
         );
         Skill {
             name: self.name().to_owned(),
-            description: front
-                .get("description")
-                .and_then(|text| text.as_str())
-                .unwrap_or_default()
-                .to_owned(),
+            description,
             tier,
             path: self.path.clone(),
-            dependencies: format::dependencies(&front),
-            front_matter: front.into(),
+            dependencies,
+            front_matter: note.front.into(),
             files: Vec::new(),
             problems,
             warnings,
@@ -220,7 +230,8 @@ impl Package {
 
     pub(super) fn rename(&mut self, name: &str) -> Result<()> {
         files::check_name("rename", name)?;
-        let mut note = self.note()?;
+        let (mut note, _) = self.note()?;
+        note.set("description", format::description(&note));
         note.set("name", name);
         self.files
             .insert(MAIN.to_owned(), (note.written().into(), false));

@@ -78,8 +78,8 @@ fn id_of(package: &Package) -> String {
     format!("{}-{}", package.name(), package.hash())
 }
 
-/// Checks that the skill is valid, and that each of its dependencies is already in the shared or
-/// system tier.
+/// Checks that the skill is valid, and that each dependency that exists as a skill is already in the
+/// shared or system tier.
 async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
     package.check()?;
     for name in package.summary(None).dependencies {
@@ -88,6 +88,7 @@ async fn check_needs(tiers: &Tiers<'_>, package: &Package) -> Result<()> {
                 .find_in(&name, vec![SHARED, tiers.directory(SkillTier::System)])
                 .await?
                 .is_none()
+            && tiers.find_dependency(&package.path, &name).await?.is_some()
         {
             return Err(Error::not_found(
                 "a dependency of this skill is not shared; publish the dependency first",
@@ -132,8 +133,10 @@ pub async fn publish(caller: &Requester, ask: PublishSkill) -> Result<SkillPropo
             Durability::Sync,
         )
         .await?;
+    let mut warnings = tiers.describe(&package, None).await.warnings;
+    warnings.extend(package.new_readers(files).await);
     Ok(SkillProposal {
-        warnings: package.new_readers(files).await,
+        warnings,
         ..record.into_proposal(&id, files.context().principal.actor())
     })
 }
@@ -202,6 +205,7 @@ pub async fn decide(caller: &Requester, ask: DecideSkill) -> Result<SkillProposa
             .with("path", proposal.path));
         }
         check_needs(&tiers, &package).await?;
+        proposal.warnings = tiers.describe(&package, None).await.warnings;
         let (writes, packages) = tiers
             .placing(vec![package], SkillTier::Shared, true)
             .await?;

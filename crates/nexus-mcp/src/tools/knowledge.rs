@@ -14,17 +14,21 @@ use crate::operations::{ask, each, text};
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Search {
-    /// A question or keywords.
+    /// A question, keywords or "a phrase".
     query: String,
     /// The directory to search. Defaults to everywhere.
     path: Option<String>,
     /// The maximum number of passages.
     limit: Option<usize>,
+    /// Slower, better order.
+    rerank: Option<bool>,
 }
 
 pub(crate) async fn search(call: &Call<'_>, asked: Search) -> Result<Answer> {
     let path = call.optional_path(asked.path.as_deref())?;
-    let request = json!({"query": asked.query, "path": path, "limit": asked.limit});
+    let rerank = asked.rerank == Some(true);
+    let request =
+        json!({"query": asked.query, "path": path, "limit": asked.limit, "rerank": rerank});
     let found = ask(call, "search", request).await?;
     let mut lines = Lines::default();
     for hit in each(&found, "hits") {

@@ -8,11 +8,12 @@ use nexus_text::{escape_path, expand_path, is_unexpanded};
 use super::settings::{self as set, Setting};
 
 /// The settings whose value may be a plain path. Any setting may contain a path inside a URI.
-const PLAIN: [&Setting; 7] = [
+const PLAIN: [&Setting; 8] = [
     &set::DATA,
     &set::TLS_CERTIFICATE,
     &set::TLS_KEY,
     &set::SEARCH_EMBEDDER,
+    &set::SEARCH_RERANKER,
     &set::MOUNT_DIRECTORY,
     &set::HOOKS_PROGRAMS,
     &set::SANDBOXES_HIDDEN,

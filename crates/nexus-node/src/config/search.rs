@@ -1,4 +1,4 @@
-//! Parses the settings for search, the embedding model and the language model.
+//! Parses the settings for search, and for the embedding, reranking and language models.
 
 use std::path::PathBuf;
 
@@ -15,6 +15,7 @@ pub(crate) struct SearchConfig {
     pub skipped: Vec<String>,
     pub at_start: bool,
     pub embedder: Option<EmbedderConfig>,
+    pub reranker: Option<PathBuf>,
     pub language_model: Option<EndpointConfig>,
 }
 
@@ -48,6 +49,10 @@ impl SearchConfig {
             skipped: raw.read(&set::SEARCH_SKIP, values::words)?,
             at_start: raw.read(&set::SEARCH_AT_START, values::boolean)?,
             embedder,
+            reranker: raw.read(&set::SEARCH_RERANKER, |text| match text.contains("://") {
+                true => Err("expected the name or folder of a local model, not a URL"),
+                false => values::maybe_path(text),
+            })?,
             language_model: endpoint(raw, [&set::MODEL_URL, &set::MODEL_NAME, &set::MODEL_KEY])?,
         })
     }

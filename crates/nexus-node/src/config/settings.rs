@@ -129,25 +129,30 @@ settings! {
     /// they are private to their owner and only administrators can change /skills/system. With
     /// open, all of these are ordinary directories.
     PERSONAL_DIRECTORIES: "personal_directories" = "private";
-    /// The maximum memory for the search indexes of all zones together. A value of 0 disables
-    /// search, memories and skills.
+    /// The largest size of the search index of a zone that has no folder on disk. A sixteenth of it
+    /// caches parts of the indexes on disk. A value of 0 disables search, memories and skills.
     SEARCH_MEMORY: "search.memory" = "1GiB";
     /// A comma-separated list of directory names that search does not index.
     SEARCH_SKIP: "search.skip" = ".git,node_modules,.venv,__pycache__";
     /// Whether the root zone is indexed for search when the node starts. If false, indexing begins
     /// with the first search.
     SEARCH_AT_START: "search.at_start" = "false";
-    /// The embedding model for semantic search: either a folder that contains a model, or the URL
-    /// of an OpenAI-compatible API such as http://localhost:11434/v1 (needs the build feature
-    /// driver-endpoint). All indexed text is sent to that URL. Empty disables semantic search.
+    /// The embedding model for semantic search: the name of a model from `nexus models install`, a
+    /// folder that contains a model, or the URL of an OpenAI-compatible API such as
+    /// http://localhost:11434/v1 (needs the build feature driver-endpoint). All indexed text is
+    /// sent to that URL. Empty disables semantic search.
     SEARCH_EMBEDDER: "search.embedder" = "";
     /// The name of the embedding model to request when `search.embedder` is a URL.
     SEARCH_MODEL: "search.model" = "";
     /// The source of the API key for the URL in `search.embedder`: file:PATH, env:VARIABLE or
     /// command:LINE. Empty means no key.
     SEARCH_KEY: "search.key" = "";
-    /// The URL of an OpenAI-compatible API that provides the language model for reflection and
-    /// workflows (needs the build feature driver-endpoint). Empty means no language model.
+    /// The cross-encoder for searches that ask for reranking: the name of a model from `nexus
+    /// models install`, or a folder that contains a model (needs the build feature driver-onnx).
+    /// Empty disables reranking.
+    SEARCH_RERANKER: "search.reranker" = "";
+    /// The URL of an OpenAI-compatible API that provides the language model for memories, reflection
+    /// and workflows (needs the build feature driver-endpoint). Empty means no language model.
     MODEL_URL: "model.url" = "";
     /// The name of the language model to request from `model.url`.
     MODEL_NAME: "model.name" = "";

@@ -16,7 +16,12 @@ pub(super) fn add_to(_: &mut Dependencies, config: &SearchConfig) -> Result<()> 
         EmbedderConfig::Folder(folder) => ("driver-models", folder.display().to_string()),
         EmbedderConfig::Endpoint(given) => at_endpoint(given),
     });
-    match embedder.or_else(|| config.language_model.as_ref().map(at_endpoint)) {
+    let reranker = config.reranker.as_ref();
+    let reranker = reranker.map(|folder| ("driver-onnx", folder.display().to_string()));
+    match reranker
+        .or(embedder)
+        .or_else(|| config.language_model.as_ref().map(at_endpoint))
+    {
         Some((feature, model)) => Err(Error::unsupported(format!(
             "this build has no support for models; rebuild it with --features {feature}"
         ))

@@ -32,6 +32,7 @@ pub(crate) fn storage(config: &Config) -> Storage {
         drivers: Arc::new(Configured(config.clone(), bucket::shared_contents(config))),
         data: super::needs_data_folder(config).then(|| config.data.clone()),
         is_durable: stores.iter().all(|store| store.scheme() != "memory"),
+        disk_reserve_bytes: config.disk_reserve_bytes,
         bucket: super::bucket_of(config).filter(|_| !is_shared).cloned(),
         contents_store: super::bucket_of(config)
             .map(location_of)
@@ -167,7 +168,11 @@ impl Drivers for Configured {
         StoreOpener { config, folder }.records()
     }
 
-    fn derived_store(&self, folder: &Path) -> Option<Arc<dyn DerivedStore>> {
-        super::derived_store(&self.0, folder)
+    fn derived_store(
+        &self,
+        folder: &Path,
+        in_database: Option<Arc<dyn DerivedStore>>,
+    ) -> Option<Arc<dyn DerivedStore>> {
+        super::derived_store(&self.0, folder, in_database)
     }
 }

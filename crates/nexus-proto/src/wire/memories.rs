@@ -9,8 +9,9 @@ messages! {
     Memory = Memory {
         path, text, scope, kind, state, importance, weight, pinned, tags, entities, relations, sources,
         valid_from = valid_from_ns, valid_until = valid_until_ns, superseded_by, forget_after = forget_after_ns,
-        score,
+        score, periods,
     }
+    MemoryPeriod = MemoryPeriod { start = start_ns, end = end_ns, }
     MemorySource = MemorySource { by, time = time_ns, source, wording, }
     Remembered = Remembered { memory, outcome, }
     Recollection = Recollection { memories, tokens, left_out, revision, missing, }

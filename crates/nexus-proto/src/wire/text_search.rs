@@ -9,14 +9,14 @@ messages! {
     Hit = Hit { path, first_line, last_line, page, heading, text, score, words, similarity, copies, }
     SearchStatus = SearchStatus {
         revision, newest, files, passages, without_text, waiting, without_vectors, model, dimension,
-        unreadable, missing,
+        unreadable, incomplete, missing,
     }
     Unreadable = Unreadable { path, why, }
     FileText = FileText { text, format, }
 }
 
 requests! {
-    SearchPassages = SearchPassagesRequest { query, path, at, include, limit, one_per_file, mode, wait_ms, }
+    SearchPassages = SearchPassagesRequest { query, path, at, include, limit, one_per_file, mode, wait_ms, rerank, }
     GetSearchStatus = GetSearchStatusRequest { path, wait_ms, }
     ReadText = ReadTextRequest { path, at, }
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{STATIC, ask_fts5, fts5, indexed, options, service};
 use crate::report::Report;
-use crate::zone::TestZone;
+use crate::zone::{TestZone, folder};
 
 const TOP: usize = 10;
 
@@ -173,7 +173,8 @@ async fn write(
 }
 
 async fn search(zone: &TestZone, model: Option<&str>, questions: &[Question]) -> Result<Found> {
-    let (service, mut found) = (service(zone, model).await?, Found::default());
+    let folder = folder()?;
+    let (service, mut found) = (service(zone, &folder, model)?, Found::default());
     indexed(zone, &service).await?;
     let session = |path: &str| {
         path.trim_end_matches(".md")
