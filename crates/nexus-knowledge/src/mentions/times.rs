@@ -195,7 +195,7 @@ pub(super) fn find(sentence: &mut [Word<'_>], found: &mut Vec<TimeReference>) {
             (Some(TimeReference::Days(_, end)), TimeReference::Days(_, later))
                 if joins && previous_end == Some(start - 1) && later > *end =>
             {
-                *end = later
+                *end = later;
             }
             _ if matches!(before, "every" | "each") => {}
             _ => add(found, time),
