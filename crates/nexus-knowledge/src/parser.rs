@@ -78,6 +78,9 @@ impl Parser {
     fn command(&self, format: &str, tesseract: Option<&Tesseract>) -> std::process::Command {
         let mut command = std::process::Command::new(&self.program);
         command.args([PARSE_COMMAND, format]).env_clear();
+        // By default, the allocator reserves the whole memory limit at once, which leaves no room
+        // for the stack of a thread or a child process.
+        command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
         if let Some(ocr) = tesseract {
             command.args([&ocr.program, &ocr.data]).arg(&ocr.languages);
         }

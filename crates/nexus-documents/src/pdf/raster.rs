@@ -196,10 +196,10 @@ impl<'a> Device<'a> for Canvas {
         for placed in run.glyphs() {
             match &**placed {
                 Glyph::Outline(glyph) => {
-                    self.fill(&(props.transform * placed.transform() * glyph.outline()))
+                    self.fill(&(props.transform * placed.transform() * glyph.outline()));
                 }
                 Glyph::Type3(glyph) => {
-                    glyph.interpret(self, props.transform, placed.transform(), &props.paint)
+                    glyph.interpret(self, props.transform, placed.transform(), &props.paint);
                 }
             }
         }

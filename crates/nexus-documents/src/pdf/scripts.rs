@@ -118,7 +118,7 @@ pub(super) fn logical_text(glyphs: &[Span], page_balance: isize) -> String {
 /// Applies the bidirectional algorithm, which is nearly its own inverse. Each glyph moves as a
 /// whole, because the letters of a ligature are already in logical order.
 fn reorder(glyphs: &[Span], is_right_to_left: bool) -> String {
-    let firsts: String = glyphs.iter().map(|glyph| glyph.first()).collect();
+    let firsts: String = glyphs.iter().map(Span::first).collect();
     let level = if is_right_to_left {
         Level::rtl()
     } else {
