@@ -16,13 +16,16 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use http::header::{ACCEPT_ENCODING, TE, TRAILER};
 use http::request::Parts;
-use http::{HeaderValue, Method};
+use http::{HeaderValue, Method, Version};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use nexus_api::FeedPosition;
+use nexus_dispatch::requests::Raw;
 use nexus_kernel::{Error, Kind, Result};
+use nexus_proto::Wire;
+use nexus_proto::v1::WatchRequest;
 use nexus_store_api::{CacheStore, MessageStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::requests::Connection;
 use crate::credential::bearer;
@@ -35,12 +38,14 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 const REQUEST_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns whether a request opens the feed and can be repeated, which one with a ticket cannot.
+/// HTTP/1.0 has no trailers.
 pub(super) fn is_resumable(request: &Request) -> bool {
     let call = (request.method(), request.uri().path());
     matches!(
         call,
         (&Method::GET, "/api/v2/events") | (&Method::POST, "/nexus.v1.Files/Watch")
-    ) && bearer(request.headers()).is_some_and(|it| !nexus_app::is_peer_credential(it))
+    ) && request.version() != Version::HTTP_10
+        && bearer(request.headers()).is_some_and(|it| !nexus_app::is_peer_credential(it))
 }
 
 #[nexus_macros::compile_once]
@@ -113,7 +118,10 @@ impl Watch {
                     continue;
                 };
                 let position: FeedPosition = at.to_str()?.parse()?;
-                self.head.headers.insert(LAST_EVENT_ID, at);
+                match protocol {
+                    Protocol::Grpc => self.body = resumed(&self.body, position)?,
+                    _ => _ = self.head.headers.insert(LAST_EVENT_ID, at),
+                }
                 for _ in 0..PAUSE_MAX.as_secs() / PULSE.as_secs() {
                     match timeout(PULSE, self.await_commit(&mut revisions, position)).await {
                         Ok(()) => break,
@@ -148,17 +156,35 @@ impl Watch {
         self.head.headers.remove(CHANNEL);
     }
 
-    /// A rate limit or the limit on open feeds delays a watch that has begun, but does not end it.
+    /// A rate limit or the limit on open feeds ends a watch that has begun only if it persists.
     async fn resume(&self, protocol: Protocol) -> Response {
+        let begun = Instant::now();
         loop {
             let answer = self
                 .send()
                 .await
                 .unwrap_or_else(|error| protocol.refuse(error));
-            if !has_failed_as(&answer, Kind::LimitExceeded) {
+            if !has_failed_as(&answer, Kind::LimitExceeded) || begun.elapsed() > PULSE {
                 return answer;
             }
             sleep(ANNOUNCE_EVERY).await;
         }
     }
+}
+
+/// Returns the body of a gRPC request for the same watch, which starts after `position`.
+fn resumed(body: &Bytes, position: FeedPosition) -> Result<Bytes> {
+    // A message follows a byte of flags and its length.
+    let Raw(request) = Raw::<WatchRequest>::decode(body.slice(body.len().min(5)..))?;
+    let (after, after_sequence) = (Some(position.revision.0), position.sequence);
+    let message = Raw(WatchRequest {
+        after,
+        after_sequence,
+        cursor: None,
+        ..request
+    })
+    .encode();
+    Ok([&[0][..], &(message.len() as u32).to_be_bytes(), &message]
+        .concat()
+        .into())
 }

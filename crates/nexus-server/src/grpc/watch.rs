@@ -20,7 +20,6 @@ use tonic::Request;
 
 use super::{Answers, status};
 use crate::pausing::streamed;
-use crate::rest::events::last_seen;
 use crate::shared::Shared;
 
 /// The default message size limit of gRPC clients.
@@ -29,13 +28,10 @@ const MESSAGE_BYTES_MAX: usize = 4 << 20;
 /// Streams the commits of the feed, one message each, until the node stops.
 pub(super) async fn watch(shared: Shared, request: Request<Bytes>) -> Result<Answers<Bytes>> {
     let zone = shared.client_of(request.extensions(), None)?;
-    let (metadata, mut extensions, request) = request.into_parts();
-    let Raw(request) = Raw::<WatchRequest>::decode(request)?;
-    let (in_parts, mut watch) = (request.in_parts, parse(request)?);
-    if let Some(seen) = last_seen(&metadata.into_headers())? {
-        watch.query.start = WatchStart::After(seen);
-    }
-    let (feed, ended) = streamed(zone.call(watch).await?, &shared, extensions.remove());
+    let pause = request.extensions().get().cloned();
+    let Raw(request) = Raw::<WatchRequest>::decode(request.into_inner())?;
+    let in_parts = request.in_parts;
+    let (feed, ended) = streamed(zone.call(parse(request)?).await?, &shared, pause);
     let batches = stream::try_unfold(feed, move |mut feed| async move {
         let batch = feed.next().await.map_err(status)?;
         let mut messages = encoded(&batch);

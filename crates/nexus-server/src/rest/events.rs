@@ -146,7 +146,7 @@ async fn open(
 }
 
 /// Returns the position in `Last-Event-ID`. An empty value means that the client has seen no event.
-pub(crate) fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
+fn last_seen(headers: &HeaderMap) -> Result<Option<FeedPosition>> {
     let Some(value) = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) else {
         return Ok(None);
     };
