@@ -13,9 +13,11 @@ const ROW: char = '\u{1e}';
 const CELL: char = '\u{1f}';
 /// A table with a longer cell only lays out the page.
 const CELL_BYTES_MAX: usize = 2000;
+const COLUMN_SPAN_MAX: usize = 255;
 /// Elements whose content is not displayed.
 const UNSEEN: [&[u8]; 5] = [b"script", b"style", b"template", b"noscript", b"iframe"];
-const BLOCKS: &str = "article aside blockquote div dl figure footer form header hr main nav ol p pre section title ul";
+const BLOCKS: &str = "address article aside blockquote center details div dl fieldset figcaption figure footer form \
+                      header hr legend main nav p section summary textarea title";
 
 pub(crate) fn text(html: &str) -> String {
     let mut emitter = DefaultEmitter::default();
@@ -25,13 +27,9 @@ pub(crate) fn text(html: &str) -> String {
         match token {
             Token::StartTag(tag) => {
                 page.tag(&tag.name, true);
-                if matches!(&tag.name[..], b"td" | b"th") && page.in_data_table {
-                    page.spans.push([&b"rowspan"[..], b"colspan"].map(|name| {
-                        let span = tag.attributes.get(name);
-                        let span = span.and_then(|it| str::from_utf8(it).ok()?.parse::<u8>().ok());
-                        span.unwrap_or(1).max(1).into()
-                    }));
-                }
+                page.start(&tag.name, |name| {
+                    str::from_utf8(tag.attributes.get(name.as_bytes())?).ok()
+                });
             }
             Token::EndTag(tag) => page.tag(&tag.name, false),
             Token::String(words) if page.unseen == 0 => {
@@ -49,7 +47,10 @@ struct Page {
     text: String,
     unseen: usize,
     is_verbatim: bool,
+    is_struck: bool,
     script: Option<Script>,
+    /// For each open list, the number of its next item if it is numbered.
+    lists: Vec<Option<u32>>,
     /// Whether a table is open that has no table, heading or code in it so far.
     in_data_table: bool,
     /// The offset of that table's first row in the text.
@@ -59,6 +60,42 @@ struct Page {
 }
 
 impl Page {
+    /// Handles the start tags whose attributes matter.
+    fn start<'t>(&mut self, name: &[u8], attribute: impl Fn(&str) -> Option<&'t str>) {
+        let number = |name| attribute(name)?.trim().parse::<u32>().ok();
+        let tick = |name| attribute(name).map_or(" ☐ ", |_| " ☒ ");
+        match name {
+            _ if self.unseen > 0 => {}
+            b"td" | b"th" if self.in_data_table => {
+                let span = |name| number(name).unwrap_or(1).max(1) as usize;
+                self.spans
+                    .push([span("rowspan"), span("colspan").min(COLUMN_SPAN_MAX)]);
+            }
+            b"ol"
+                if matches!(attribute("type"), None | Some("1"))
+                    && attribute("reversed").is_none() =>
+            {
+                self.lists.push(number("start").or(Some(1)));
+            }
+            b"ol" | b"ul" => self.lists.push(None),
+            b"li" => match self.lists.last_mut() {
+                Some(Some(next)) => {
+                    let item = number("value").unwrap_or(*next);
+                    self.text += &format!("\n{item}. ");
+                    *next = item.saturating_add(1);
+                }
+                _ => self.text += "\n- ",
+            },
+            b"option" => self.words(tick("selected")),
+            b"input" => match &*attribute("type").unwrap_or_default().to_ascii_lowercase() {
+                "checkbox" | "radio" => self.words(tick("checked")),
+                "hidden" | "password" => {}
+                _ => self.words(&format!(" {} ", attribute("value").unwrap_or_default())),
+            },
+            _ => {}
+        }
+    }
+
     fn tag(&mut self, name: &[u8], opens: bool) {
         let text = &mut self.text;
         match name {
@@ -67,6 +104,7 @@ impl Page {
                     .unseen
                     .saturating_add_signed(if opens { 1 } else { -1 });
             }
+            _ if self.unseen > 0 => {}
             [b'h', level @ b'1'..=b'6'] => {
                 self.in_data_table = false;
                 end_paragraph(text);
@@ -81,7 +119,12 @@ impl Page {
                 self.is_verbatim = opens;
                 self.in_data_table = false;
             }
-            b"li" if opens => text.push_str("\n- "),
+            b"ol" | b"ul" => {
+                end_paragraph(text);
+                self.lists.pop_if(|_| !opens);
+            }
+            b"del" | b"s" | b"strike" => self.is_struck = opens,
+            b"button" | b"select" => self.words(" "),
             b"br" | b"dt" | b"dd" if opens => text.push('\n'),
             b"tr" | b"td" | b"th" if opens => {
                 self.first_row.get_or_insert(text.len());
@@ -110,8 +153,14 @@ impl Page {
         if self.is_verbatim {
             return self.text.push_str(words);
         }
-        let shifted = self.script.map(|script| script.apply(words));
-        for character in shifted.as_deref().unwrap_or(words).chars() {
+        let mut words = self
+            .script
+            .map_or_else(|| words.into(), |script| script.apply(words));
+        let core = words.trim();
+        if self.is_struck && !core.is_empty() {
+            words = words.replacen(core, &format!("~~{core}~~"), 1);
+        }
+        for character in words.chars() {
             if !character.is_whitespace() {
                 self.text.push(character);
             } else if self.text.ends_with(|last: char| !last.is_whitespace()) {

@@ -1,14 +1,24 @@
-//! Extracts the text of e-mail messages: the subject, sender, recipients, date, body and attachment
-//! names.
+//! Extracts the text of e-mail messages: the subject, sender, recipients, date, body, attachment
+//! names and attached messages.
 
-use mail_parser::{Address, MessageParser, MimeHeaders, PartType};
+use mail_parser::{Address, Message, MessageParser, MimeHeaders, PartType};
 use nexus_kernel::Result;
 
-use crate::{broken, end_paragraph};
+use crate::{broken, end_paragraph, omitted};
+
+/// The greatest depth to which messages inside messages are read.
+const DEPTH_MAX: usize = 16;
 
 pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     let message = MessageParser::default().parse(bytes);
     let message = message.ok_or_else(|| broken("e-mail", "it has no header"))?;
+    Ok(message_text(&message, 0))
+}
+
+fn message_text(message: &Message<'_>, depth: usize) -> String {
+    if depth > DEPTH_MAX {
+        return omitted("deeply nested message");
+    }
     let mut text = format!("# {}\n\n", message.subject().unwrap_or("No subject"));
     let attached: Vec<_> = message
         .attachments()
@@ -30,7 +40,8 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
     for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
         text += &format!("{name}: {value}\n");
     }
-    for part in message.text_bodies() {
+    // The plain alternative to an HTML body is often only a notice. Other plain parts are included.
+    for part in message.html_bodies() {
         end_paragraph(&mut text);
         match &part.body {
             PartType::Text(body) => text += body,
@@ -38,7 +49,11 @@ pub(crate) fn text(bytes: &[u8]) -> Result<String> {
             _ => {}
         }
     }
-    Ok(text)
+    for attached in message.attachments().filter_map(|part| part.message()) {
+        end_paragraph(&mut text);
+        text += &message_text(attached, depth + 1);
+    }
+    text
 }
 
 fn people(addresses: Option<&Address<'_>>) -> String {

@@ -20,6 +20,9 @@ pub(crate) fn text(json: &str) -> Result<String> {
             let outputs = cell["outputs"].as_array().into_iter().flatten();
             let printed: String = outputs
                 .map(|output| {
+                    if let Some(error) = output["ename"].as_str() {
+                        return format!("{error}: {}\n", joined(&output["evalue"]));
+                    }
                     joined(&output["text"]) + &joined(&output["data"]["text/plain"]) + "\n"
                 })
                 .collect();

@@ -206,13 +206,20 @@ impl PageText {
                 text_string(&state).replace(char::is_control, " ")
             ))
         };
-        let (label, text) = match annotation.get::<Name<'_>>("Subtype").as_deref() {
+        // The page can draw only the value of a text field or a text box, from its appearance.
+        let has_appearance = annotation.contains_key("AP");
+        let (label, text, may_be_drawn) = match annotation.get::<Name<'_>>("Subtype").as_deref() {
             Some(b"Link" | b"Popup") => return,
             Some(b"FileAttachment") => return self.omissions.push("attached files"),
-            Some(b"Widget") => (string("T"), string("V").or_else(ticked)),
-            _ => (None, string("Contents")),
+            Some(b"Widget") => match string("V") {
+                None => (string("T"), ticked(), false),
+                value => (string("T"), value, has_appearance),
+            },
+            Some(b"FreeText") => (None, string("Contents"), has_appearance),
+            _ => (None, string("Contents"), false),
         };
-        let is_new = |text: &String| text.split(' ').any(|word| !self.text.contains(word));
+        let is_new =
+            |text: &String| !may_be_drawn || text.split(' ').any(|word| !self.text.contains(word));
         if let Some(text) = text.filter(is_new) {
             end_paragraph(&mut self.text);
             self.text += &format!("{}: {text}", label.as_deref().unwrap_or("Comment"));

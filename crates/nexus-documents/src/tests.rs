@@ -96,6 +96,63 @@ fn mail_and_notebooks_are_read() {
 }
 
 #[test]
+fn a_page_keeps_its_numbers_and_answers_apart() {
+    for (page, expected) in [
+        ("<s>30</s>25", "~~30~~25"),
+        ("<ol start=4><li>a<ul><li>b</ul><li>c</ol>", "4. a - b 5. c"),
+        (
+            "<select><option>no<option selected>yes</select>",
+            "☐ no ☒ yes",
+        ),
+        ("<input value=Ann><input type=password value=x>", "Ann"),
+        ("<summary>Fee</summary>5", "Fee 5"),
+        (
+            "<table><tr><td rowspan=300>a<td>b<tr><td>c</table>",
+            "| a | b | | --- | --- | | | c |",
+        ),
+    ] {
+        assert_eq!(
+            markdown::one_line(&read("a.html", page.as_bytes())),
+            expected
+        );
+    }
+}
+
+#[test]
+fn mail_has_its_html_body_and_attached_messages() {
+    let mail = b"Subject: Outer\nContent-Type: multipart/mixed; boundary=a\n\n\
+        --a\nContent-Type: multipart/alternative; boundary=b\n\n\
+        --b\nContent-Type: text/plain\n\nView this in HTML\n\
+        --b\nContent-Type: text/html\n\n<p>Invoice\n--b--\n\
+        --a\nContent-Type: message/rfc822\n\nSubject: Inner\n\nOrder\n--a--\n";
+    assert_eq!(
+        read("a.eml", mail).trim(),
+        "# Outer\n\nInvoice\n\n# Inner\n\nOrder"
+    );
+}
+
+#[test]
+fn a_notebook_has_its_errors() {
+    let cells =
+        br#"{"cells": [{"source": "a[1]", "outputs": [{"ename": "KeyError", "evalue": "1"}]}]}"#;
+    assert_eq!(read("a.ipynb", cells), "```\na[1]\nKeyError: 1\n```\n\n");
+}
+
+#[test]
+fn a_pdf_form_keeps_equal_answers() {
+    let form = b"%PDF-1.7\n1 0 obj <</Type/Catalog/Pages 2 0 R>> endobj
+        2 0 obj <</Type/Pages/Count 1/Kids[3 0 R]>> endobj
+        3 0 obj <</Type/Page/Parent 2 0 R/MediaBox[0 0 99 99]/Annots[
+        <</Subtype/Widget/T(a)/AS/Yes>> <</Subtype/Widget/T(b)/AS/Yes>>
+        <</Subtype/Widget/T(c)/V(25)>> <</Subtype/Widget/T(d)/V(2)>>]>> endobj
+        trailer <</Root 1 0 R>>";
+    assert_eq!(
+        markdown::one_line(&read("a.pdf", form)),
+        "a: ☒ Yes b: ☒ Yes c: 25 d: 2"
+    );
+}
+
+#[test]
 fn passages_know_their_place() {
     let markdown = "---\ntitle: x\n---\n# Keys\n\n## Rotation\n\nKeys are rotated each March.\n\n```sh\n# no heading\n```\n## End\nBye\n";
     assert_eq!(

@@ -7,9 +7,9 @@
 use std::collections::HashMap;
 use std::io::Cursor;
 
-use calamine::{Data, Reader, SheetVisible, Xlsx, XlsxError};
+use calamine::{Data, DataRef, Reader, SheetVisible, Xlsx, XlsxError};
 use nexus_kernel::Result;
-use ssfmt::{DateSystem, FormatOptions, NumberFormat};
+use ssfmt::{DateSystem, FormatOptions, NumberFormat, Section};
 
 use super::package::{Package, linked};
 use super::render::Emphasis;
@@ -71,6 +71,7 @@ fn cells(workbook: &mut Xlsx<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<Cell>, X
     let is_1904 = workbook.has_1904_epoch();
     let mut reader = workbook.worksheet_cells_reader(sheet)?;
     let (mut cells, mut formats, mut size) = (Vec::new(), HashMap::new(), 0);
+    let mut has_blanks = false;
     while size <= TEXT_BYTES_MAX
         && let Some((cell, style)) = reader.next_cell_with_style_id()?
     {
@@ -92,10 +93,25 @@ fn cells(workbook: &mut Xlsx<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<Cell>, X
             Data::Bool(value) => value.to_string().to_uppercase(),
             other => other.to_string(),
         });
+        has_blanks |= shown.is_empty();
         if !shown.is_empty() {
             size += shown.len() + " | ".len();
             let (row, column) = cell.get_position();
             cells.push((row as usize, column as usize, shown));
+        }
+    }
+    drop(reader);
+    // Libraries such as openpyxl save formulas without results. calamine returns either the style
+    // or the formula of a cell, so these need a second pass.
+    let mut reader = workbook.worksheet_cells_reader(sheet)?;
+    while has_blanks
+        && size <= TEXT_BYTES_MAX
+        && let Some(cell) = reader.next_cell_with_formula()?
+    {
+        if let (DataRef::Empty, Some(formula)) = (cell.value, cell.formula) {
+            let shown = format!("={}", one_line(&formula));
+            size += shown.len() + " | ".len();
+            cells.push((cell.pos.0 as usize, cell.pos.1 as usize, shown));
         }
     }
     Ok(cells)
@@ -120,16 +136,53 @@ pub(super) fn number(value: f64, format: Option<&NumberFormat>, is_1904: bool) -
     if is_1904 {
         options.date_system = DateSystem::Date1904;
     }
-    // Excel rounds 1.005 up, although the nearest binary number is slightly smaller.
-    let nudged = if value.fract() == 0.0 {
-        value
-    } else {
-        value * (1.0 + f64::EPSILON)
-    };
     format
-        .and_then(|format| format.try_format(nudged, &options).ok())
-        .filter(|shown| !shown.trim().is_empty())
+        .and_then(|format| signed(value, format, &options))
         .unwrap_or_else(|| format!("{value:.14e}").parse().unwrap_or(value).to_string())
+}
+
+/// Formats a number, and adds a minus sign where the text would otherwise read as positive.
+fn signed(value: f64, format: &NumberFormat, options: &FormatOptions) -> Option<String> {
+    let show = |value| {
+        let shown = format.try_format(rounded(value, format), options).ok()?;
+        Some(one_line(&shown)).filter(|shown| !shown.is_empty())
+    };
+    if value >= 0.0 {
+        return show(value);
+    }
+    let is_duration = format
+        .sections()
+        .iter()
+        .any(|it| it.metadata.has_elapsed_time);
+    if is_duration {
+        return Some(format!("-{}", show(-value)?));
+    }
+    let shown = show(value)?;
+    // ssfmt drops the sign in formats with conditions, and some formats show it only by a colour.
+    let lacks_sign = (format.has_condition()
+        || format.has_color() && show(-value).as_ref() == Some(&shown))
+        && shown.contains(|it| matches!(it, '1'..='9'))
+        && !shown.contains(['-', '−', '(', '▼', '▲', '△']);
+    Some(if lacks_sign {
+        format!("-{shown}")
+    } else {
+        shown
+    })
+}
+
+/// Adjusts a number so that ssfmt rounds it as Excel does.
+fn rounded(value: f64, format: &NumberFormat) -> f64 {
+    const HALF_SECOND: f64 = 0.5 / 86_400.0;
+    let has_whole_seconds =
+        |it: &Section| it.has_date_parts() && it.metadata.max_subsecond_precision.is_none();
+    // ssfmt rounds a time up to midnight without advancing the date.
+    if value.fract() == 0.0
+        || value.fract() > 1.0 - HALF_SECOND && format.sections().iter().any(has_whole_seconds)
+    {
+        return value.ceil();
+    }
+    // Excel rounds 1.005 up, although the nearest binary number is slightly smaller.
+    value * (1.0 + f64::EPSILON)
 }
 
 /// Appends the comments, text boxes and charts of a sheet.

@@ -85,6 +85,25 @@ fn word_keeps_numbers_apart_and_drops_tracked_deletions() {
 }
 
 #[test]
+fn word_has_the_answers_of_forms_and_decodes_fonts_of_symbols() {
+    let fields = [
+        "<w:checkBox><w:default w:val='0'/><w:checked/></w:checkBox>",
+        "<w:checkBox><w:default w:val='1'/><w:checked w:val='0'/></w:checkBox>",
+        "<w:ddList><w:result w:val='1'/><w:listEntry w:val='1'/><w:listEntry w:val='5'/></w:ddList>",
+    ];
+    let mut body = String::from("<w:p>");
+    for field in fields {
+        body += &format!(
+            "<w:r><w:fldChar w:fldCharType='begin'><w:ffData>{field}</w:ffData></w:fldChar></w:r>
+             <w:r><w:fldChar w:fldCharType='end'/></w:r>{{ }}"
+        );
+    }
+    body += "<w:r><w:rPr><w:rFonts w:ascii='Symbol'/></w:rPr><w:t>m</w:t></w:r>{g }
+        <w:r><w:sym w:font='Wingdings' w:char='F0FE'/></w:r></w:p>";
+    assert_eq!(word(&body, &[]), "☒ ☐ 5 μg ☑\n\n");
+}
+
+#[test]
 fn word_has_clause_numbers_notes_comments_and_headers() {
     let body = "<w:p><w:pPr><w:numPr><w:numId w:val='1'/></w:numPr></w:pPr>{Rent}</w:p>
         <w:p><w:pPr><w:numPr><w:numId w:val='1'/></w:numPr><w:rPr><w:del/></w:rPr></w:pPr></w:p>
@@ -170,6 +189,11 @@ fn cells_have_the_values_that_excel_shows() {
         (-1250.5, "#,##0.00 [$€-407]", "-1,250.50 €"),
         (-5.0, "0.0_);[Red](0.0)", "(5.0)"),
         (-5.0, "0.0;@", "-5.0"),
+        (-5.0, "0.0;[Red]0.0", "-5.0"),
+        (-5.0, "0.0;[Red]-0.0", "-5.0"),
+        (-5000.0, "[&gt;=1000]0.0,\\K;0", "-5000"),
+        (-0.25, "[h]:mm", "-6:00"),
+        (46_112.999_999_99, "yyyy-mm-dd hh:mm", "2026-04-01 00:00"),
         (
             5_551_234_567.0,
             "[&lt;=9999999]###-####;(###) ###-####",
@@ -186,6 +210,8 @@ fn cells_have_the_values_that_excel_shows() {
         styles += &format!("<xf numFmtId='{}'/>", 170 + index);
         cells += &format!("<c s='{index}'><v>{value}</v></c>");
     }
+    // The first formula has no saved result, and the result of the second is empty.
+    cells += "<c><f>A1+B1</f><v/></c><c t='str'><f>T(1)</f><v></v></c>";
     let styles = format!("<numFmts>{codes}</numFmts><cellXfs>{styles}</cellXfs>");
     let text = read(&pack(&[
         (
@@ -209,7 +235,10 @@ fn cells_have_the_values_that_excel_shows() {
             &format!("<worksheet><sheetData><row>{cells}</row></sheetData></worksheet>"),
         ),
     ]));
-    let expected = format!("## S\n\n| {} |\n", cases.map(|case| case.2).join(" | "));
+    let expected = format!(
+        "## S\n\n| {} | =A1+B1 |\n",
+        cases.map(|case| case.2).join(" | ")
+    );
     assert!(text.starts_with(&expected), "{text}");
 }
 

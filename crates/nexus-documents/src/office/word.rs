@@ -85,7 +85,15 @@ impl Definitions {
                 text_element(&self.script(node).map_or("-".into(), |it| it.apply("-")))
             }
             "t" if node.tag_name().namespace()?.contains("wordprocessingml") => {
-                text_element(&self.script(node)?.apply(node.text()?))
+                let symbols = symbol_text(node);
+                text_element(&match self.script(node) {
+                    Some(script) => script.apply(symbols.as_deref().or(node.text())?),
+                    None => symbols?,
+                })
+            }
+            "fldChar" => {
+                text_element(form_value(child(node, "ffData")?)?)
+                    + &node.document().input_text()[node.range()]
             }
             "sym" => text_element(&symbol(node).map_or_else(|| omitted("symbol"), String::from)),
             "ruby" => text_element(&plain_text(child(node, "rubyBase")?)),
@@ -148,12 +156,49 @@ fn continued_lists(numbering: Node<'_>) -> HashMap<u32, u32> {
 
 fn symbol(node: Node<'_>) -> Option<char> {
     let code = u32::from_str_radix(attribute(node, "char")?, 16).ok()?;
-    match (attribute(node, "font")?, code as usize & 0xff) {
-        _ if (0x100..0xe000).contains(&code) => char::from_u32(code),
+    character(attribute(node, "font")?, code)
+}
+
+/// Decodes text in a font of symbols, in which `m` can stand for `μ`.
+fn symbol_text(node: Node<'_>) -> Option<String> {
+    let font = attribute(child(node.parent()?, "rPr/rFonts")?, "ascii")?;
+    let text = node
+        .text()
+        .filter(|_| matches!(font, "Symbol" | "Wingdings"))?;
+    let decode =
+        |it: char| character(font, it.into()).map_or_else(|| omitted("symbol"), String::from);
+    Some(text.chars().map(decode).collect())
+}
+
+fn character(font: &str, code: u32) -> Option<char> {
+    match (font, code as usize & 0xff) {
+        _ if !matches!(code, ..0x100 | 0xf000..0xf100) => char::from_u32(code),
+        (_, 0x20) => Some(' '),
+        ("Wingdings", 0x6f | 0xa8) => Some('☐'),
+        ("Wingdings", code @ 0xfb..) => "✗✓☒☑".chars().nth(code - 0xfb),
         ("Symbol", code @ 0xa1..) => SYMBOLS[1].chars().nth(code - 0xa1),
         ("Symbol", code @ 0x20..) => SYMBOLS[0].chars().nth(code - 0x20),
         _ => None,
     }
+}
+
+/// Returns the state of a check box, or the chosen entry of a drop-down list.
+fn form_value(field: Node<'_>) -> Option<&str> {
+    if let Some(check_box) = child(field, "checkBox") {
+        let state = child(check_box, "checked").or_else(|| child(check_box, "default"));
+        let is_on = |it| !matches!(attribute(it, "val"), Some("0" | "false" | "off"));
+        return Some(if state.is_some_and(is_on) {
+            "☒"
+        } else {
+            "☐"
+        });
+    }
+    let list = child(field, "ddList")?;
+    let chosen = value(list, "result").or_else(|| value(list, "default"));
+    attribute(
+        all(list, "listEntry").nth(chosen.unwrap_or("0").parse().ok()?)?,
+        "val",
+    )
 }
 
 fn script(run_or_style: Node<'_>) -> Option<Script> {
