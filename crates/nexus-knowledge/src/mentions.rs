@@ -93,9 +93,11 @@ impl Cues {
                 add(&mut cues.words, word.text.to_lowercase());
             }
         });
-        let readings = found.times.iter().flat_map(|time| [time.in_past(), *time]);
-        for period in readings.filter_map(|time| time.resolve(Some(now))) {
-            add(&mut cues.periods, period);
+        let past: Vec<_> = found.times.iter().map(|time| time.before_today()).collect();
+        for reading in [&past, &found.times] {
+            for period in TimeReference::resolve_all(reading, Some(now)) {
+                add(&mut cues.periods, period);
+            }
         }
         // Queries are often typed without capitals, and then any word may be a name.
         cues.entities = match found.entities.is_empty() {
@@ -108,6 +110,12 @@ impl Cues {
     /// Returns what to add to the score of a memory whose file was modified at `written`.
     pub(crate) fn bonus(&self, facts: &Facts, written: Timestamp) -> f32 {
         self.time_bonus(facts, written) + self.entity_bonus(facts)
+    }
+
+    /// Returns whether a memory refers to one of the periods or entities. Having been stated in a
+    /// period is not enough.
+    pub(crate) fn is_mentioned_in(&self, facts: &Facts, written: Timestamp) -> bool {
+        self.time_bonus(facts, written) > STATED_BONUS || self.entity_bonus(facts) > 0.0
     }
 
     fn time_bonus(&self, facts: &Facts, written: Timestamp) -> f32 {

@@ -289,7 +289,7 @@ impl Facts {
     /// was first stated, or else from `written`, and are skipped if neither is known.
     pub(crate) fn periods(&self, written: Option<Timestamp>) -> Vec<Range<Timestamp>> {
         let (times, stated) = (&self.labels().times, self.first_stated().or(written));
-        let mut periods: Vec<_> = times.iter().filter_map(|it| it.resolve(stated)).collect();
+        let mut periods = TimeReference::resolve_all(times, stated);
         periods.dedup();
         periods
     }

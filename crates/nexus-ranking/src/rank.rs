@@ -27,6 +27,8 @@ const DEFINITION: f32 = 5.0;
 const DEFINITION_IN_TEST: f32 = 3.0;
 /// The minimum cosine at which a passage matches without sharing a word with the query.
 const SIMILAR: f32 = 0.25;
+/// Beside cosines, words have their full weight only if some file has this share of the query.
+const COVERED: f32 = 0.7;
 
 /// A file to rank.
 #[derive(Clone, Copy)]
@@ -36,6 +38,7 @@ pub struct Candidate<'c> {
     pub(crate) name: &'c Name,
     weight: f32,
     bonus: f32,
+    is_fallback: bool,
 }
 
 impl<'c> Candidate<'c> {
@@ -54,6 +57,7 @@ impl<'c> Candidate<'c> {
             name,
             weight,
             bonus: 0.0,
+            is_fallback: false,
         }
     }
 
@@ -63,6 +67,20 @@ impl<'c> Candidate<'c> {
     #[must_use]
     pub fn with_bonus(self, bonus: f32) -> Self {
         Self { bonus, ..self }
+    }
+
+    /// A fallback is returned for its bonus alone only if no candidate has a word of the query, and
+    /// all candidates with a bonus are fallbacks.
+    #[must_use]
+    pub fn with_fallback(self, is_fallback: bool) -> Self {
+        Self {
+            is_fallback,
+            ..self
+        }
+    }
+
+    pub(crate) fn has(&self, term: Term) -> bool {
+        self.name.has(term) || !self.digest.occurrences(term).is_empty()
     }
 }
 
@@ -95,11 +113,7 @@ pub struct Ranked {
 /// Ranks like [`rank_among`], where the candidates are all the files that there are.
 #[must_use]
 pub fn rank(candidates: &[Candidate<'_>], wanted: &Wanted) -> Vec<Ranked> {
-    let having = |term| {
-        let has =
-            |it: &&Candidate<'_>| it.name.has(term) || !it.digest.occurrences(term).is_empty();
-        candidates.iter().filter(has).count() as u64
-    };
+    let having = |term| candidates.iter().filter(|it| it.has(term)).count() as u64;
     let digests = candidates.iter().map(|candidate| candidate.digest);
     let statistics = Statistics {
         files: candidates.len() as u64,
@@ -131,6 +145,10 @@ pub fn rank_among(
         true => it.has_phrase,
         false => it.around > 0.0 || it.definition > 0.0 || it.cosine >= SIMILAR,
     };
+    let needs_fallback = evidence.coverage <= 0.0
+        && candidates
+            .iter()
+            .all(|it| it.is_fallback || it.bonus <= 0.0);
     let mut best = Best {
         found: Vec::new(),
         limit: wanted.limit,
@@ -141,13 +159,20 @@ pub fn rank_among(
         let own;
         (own, rest) = rest.split_at(candidate.digest.passages());
         let has_vectors = wanted.meaning.is_some() && candidate.vectors.is_some();
-        let by_bonus = candidate.bonus > 0.0 && !needs_phrase && !own.iter().any(matches);
+        let by_bonus = candidate.bonus > 0.0
+            && (needs_fallback || !candidate.is_fallback)
+            && !needs_phrase
+            && !own.iter().any(matches);
+        let score = |passage| match by_bonus {
+            // Differences between cosines below `SIMILAR` are noise.
+            true => 0.0,
+            false => scales.score(candidate, own, passage, *file),
+        };
         let is_found = |at: &usize| matches(&own[*at]) || by_bonus && *at == 0;
         let found = (0..own.len()).filter(is_found).map(|passage| Ranked {
             candidate: number,
             passage,
-            score: (scales.score(candidate, own, passage, *file) + candidate.bonus)
-                * candidate.weight,
+            score: (score(passage) + candidate.bonus) * candidate.weight,
             similarity: has_vectors.then_some(own[passage].cosine),
         });
         match wanted.one_per_file {
@@ -175,6 +200,8 @@ pub(crate) struct PassageScores {
 struct Evidence {
     passages: Vec<PassageScores>,
     files: Vec<f32>,
+    /// The greatest share of the query's words that one file has.
+    coverage: f32,
     /// The lowest and the highest cosine, if any passage has a vector.
     cosines: Option<(f32, f32)>,
 }
@@ -184,6 +211,7 @@ impl Evidence {
         let count = candidates.iter().map(|it| it.digest.passages()).sum();
         let mut passages = vec![PassageScores::default(); count];
         let mut files = vec![0.0; candidates.len()];
+        let mut coverage = 0_f32;
         let mut scorer = wanted
             .words
             .as_ref()
@@ -194,6 +222,7 @@ impl Evidence {
             (own, rest) = rest.split_at_mut(candidate.digest.passages());
             if let Some(scorer) = &mut scorer {
                 *file = scorer.score(candidate, own);
+                coverage = coverage.max(scorer.coverage(candidate));
             }
             if let (Some(meaning), Some(vectors)) = (&wanted.meaning, candidate.vectors) {
                 for (passage, cosine) in own.iter_mut().zip(meaning.similarities(vectors)) {
@@ -205,6 +234,7 @@ impl Evidence {
         Self {
             passages,
             files,
+            coverage,
             cosines: (least <= most).then_some((least, most)),
         }
     }
@@ -243,11 +273,12 @@ impl Scales {
             (least, (most - least).recip())
         });
         let context = if wanted.one_per_file { FOR_FILE } else { 1.0 };
+        let words = cosine.map_or(1.0, |_| (evidence.coverage / COVERED).min(1.0));
         Self {
-            own: own.recip(),
-            around: AROUND / around,
+            own: words / own,
+            around: words * AROUND / around,
             context,
-            file: context / evidence.files.iter().copied().fold(TINY, f32::max),
+            file: words * context / evidence.files.iter().copied().fold(TINY, f32::max),
             cosine,
         }
     }

@@ -33,7 +33,7 @@ pub(crate) const IRREGULAR: &[(&str, &str)] = &[
     ("stood", "stand"), ("sung", "sing"), ("swam", "swim"), ("taken", "take"), ("taught", "teach"),
     ("teeth", "tooth"), ("threw", "throw"), ("thrown", "throw"), ("told", "tell"), ("took", "take"),
     ("understood", "understand"), ("went", "go"), ("woke", "wake"), ("women", "woman"),
-    ("won", "win"), ("wore", "wear"), ("worn", "wear"), ("written", "write"), ("wrote", "write"),
+    ("wore", "wear"), ("worn", "wear"), ("written", "write"), ("wrote", "write"),
 ];
 
 /// A normalised word, represented by 40 bits of its hash. Indexes store terms, so a change to

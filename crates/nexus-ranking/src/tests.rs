@@ -73,6 +73,7 @@ fn a_word_is_found_in_its_other_forms() {
             "{question}"
         );
     }
+    assert_eq!(found(&[("", &["I won't"])], &by_words("win", 9)), []);
     assert!(terms::IRREGULAR.is_sorted());
     assert!(Query::new(" ?! ").is_none());
 }
@@ -245,6 +246,44 @@ fn a_bonus_or_a_vector_finds_a_file_unless_a_phrase_is_required() {
     };
     assert_eq!(ranked("other")[1].score, 0.25);
     assert_eq!(ranked("\"other\""), []);
+}
+
+/// Ranks texts, each with its cosine and its bonus. A bonus below 1 marks a fallback.
+fn order(question: &str, texts: &[(&str, f32, f32)]) -> Vec<usize> {
+    let name = Name::default();
+    let files = Vec::from_iter(texts.iter().map(|&(text, cosine, bonus)| {
+        let mut bytes = Vec::new();
+        Vectors::append(&mut bytes, &[cosine, cosine.acos().sin()]);
+        (digest(&[text]), Vectors::from_bytes(&bytes, 1, 2), bonus)
+    }));
+    let candidates = Vec::from_iter(files.iter().map(|(digest, vectors, bonus)| {
+        Candidate::new(digest, vectors.as_ref(), &name, 1.0)
+            .with_bonus(*bonus)
+            .with_fallback(*bonus < 1.0)
+    }));
+    let wanted = Wanted {
+        meaning: Some(Meaning::new(&[1.0, 0.0])),
+        ..by_words(question, 9)
+    };
+    Vec::from_iter(rank(&candidates, &wanted).iter().map(|it| it.candidate))
+}
+
+#[test]
+fn meaning_outranks_a_small_part_of_the_words() {
+    let texts = [
+        ("To be or not to be", -0.11, 0.0),
+        ("my automobile's engine is dead", 0.56, 0.0),
+    ];
+    assert_eq!(order("the car will not start", &texts), [1, 0]);
+    assert_eq!(order("not to be", &texts), [0, 1]);
+}
+
+#[test]
+fn fallbacks_yield_to_matches_and_low_cosines_do_not_reorder_bonuses() {
+    let texts = [("tea", 0.2, 0.5), ("lunch", 0.0, 0.6), ("rain", 0.0, 1.5)];
+    assert_eq!(order("today", &texts[..2]), [1, 0]);
+    assert_eq!(order("lunch today", &texts[..2]), [1]);
+    assert_eq!(order("today", &texts), [2]);
 }
 
 /// If this test fails, indexes on disk no longer match queries, and their format must change.

@@ -84,6 +84,16 @@ impl<'q> WordScorer<'q> {
         file
     }
 
+    /// Returns the share of the query's words that a candidate has. Rare words count more.
+    pub(crate) fn coverage(&self, candidate: &Candidate<'_>) -> f32 {
+        let (mut found, mut all) = (0.0, f32::MIN_POSITIVE);
+        for (term, (rarity, _)) in self.query.terms.iter().zip(&self.rarities) {
+            found += rarity * f32::from(candidate.has(*term));
+            all += rarity;
+        }
+        found / all
+    }
+
     /// Rewards each passage in which two consecutive words of the query are close together.
     fn score_pairs(&self, candidate: &Candidate<'_>, scores: &mut [PassageScores]) {
         for (pair, rarities) in self.query.terms.windows(2).zip(self.rarities.windows(2)) {

@@ -253,6 +253,10 @@ fn memories_are_recalled_by_the_times_and_entities_in_their_text() {
     for edge in ["Ada --joined--> Acme", "Acme --based in--> Oslo"] {
         assert!(graph.contains(edge), "{graph}");
     }
+    ok(&cli, "remember Eve is vegetarian");
+    ok(&cli, "remember Lunch is at noon --source eve");
+    assert_eq!(recalled(&cli, "--entity eve"), ["Eve is vegetarian"]);
+    assert_eq!(recalled(&cli, "vegetarian today"), ["Eve is vegetarian"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use nexus_api::{MemoryScope, MemoryState, Recall};
 use nexus_index::Rows;
 use nexus_kernel::{Result, Timestamp};
+use nexus_ranking::Query;
 
 use super::{PersonalDirectories, Roots};
 use crate::index::catalog::{MODIFIED, subtree, time_value};
@@ -22,6 +23,19 @@ pub(super) struct MemoryFilter {
 
 pub(super) fn expired(view: &View, now: Timestamp) -> Rows {
     view.texts.within(FORGET_AFTER, 1..=time_value(now))
+}
+
+/// Selects the texts that have an entity, or its name as a phrase, because the rules miss some names.
+fn naming(texts: &Rows, entity: &str) -> Result<Rows> {
+    let mut all = vec![texts.with(&Key::Entity(entity).bytes())?];
+    // A phrase ignores punctuation, so it cannot distinguish C++ from C#.
+    if !entity.ends_with(['+', '#'])
+        && let Some(query) = Query::new(&format!("\"{entity}\""))
+        && let [phrase] = &query.phrases()[..]
+    {
+        all.push(texts.with_phrase(phrase)?);
+    }
+    Ok(Rows::union(all))
 }
 
 impl MemoryFilter {
@@ -113,17 +127,16 @@ impl MemoryFilter {
             index.has_expired.notify_one();
         }
         let mut texts = view.texts.without(&invalid).without(&expired);
-        let required = [
-            Some(Key::Readable),
-            kind.as_deref().map(Key::Kind),
-            entity.as_deref().map(Key::Entity),
-        ];
+        let required = [Some(Key::Readable), kind.as_deref().map(Key::Kind)];
         for key in required
             .into_iter()
             .flatten()
             .chain(tags.iter().map(|tag| Key::Tag(tag)))
         {
             texts = texts.with(&key.bytes())?;
+        }
+        if let Some(entity) = entity {
+            texts = naming(&texts, entity)?;
         }
         let pending = texts.with(&Key::Pending.bytes())?;
         if *state == MemoryState::Pending {

@@ -109,7 +109,8 @@ fn best(proposals: &Proposals, cues: &Cues, now: Timestamp) -> Result<Vec<Recall
         candidates.push(
             proposal
                 .candidate(weight)
-                .with_bonus(cues.bonus(&facts, first.modified)),
+                .with_bonus(cues.bonus(&facts, first.modified))
+                .with_fallback(!cues.is_mentioned_in(&facts, first.modified)),
         );
         files.push(&proposal.files);
     }

@@ -71,12 +71,10 @@ fn opens_with_name(sentence: &[Word<'_>], length: usize) -> bool {
         return false;
     }
     if length > 1 {
-        return !first.is_past() && !first.lower.ends_with("ing");
+        return !first.is_past() && !first.is_gerund();
     }
     // Plurals and adverbs also come before verbs: "Tests failed", "Really enjoyed it".
-    let is_inflected = ["s", "ing", "ly"]
-        .iter()
-        .any(|it| first.lower.ends_with(it));
+    let is_inflected = first.is_gerund() || ["s", "ly"].iter().any(|it| first.lower.ends_with(it));
     let acts = next.class == Class::Present
         || next.is_past() && !matches!(next.lower, "was" | "were") && !is_inflected
         || next.lower == "and" && name_length(&sentence[2..]) > 0

@@ -73,11 +73,37 @@ fn references_to_time_become_periods() {
         (2024-02-29T10:00:00Z) and 8 May, 2023 => 2024-02-29 2023-05-08
         from 2025-03-04 to 2025-03-09 => 2025-03-04..2025-03-09
         In 2019 we began; Q2 2020 => 2019-01-01..2019-12-31 2020-04-01..2020-06-30
+        Acme was founded in 1999 => 1999-01-01..1999-12-31
+        Incident on December 21: disk filled up => 2025-12-21
+        Deadline moved to February 15 => 2026-02-15
+        since February 15, until next December 21 => 2025-02-15 2026-12-21
+        Lunch with Fred on Friday => 2026-01-16
+        Ahmed is away on Friday => 2026-01-16
+        Majed is with Hamed on Friday => 2026-01-16
+        Deployed on Friday => 2026-01-09
+        on\u{a0}4\u{202f}March\u{a0}2025 => 2025-03-04
         Step 5 may fail, and this may take two weeks =>
         Port 2024 answers in 2000 ms, in 2048 bytes =>
         We built it in three days =>
         every Tuesday, on Mondays, the last Friday of the month, the next day =>
         April said 2025-02-30, 03/04/2025, 65535 years ago =>";
+    check(cases, |text| days(&facts(text).periods(Some(now()))));
+}
+
+#[test]
+fn the_ends_of_a_range_become_one_period() {
+    let cases = "from January 4 to January 15, and tomorrow => 2026-01-04..2026-01-15 2026-01-16
+        March 3-7, 2027 => 2027-03-03..2027-03-07
+        3–7 March 2027 => 2027-03-03..2027-03-07
+        the March 3-7 trip => 2026-03-03..2026-03-07
+        Dec 28 - Jan 3, 2028 => 2027-12-28..2028-01-03
+        between 3 and 7 May next year => 2027-05-03..2027-05-07
+        Monday, March 2 until Friday, April 3 => 2026-03-02..2026-04-03
+        from September 1 to June 30 => 2025-09-01..2026-06-30
+        from May to July => 2026-05-01..2026-07-31
+        It moved from January 4 to January 20 => 2026-01-04 2026-01-20
+        Send it on March 3 to 7 people => 2026-03-03
+        Steps 3-5 may fail, from 3 to 7 =>";
     check(cases, |text| days(&facts(text).periods(Some(now()))));
 }
 
@@ -101,6 +127,10 @@ fn names_and_asserted_relations_are_found() {
         Ada is Bob’s manager => Ada, Bob, Ada/manager of/Bob
         - **Eve** is the CTO of Acme => Eve, CTO, Acme, Eve/cto of/Acme
         Use PostgreSQL, C++ and Node.js => PostgreSQL, C++, Node.js
+        Ahmed Khan works at Acme => Ahmed Khan, Acme, Ahmed Khan/works at/Acme
+        Ming\u{a0}Li joined Acme => Ming Li, Acme, Ming Li/joined/Acme
+        Xiaoming Li said so => Xiaoming Li
+        Visited Acme. Using Docker is slow => Acme, Docker
         Ada manages Bob's team => Ada, Bob
         The sister of Ada lives in Paris => Ada, Paris
         I don't think Ada works at Acme => Ada, Acme
@@ -116,7 +146,7 @@ fn names_and_asserted_relations_are_found() {
 
 #[test]
 fn any_sequence_of_words_can_be_read() {
-    let words = "Ada İ's is the of last 5 May 2025 202é to Friday couple days leads + ’s";
+    let words = "Ada İ's is the of last 5 May 2025 202é to Friday couple days leads + ’s – 3-7";
     let words = || words.split(' ');
     for (first, second) in words().flat_map(|first| words().map(move |second| (first, second))) {
         for third in words() {
@@ -139,6 +169,9 @@ fn a_closer_match_earns_a_larger_bonus() {
     .map(|text| cues.bonus(&facts(text), now()));
     assert!(bonuses.is_sorted_by(|one, next| one > next), "{bonuses:?}");
     assert_eq!((bonuses[0], bonuses[5]), (1.5, 0.0));
+    let today = Cues::of_query("lunch today", now());
+    assert!(today.is_mentioned_in(&facts("It rains this week"), now()));
+    assert!(!today.is_mentioned_in(&facts("It rains"), now()));
     let either = Cues::of_query("meeting on Friday", now());
     assert_eq!(days(&either.periods), "2026-01-09 2026-01-16");
 }

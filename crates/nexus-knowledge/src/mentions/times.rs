@@ -10,11 +10,16 @@ use jiff::civil::Date;
 use nexus_kernel::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::add;
-use super::words::{Class, Word, at};
+use super::words::{Class, Word, at, day};
+use super::{MENTIONS_MAX, add};
 
 const DAY: i64 = 86_400_000_000_000;
 const EPOCH: Date = Date::constant(1970, 1, 1);
+/// A date without a year that is at most this many days from today is meant whatever the tense.
+const NEAR_DAYS: i64 = 60;
+/// An empty period that joins the references before and after it into a range. The second reference
+/// counts from the start of the first.
+const THROUGH: TimeReference = TimeReference::Days(0, 0);
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) enum TimeReference {
@@ -92,6 +97,14 @@ impl Unit {
 }
 
 impl Occurrence {
+    fn after(word: &str) -> Self {
+        match word {
+            "last" | "past" => Self::Last,
+            "next" => Self::Next,
+            _ => Self::Coming,
+        }
+    }
+
     /// `nth` returns the occurrence that is a number of weeks or years from the current one.
     fn pick(self, today: Date, nth: impl Fn(i32) -> Option<Range<Date>>) -> Option<Range<Date>> {
         let mut near = (-2..=1).filter_map(nth);
@@ -129,6 +142,30 @@ impl TimeReference {
         Some(time(start)?..time(end)?).filter(|period| !period.is_empty())
     }
 
+    /// Resolves the references of one text, and joins the ends of its ranges.
+    pub(crate) fn resolve_all(
+        mut times: &[Self],
+        stated: Option<Timestamp>,
+    ) -> Vec<Range<Timestamp>> {
+        let mut periods = Vec::new();
+        while let [first, rest @ ..] = times {
+            times = rest;
+            let [THROUGH, last, rest @ ..] = rest else {
+                periods.extend(first.resolve(stated));
+                continue;
+            };
+            times = rest;
+            let range = |first: Self| {
+                let start = first.resolve(stated)?.start;
+                Some(start..last.resolve(Some(start))?.end)
+            };
+            let current = range(first.before_today())
+                .filter(|it| stated.is_some_and(|now| it.contains(&now)));
+            periods.extend(current.or_else(|| range(*first)));
+        }
+        periods
+    }
+
     fn dates(self, today: Date) -> Option<Range<Date>> {
         let year = |nth| Unit::Year.shift(today, nth).map(Date::year);
         match self {
@@ -148,15 +185,33 @@ impl TimeReference {
                 Unit::Month.period(Date::new(year(nth)?, month, 1).ok()?, count)
             }),
             Self::DayOfYear(month, day, which) => {
-                which.pick(today, |nth| day_or_month(year(nth)?, month, Some(day)))
+                let nth = |nth| day_or_month(year(nth)?, month, Some(day));
+                let is_near = |it: &Range<Date>| {
+                    matches!(which, Occurrence::Recent | Occurrence::Coming)
+                        && it.start.duration_since(today).as_hours().abs() <= 24 * NEAR_DAYS
+                };
+                (-1..=1)
+                    .filter_map(nth)
+                    .find(is_near)
+                    .or_else(|| which.pick(today, nth))
             }
             Self::InYear(month, day, nth) => day_or_month(year(nth)?, month, day),
         }
     }
 
-    /// Returns the past reading of a reference such as "on Tuesday". A query of keywords has no
-    /// tense, so it can mean either.
-    pub(super) fn in_past(mut self) -> Self {
+    /// Like `in_past`, but also for a date in the near future. A query of keywords has no tense, so
+    /// it can mean either reading.
+    pub(super) fn before_today(self) -> Self {
+        match self.in_past() {
+            Self::DayOfYear(month, day, Occurrence::Recent) => {
+                Self::DayOfYear(month, day, Occurrence::Last)
+            }
+            other => other,
+        }
+    }
+
+    /// Returns the reading of a reference such as "on Tuesday" in a sentence in the past tense.
+    fn in_past(mut self) -> Self {
         if let Self::Weekdays(.., which) | Self::Months(.., which) | Self::DayOfYear(.., which) =
             &mut self
             && *which == Occurrence::Coming
@@ -178,7 +233,9 @@ pub(super) fn find(sentence: &mut [Word<'_>], found: &mut Vec<TimeReference>) {
             at(sentence, start.wrapping_sub(1)).lower,
             &sentence[start..],
         );
-        let matched = dated(before, words)
+        let (first, last) = range(sentence, start).unzip();
+        let matched = first
+            .or_else(|| dated(before, words))
             .or_else(|| relative(before, words))
             .or_else(|| counted(sentence, start))
             .or_else(|| recurring(before, words));
@@ -186,13 +243,20 @@ pub(super) fn find(sentence: &mut [Word<'_>], found: &mut Vec<TimeReference>) {
             start += 1;
             continue;
         };
-        if before == "since" || is_about_past(sentence) {
+        if before == "since" {
+            time = time.before_today();
+        } else if is_about_past(sentence) {
             time = time.in_past();
         }
         let joins = matches!(before, "to" | "until" | "through")
             || before == "and" && sentence[..start].iter().any(|it| it.lower == "between");
-        match (found.last_mut(), time) {
-            (Some(TimeReference::Days(_, end)), TimeReference::Days(_, later))
+        match (found.last_mut(), time, last) {
+            (_, _, Some(last)) => {
+                if found.len() + 3 <= MENTIONS_MAX {
+                    found.extend([time, THROUGH, last]);
+                }
+            }
+            (Some(TimeReference::Days(_, end)), TimeReference::Days(_, later), _)
                 if joins && previous_end == Some(start - 1) && later > *end =>
             {
                 *end = later;
@@ -218,17 +282,6 @@ fn is_about_past(sentence: &[Word<'_>]) -> bool {
 
 fn year(word: &str) -> Option<i16> {
     word.parse().ok().filter(|year| (1900..2100).contains(year))
-}
-
-fn day(word: &str) -> Option<i8> {
-    let digits = ["st", "nd", "rd", "th"]
-        .iter()
-        .find_map(|it| word.strip_suffix(it));
-    digits
-        .unwrap_or(word)
-        .parse()
-        .ok()
-        .filter(|day| (1..=31).contains(day))
 }
 
 /// Returns the first month of a quarter, or of a season in the northern hemisphere.
@@ -262,6 +315,18 @@ fn introduces_time(word: &str) -> bool {
     )
 }
 
+/// Returns whether the first word counts something, as in "2000 ms" and "2048 bytes".
+fn is_quantity(words: &[Word<'_>]) -> bool {
+    let [number, unit, ..] = words else {
+        return false;
+    };
+    number.after.is_empty()
+        && (matches!(unit.text, "ms" | "am" | "pm" | "people")
+            || unit.class == Class::Unknown
+                && unit.text.starts_with(char::is_lowercase)
+                && !unit.is_past())
+}
+
 /// Reads a date: "2025-03-04", "in 2025", "Q1 2025", "Tuesday, 4 March".
 fn dated(before: &str, words: &[Word<'_>]) -> Match {
     let (first, next) = (words.first()?, at(words, 1));
@@ -283,46 +348,125 @@ fn dated(before: &str, words: &[Word<'_>]) -> Match {
     let dates = match date.len() {
         10 => Unit::Day.period(date.replace('/', "-").parse().ok()?, 1),
         7 if introduces_time(before) => Unit::Month.period(format!("{date}-01").parse().ok()?, 1),
-        4 if introduces_time(before) => {
-            // "In 2000 ms" and "in 2048 bytes" are quantities.
-            let is_quantity = first.after.is_empty()
-                && (next.text == "ms"
-                    || next.class == Class::Unknown && !next.is_capitalised() && !next.is_past());
-            Unit::Year
-                .period(Date::new(year, 1, 1).ok()?, 1)
-                .filter(|_| !is_quantity)
-        }
+        4 if introduces_time(before) => Unit::Year
+            .period(Date::new(year, 1, 1).ok()?, 1)
+            .filter(|_| !is_quantity(words)),
         _ => None,
     };
     fixed(dates?, 1)
 }
 
+/// A date in words, of which any part can be missing.
+#[derive(Clone, Copy)]
+struct DateParts {
+    day: Option<i8>,
+    month: Option<i8>,
+    year: Option<i16>,
+    /// The year, counted from the current one.
+    year_offset: Option<i32>,
+    /// The number of words.
+    length: usize,
+}
+
+impl DateParts {
+    fn read(words: &[Word<'_>]) -> Option<Self> {
+        let after_of = |place| place + usize::from(at(words, place).lower == "of");
+        let leading = day(words.first()?.lower);
+        let place = leading
+            .filter(|_| words[0].after.is_empty())
+            .map_or(0, |_| after_of(1));
+        let name = at(words, place);
+        let (month, day, length) = match name.class {
+            Class::Month(month) => {
+                let day = leading.or_else(|| day(at(words, 1).lower).filter(|_| name.after != ","));
+                (Some(month), day, day.map_or(1, |_| place.max(1) + 1))
+            }
+            _ => (None, Some(leading?), 1),
+        };
+        let place = after_of(length);
+        let year = year(at(words, place).lower);
+        let year_offset =
+            offset(at(words, place).lower).filter(|_| at(words, place + 1).lower == "year");
+        let length = match (year, year_offset) {
+            (Some(_), _) => place + 1,
+            (_, Some(_)) => place + 2,
+            _ => length,
+        };
+        Some(Self {
+            day,
+            month,
+            year,
+            year_offset,
+            length,
+        })
+    }
+
+    fn has_year(self) -> bool {
+        self.year.is_some() || self.year_offset.is_some()
+    }
+
+    fn reference(self, which: Occurrence) -> Option<TimeReference> {
+        let month = self.month?;
+        Some(match (self.year, self.year_offset, self.day) {
+            (Some(year), _, day) => TimeReference::of_dates(day_or_month(year, month, day)?),
+            (_, Some(nth), day) => TimeReference::InYear(month, day, nth),
+            (.., Some(day)) => TimeReference::DayOfYear(month, day, which),
+            _ => TimeReference::Months(month, 1, which),
+        })
+    }
+}
+
 /// Reads the name of a month together with a day, a year or both.
 fn with_month(before: &str, words: &[Word<'_>]) -> Match {
-    let after_of = |place| place + usize::from(at(words, place).lower == "of");
-    let leading = day(words[0].lower).filter(|_| words[0].after.is_empty());
-    let place = leading.map_or(0, |_| after_of(1));
-    let name = words.get(place)?;
-    let Class::Month(month) = name.class else {
-        return None;
-    };
-    let day = leading.or_else(|| day(at(words, 1).lower).filter(|_| name.after != ","));
-    let length = day.map_or(1, |_| place.max(1) + 1);
-    let place = after_of(length);
-    if let Some(year) = year(at(words, place).lower) {
-        return Some((
-            TimeReference::of_dates(day_or_month(year, month, day)?),
-            place + 1,
-        ));
-    }
-    if let (Some(nth), "year") = (offset(at(words, place).lower), at(words, place + 1).lower) {
-        return Some((TimeReference::InYear(month, day, nth), place + 2));
-    }
+    let date = DateParts::read(words)?;
     // "Step 5 may fail" has no date.
-    (name.text != "may" || before == "on").then_some((
-        TimeReference::DayOfYear(month, day?, Occurrence::Coming),
-        length,
-    ))
+    let is_verb = before != "on" && words[..date.length].iter().any(|it| it.text == "may");
+    let time = date.reference(Occurrence::after(before))?;
+    (date.has_year() || date.day.is_some() && !is_verb).then_some((time, date.length))
+}
+
+/// Reads a range whose ends share a month or a year: "March 3 to 7, 2027", "from May to July".
+/// Returns its start with the number of all its words, and its end.
+fn range(sentence: &[Word<'_>], start: usize) -> Option<((TimeReference, usize), TimeReference)> {
+    let (before, words) = (
+        at(sentence, start.wrapping_sub(1)).lower,
+        &sentence[start..],
+    );
+    let date_at = |place: usize| {
+        let place = place + usize::from(matches!(at(words, place).class, Class::Weekday(_)));
+        DateParts::read(&words[place..]).map(|date| (date, place + date.length))
+    };
+    let (mut first, joint) = date_at(0)?;
+    let (mut last, length) = match (before, at(words, joint).lower) {
+        (_, "to" | "until" | "till" | "through") | ("between", "and") => date_at(joint + 1)?,
+        _ => return None,
+    };
+    let is_introduced = matches!(before, "from" | "between");
+    let is_change = matches!(
+        at(sentence, start.wrapping_sub(2)).lower,
+        "moved" | "postponed" | "rescheduled" | "changed"
+    );
+    // Neither "steps 3 to 5 may fail" nor "on March 3 to 7 people" is a range.
+    let is_doubtful = first.day.is_none() && !last.has_year()
+        || words[length - 1].text == "may"
+        || last.length == 1 && words[joint].text == "to" && is_quantity(&words[length - 1..]);
+    if first.has_year() && last.has_year()
+        || before == "from" && is_change
+        || is_doubtful && !is_introduced
+    {
+        return None;
+    }
+    (first.month, last.month) = (first.month.or(last.month), last.month.or(first.month));
+    if first.month == last.month && first.day >= last.day {
+        return None;
+    }
+    if last.has_year() {
+        let wraps = first.month > last.month;
+        first.year = last.year.take().map(|it| it - i16::from(wraps));
+        first.year_offset = last.year_offset.take().map(|it| it - i32::from(wraps));
+    }
+    let first = first.reference(Occurrence::after(before))?;
+    Some(((first, length), last.reference(Occurrence::Next)?))
 }
 
 /// Reads "yesterday", "next month" or "the past three weeks".
@@ -388,11 +532,7 @@ fn counted(sentence: &[Word<'_>], start: usize) -> Match {
 /// Reads "last Tuesday", "in March" or "next summer".
 fn recurring(before: &str, words: &[Word<'_>]) -> Match {
     let (word, next) = (words[0], at(words, 1));
-    let which = match before {
-        "last" | "past" => Occurrence::Last,
-        "next" => Occurrence::Next,
-        _ => Occurrence::Coming,
-    };
+    let which = Occurrence::after(before);
     let is_pointed = which != Occurrence::Coming || before == "this";
     let time = match word.class {
         Class::Weekday(day)

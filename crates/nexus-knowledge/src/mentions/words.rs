@@ -81,6 +81,10 @@ const WEEKDAYS: &str =
 const MONTHS: &str = "january,jan february,feb march,mar april,apr may june,jun july,jul august,aug \
                       september,sep,sept october,oct november,nov december,dec";
 const NUMBERS: &str = "one two three four five six seven eight nine ten eleven twelve";
+/// Common names that end like the forms of a verb.
+const NAMES: &str = "ahmed mohamed mohammed muhammed mehmed syed saeed javed khaled waleed jared alfred \
+                     manfred wilfred mildred winifred fred reed ming jing ling ying xing qing ning ting \
+                     king irving sterling henning boeing beijing";
 
 static CLASSES: LazyLock<HashMap<&str, Class>> = LazyLock::new(|| {
     let all = LISTS
@@ -103,6 +107,8 @@ pub(super) struct Word<'t> {
     /// Whether punctuation, such as a bracket, comes before the word.
     pub is_set_off: bool,
     pub is_possessive: bool,
+    /// Whether the word is a name, although it ends like a verb in -ed or -ing.
+    is_name: bool,
     pub class: Class,
 }
 
@@ -131,6 +137,7 @@ impl<'t> Word<'t> {
             after: if is_title { "" } else { after },
             is_set_off: start > 0,
             is_possessive: ending == "s",
+            is_name: false,
             class,
         }
     }
@@ -140,10 +147,18 @@ impl<'t> Word<'t> {
     }
 
     pub(super) fn is_past(&self) -> bool {
-        let is_regular =
-            self.lower.ends_with("ed") && !matches!(self.lower, "need" | "speed" | "feed");
+        let is_regular = self.lower.ends_with("ed")
+            && !self.is_name
+            && !matches!(
+                self.lower,
+                "need" | "speed" | "feed" | "seed" | "indeed" | "proceed" | "hundred"
+            );
         self.class == Class::Past
             || self.class == Class::Unknown && is_regular && self.lower.len() > 3
+    }
+
+    pub(super) fn is_gerund(&self) -> bool {
+        self.lower.ends_with("ing") && !self.is_name
     }
 
     pub(super) fn is_significant(&self) -> bool {
@@ -152,6 +167,69 @@ impl<'t> Word<'t> {
             Class::Unknown | Class::Opener | Class::Present | Class::Past
         )
     }
+}
+
+pub(super) fn day(word: &str) -> Option<i8> {
+    let digits = ["st", "nd", "rd", "th"]
+        .iter()
+        .find_map(|it| word.strip_suffix(it));
+    digits
+        .unwrap_or(word)
+        .parse()
+        .ok()
+        .filter(|day| (1..=31).contains(day))
+}
+
+/// Marks the names that end like verbs: "with Fred", "Ming Li joined".
+fn mark_names(sentence: &mut [Word<'_>]) {
+    for index in 0..sentence.len() {
+        let word = sentence[index];
+        if word.lower.ends_with("ed") || word.lower.ends_with("ing") {
+            let has_capital = word.is_capitalised() && word.text.ends_with(char::is_lowercase);
+            sentence[index].is_name = has_capital && (index > 0 || opens_with_subject(sentence))
+                || NAMES.split(' ').any(|name| name == word.lower);
+        }
+    }
+}
+
+/// Distinguishes "Xiaoming Li joined" from "Using Docker is slow" and "Visited Acme".
+fn opens_with_subject(sentence: &[Word<'_>]) -> bool {
+    let is_part =
+        |it: &&Word<'_>| it.is_capitalised() && it.class == Class::Unknown && it.after.is_empty();
+    let length = sentence.iter().take_while(is_part).count();
+    match [0, 1].map(|index| at(sentence, length + index).lower) {
+        ["is" | "was" | "has" | "will", _] => sentence[0].lower.ends_with("ed"),
+        ["works" | "worked", "at"]
+        | [
+            "lives" | "manages" | "owns" | "prefers" | "likes" | "says",
+            _,
+        ]
+        | ["joined" | "met" | "founded" | "married" | "said", _] => true,
+        _ => sentence[0].is_possessive,
+    }
+}
+
+/// Returns the words of a token whose dash joins two dates, as in "March 3-7" and "3 May - 2 June".
+fn split_range<'t>(
+    before: Word<'_>,
+    token: &'t str,
+    lower: &'t str,
+    next: Option<&(&str, &str)>,
+) -> Option<[Word<'t>; 3]> {
+    let (start, dash) = token.match_indices(['-', '–', '—']).next()?;
+    let end = start + dash.len();
+    let left = Word::new(&token[..start], &lower[..start]);
+    let right = Word::new(&token[end..], &lower[end..]);
+    let next = next.map(|it| Word::new(it.0, it.1)).unwrap_or_default();
+    let is_month = |it: &Word<'_>| matches!(it.class, Class::Month(_));
+    let is_date = |it: &Word<'_>| is_month(it) || day(it.lower).is_some();
+    let joins = match token == dash {
+        true => is_date(&before) && is_date(&next),
+        false => is_date(&left) && is_date(&right) && [before, left, next].iter().any(is_month),
+    };
+    // Without spaces the dash is unambiguous, like "through".
+    let joint = if token == dash { "to" } else { "through" };
+    joins.then(|| [left, Word::new(joint, joint), right])
 }
 
 /// Calls `read` with each sentence outside code blocks. The end of a line also ends a sentence.
@@ -166,11 +244,20 @@ pub(super) fn each_sentence(text: &str, mut read: impl FnMut(&mut [Word<'_>])) {
         // The capitals of a heading do not indicate names.
         let line = if line.starts_with('#') { lower } else { line };
         let mut tokens = line
-            .split_ascii_whitespace()
-            .zip(lower.split_ascii_whitespace())
+            .split_whitespace()
+            .zip(lower.split_whitespace())
             .peekable();
         while let Some((token, lower)) = tokens.next() {
-            let word = Word::new(token, lower);
+            let mut word = Word::new(token, lower);
+            let before = sentence.last().copied().unwrap_or_default();
+            match split_range(before, token, lower, tokens.peek()) {
+                Some([left, joint, _]) if left.text.is_empty() => word = joint,
+                Some([left, joint, right]) => {
+                    sentence.extend([left, joint]);
+                    word = right;
+                }
+                None => {}
+            }
             let is_word = word.text.starts_with(char::is_alphanumeric);
             sentence.extend(is_word.then_some(word));
             let continues = tokens.peek().is_some_and(|(next, _)| {
@@ -181,6 +268,7 @@ pub(super) fn each_sentence(text: &str, mut read: impl FnMut(&mut [Word<'_>])) {
                 is_word && (is_date || !word.after.contains(['.', '!', '?', ':', ';']))
             });
             if !continues {
+                mark_names(&mut sentence);
                 read(&mut sentence);
                 sentence.clear();
             }

@@ -121,12 +121,21 @@ fn names_skills(entry: &str) -> bool {
 
 /// Returns the dependencies that can be names of skills.
 pub(super) fn dependencies(front: &Map<String, Value>) -> Vec<String> {
-    listed_dependencies(front)
-        .iter()
-        .filter(|entry| names_skills(entry))
-        .flat_map(|names| names.split_whitespace())
-        .map(str::to_owned)
-        .collect()
+    const OPERATORS: [char; 6] = ['<', '>', '=', '~', '!', '^'];
+    let mut names = Vec::new();
+    for entry in listed_dependencies(front) {
+        let (mut words, mut before) = (entry.split_whitespace().peekable(), "");
+        while let Some(word) = words.next() {
+            // No word of `pandas >= 2` is a skill.
+            let is_compared = before.ends_with(OPERATORS)
+                || words.peek().is_some_and(|next| next.starts_with(OPERATORS));
+            if names_skills(word) && !is_compared {
+                names.push(word.to_owned());
+            }
+            before = word;
+        }
+    }
+    names
 }
 
 #[cfg(test)]
@@ -134,6 +143,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn skills_are_kept_beside_packages() {
+        let front =
+            json!({"metadata": {"dependencies": "pandas>=2 bare nope, numpy >= 2 @a/b pdf"}});
+        assert_eq!(
+            dependencies(front.as_object().unwrap()),
+            ["bare", "nope", "pdf"]
+        );
+    }
 
     #[test]
     fn each_rule_of_the_format_is_held() {
