@@ -82,6 +82,10 @@ impl SearchAnswer {
     /// The phrase that marks a note in `missing` as a failure of reranking.
     pub const NOT_RERANKED: &str = "not reranked";
 
+    /// The note in `missing` if no file has the query's phrases.
+    pub const QUOTES_IGNORED: &str =
+        "no file has the quoted words in succession, so the quotes were ignored";
+
     /// Returns the note that says why reranking failed, if it failed in any zone.
     #[must_use]
     pub fn why_not_reranked(&self) -> Option<&str> {

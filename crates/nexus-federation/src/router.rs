@@ -7,8 +7,9 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::{
-    At, Copy, ErasePath, FindByMetadata, FindByTag, Glob, Grep, ListDirectory, ListLocks,
-    ListMounts, MakeSymlink, MeasureUsage, Right, SearchPassages, Undo, Whoami, ZONE_MOUNT,
+    At, Copy, ErasePath, FindByMetadata, FindByTag, GetSearchStatus, Glob, Grep, ListDirectory,
+    ListLocks, ListMounts, MakeSymlink, MeasureUsage, Right, SearchPassages, Undo, Whoami,
+    ZONE_MOUNT,
 };
 use nexus_dispatch::requests::{
     BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, Watch, WriteFile,
@@ -98,6 +99,7 @@ impl Router {
             Items<Grep> => grep,
             FindMissingGlobBase => missing_glob_base,
             SearchPassages => search,
+            GetSearchStatus => search_status,
             Copy => copy,
             MakeSymlink => symlink,
             Undo => undo,

@@ -106,6 +106,7 @@ pub(crate) fn as_read(text: &str) -> Cow<'_, str> {
         .bytes()
         .fold(false, |any, byte| any | matches!(byte, 0x1b | 0xc2 | 0xe1))
         && !text.contains("-\n")
+        && grouped_numbers(text).next().is_none()
     {
         return text.into();
     }
@@ -137,7 +138,21 @@ pub(crate) fn as_read(text: &str) -> Cow<'_, str> {
         )
     });
     read.extend(joined);
+    read.extend(grouped_numbers(text).map(|it| format!(" {}", it.replace(',', ""))));
     read.into()
+}
+
+/// Finds numbers such as `2,000`, which spreadsheets show and people type as `2000`.
+fn grouped_numbers(text: &str) -> impl Iterator<Item = &str> {
+    let runs = text
+        .as_bytes()
+        .split(|it| !it.is_ascii_digit() && *it != b',');
+    let runs = runs.filter(|it| it.len() > 4).flat_map(str::from_utf8);
+    runs.map(|it| it.trim_matches(',')).filter(|it| {
+        it.split_once(',').is_some_and(|(first, rest)| {
+            first.len() <= 3 && rest.split(',').all(|group| group.len() == 3)
+        })
+    })
 }
 
 pub(crate) fn term(word: &str) -> Term {

@@ -46,6 +46,7 @@ fn a_word_is_found_in_its_other_forms() {
         ("café", "cafe\u{301}"),
         ("rotate keys", "fn rotateKeys() or rotate_keys"),
         ("server", "HTTPServer"),
+        ("1250000", "| $1,250,000.00 |"),
         ("postgresql", "PostgreSQL"),
         ("密钥", "我们每年更换密钥。"),
         ("กุญแจ", "เปลี่ยนกุญแจทุกปี"),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_api::path::below;
 use nexus_api::{
-    At, DirEntry, Glob, Grep, GrepMatch, Hit, SearchAnswer, SearchPassages, StatPath, ask,
+    At, DirEntry, GetSearchStatus, Glob, Grep, GrepMatch, Hit, SearchAnswer, SearchPassages,
+    SearchStatus, StatPath, ask,
 };
 use nexus_dispatch::requests::FindMissingGlobBase;
 use nexus_dispatch::{Caller, Items, Request};
@@ -209,6 +210,25 @@ impl Router {
         Ok(merged(own, parts, path).take(matches_max).boxed())
     }
 
+    /// Each zone has an index of its own, so the status only names the zones below the path.
+    pub(super) async fn search_status(
+        &self,
+        caller: &Caller,
+        request: GetSearchStatus,
+    ) -> Result<SearchStatus> {
+        let path = request.path.clone().unwrap_or_else(|| "/".to_owned());
+        let mut status = self.in_one_zone(caller, request).await?;
+        let (_, points) = self.below(&caller.context, &path, &At::latest()).await?;
+        let note = |it: &Point| {
+            format!(
+                "{} is a mounted zone, and is not included; ask for the status of that path",
+                it.path
+            )
+        };
+        status.missing.extend(points.iter().map(note));
+        Ok(status)
+    }
+
     pub(super) async fn search(
         &self,
         caller: &Caller,
@@ -243,8 +263,10 @@ impl Router {
             .iter()
             .map(|point| point.call(who, search.clone()).boxed());
         let asked = stream::iter(asked.collect::<Vec<_>>()).buffered(ZONES_AT_ONCE);
+        let mut others: Vec<_> = asked.collect().await;
+        prefer_phrases(others.iter_mut().flatten().chain([&mut answer]).collect());
         let mut rankings = vec![std::mem::take(&mut answer.hits)];
-        for (point, found) in points.iter().zip(asked.collect::<Vec<_>>().await) {
+        for (point, found) in points.iter().zip(others) {
             match found {
                 Ok(mut found) => {
                     found.hits.retain(|hit| filter.matches(&hit.path));
@@ -272,6 +294,20 @@ impl Router {
             false => by_rank(rankings, limit),
         };
         Ok(answer)
+    }
+}
+
+/// Drops the hits of the zones that ignored the query's quotes, if another zone has the phrases.
+fn prefer_phrases(answers: Vec<&mut SearchAnswer>) {
+    let is_note = |note: &String| note == SearchAnswer::QUOTES_IGNORED;
+    let (loose, exact): (Vec<_>, Vec<_>) = answers
+        .into_iter()
+        .partition(|it| it.missing.iter().any(is_note));
+    if exact.iter().any(|it| !it.hits.is_empty()) {
+        for answer in loose {
+            answer.hits.clear();
+            answer.missing.retain(|note| !is_note(note));
+        }
     }
 }
 
