@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::sharing::{key, ok, refused};
 
 mod documents;
+mod index;
 mod memories;
 mod models;
 mod personal;

@@ -25,8 +25,8 @@ mod pdf;
 mod tests;
 
 pub use format::{Format, HEAD_BYTES, Layout};
-pub use markdown::omissions;
 use markdown::omitted;
+pub use markdown::{omissions, without_omissions};
 pub use ocr::{Tesseract, is_image};
 pub use outline::{Outline, PASSAGE_BYTES_MAX, Passage, front_matter, outline};
 

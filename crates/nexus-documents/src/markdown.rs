@@ -1,5 +1,6 @@
 //! The notation that all readers share: tables, superscripts, subscripts and omission marks.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use crate::TEXT_BYTES_MAX;
@@ -27,6 +28,18 @@ pub fn omissions(text: &str) -> Vec<String> {
         .take(OMISSIONS_MAX)
         .map(Into::into)
         .collect()
+}
+
+/// Returns a text without those marks, whose words are not the document's.
+#[must_use]
+pub fn without_omissions(text: &str) -> Cow<'_, str> {
+    if !text.contains(OMISSION) {
+        return text.into();
+    }
+    let mut pieces = text.split(OMISSION);
+    let first = pieces.next();
+    let rest = pieces.map(|it| it.find(']').map_or(it, |end| &it[end..]));
+    first.into_iter().chain(rest).collect()
 }
 
 pub(crate) fn one_line(text: &str) -> String {

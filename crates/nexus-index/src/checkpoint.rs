@@ -17,7 +17,7 @@ use crate::{Rows, Storage, damaged};
 
 const MANIFEST: &str = "manifest";
 
-/// The description of a checkpoint. It is stored as its hash, followed by JSON.
+/// The description of a checkpoint. It is stored as its hash, followed by a line of JSON.
 #[derive(Serialize, Deserialize)]
 pub struct Manifest {
     /// For each table, the hashes of its segments and their removed rows.
@@ -31,13 +31,15 @@ impl Manifest {
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let json = serde_json::to_vec(self).expect("it is plain data");
-        [blake3::hash(&json).to_hex().as_bytes(), &json].concat()
+        [blake3::hash(&json).to_hex().as_bytes(), &json, b"\n"].concat()
     }
 
     /// Reads the stored form. Returns `None` if it is damaged.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (hash, json) = bytes.split_at_checked(2 * blake3::OUT_LEN)?;
+        let (hash, json) = bytes
+            .trim_ascii_end()
+            .split_at_checked(2 * blake3::OUT_LEN)?;
         serde_json::from_slice(json)
             .ok()
             .filter(|_| blake3::hash(json).to_hex().as_bytes() == hash)

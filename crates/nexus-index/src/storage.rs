@@ -85,7 +85,7 @@ fn hash_of(file: &Path) -> io::Result<Hash> {
 }
 
 impl Storage {
-    /// Creates an index that stops growing when only `reserve_bytes` of the disk are free. The folder
+    /// Creates an index that stops growing before the disk is down to `reserve_bytes`. The folder
     /// is created when it is first written.
     #[must_use]
     pub fn in_folder(folder: PathBuf, reserve_bytes: u64, cache: Arc<Cache>) -> Self {
@@ -115,14 +115,27 @@ impl Storage {
         self.folder.as_deref().is_some_and(Path::exists)
     }
 
-    /// Fails with `LimitExceeded` if the index should not grow.
+    /// Fails with `LimitExceeded` if the index should not grow. That is well before the disk reaches
+    /// the reserve, at which users' writes are refused.
     pub fn check_room(&self) -> Result<()> {
+        self.check_limits(self.memory_bytes, self.reserve_bytes.saturating_mul(2))
+    }
+
+    /// Like [`check_room`](Self::check_room), with wider limits, for changes that may free space.
+    pub fn check_last_room(&self) -> Result<()> {
+        self.check_limits(
+            self.memory_bytes.saturating_add(SMALL_BYTES_MAX),
+            self.reserve_bytes / 2,
+        )
+    }
+
+    fn check_limits(&self, memory_bytes: u64, reserve_bytes: u64) -> Result<()> {
         let disk = self
             .folder
             .as_deref()
             .and_then(|it| rustix::fs::statvfs(it.parent()?).ok());
-        let is_full = self.in_memory.load(Ordering::Relaxed) > self.memory_bytes
-            || disk.is_some_and(|it| it.f_bavail.saturating_mul(it.f_frsize) < self.reserve_bytes);
+        let is_full = self.in_memory.load(Ordering::Relaxed) > memory_bytes
+            || disk.is_some_and(|it| it.f_bavail.saturating_mul(it.f_frsize) < reserve_bytes);
         match self.folder {
             _ if !is_full => Ok(()),
             Some(_) => Err(Error::limit(

@@ -32,6 +32,7 @@ mod follower;
 mod keys;
 mod nearest;
 mod shared_copy;
+mod vector_cache;
 mod vectors;
 mod view;
 mod visibility;
@@ -43,6 +44,7 @@ mod tests;
 pub(crate) use catalog::File;
 pub(crate) use finding::{Proposal, Proposals, Question};
 pub(crate) use keys::Key;
+pub(crate) use vector_cache::VectorCache;
 pub(crate) use view::View;
 
 #[derive(nexus_macros::SendSync)]
@@ -65,6 +67,8 @@ pub(crate) struct Index {
     saving: Arc<Mutex<()>>,
     /// Held exclusively by an erasure, so that no vectors of its contents are stored after it.
     storing_vectors: RwLock<()>,
+    /// Held during an erasure or a sweep.
+    erasing: Mutex<()>,
     hurry: Notify,
     /// Notified when the catalog has lost rows.
     must_list: Notify,
@@ -84,11 +88,14 @@ struct State {
     /// The waiting contents that need a parser.
     documents: Ids,
     vectors: Arc<vectors::Progress>,
-    /// The last erasure that the index has been purged of.
+    /// The last erasure that the index has been purged of, and the last one after which all of it was.
     erased: Revision,
+    rewritten: Revision,
     /// When unused data was last removed, in nanoseconds since 1970.
     swept: i64,
     is_loaded: bool,
+    /// The zone's revision when the checkpoint was loaded.
+    loaded_at: Revision,
     /// The errors that prevent the catalog and the texts from advancing.
     catalog_problem: Option<String>,
     texts_problem: Option<String>,
@@ -178,6 +185,7 @@ impl Index {
             writing_texts: Mutex::default(),
             saving: Arc::default(),
             storing_vectors: RwLock::default(),
+            erasing: Mutex::default(),
             hurry: Notify::new(),
             must_list: Notify::new(),
             has_expired: Notify::new(),

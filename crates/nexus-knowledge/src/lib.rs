@@ -48,7 +48,7 @@ pub use reranking::LazyReranker;
 #[doc(hidden)]
 pub use self::{Dependencies as Means, LazyEmbedder as Meanings, Requester as Asker};
 
-use index::Index;
+use index::{Index, VectorCache};
 use memory_store::MemoryStore;
 use parser::Parser;
 use texts::Texts;
@@ -69,6 +69,7 @@ pub struct Dependencies {
     parser: Arc<Parser>,
     memory_bytes: u64,
     cache: Arc<Cache>,
+    vectors: Arc<VectorCache>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -87,7 +88,8 @@ impl Dependencies {
             parser: Arc::new(Parser::new(parser)),
             reranker: None,
             memory_bytes,
-            cache: Arc::new(Cache::new(memory_bytes / 16)),
+            cache: Arc::new(Cache::new(memory_bytes / 32)),
+            vectors: Arc::new(VectorCache::new(memory_bytes / 32)),
             entropy,
         }
     }
@@ -130,7 +132,7 @@ impl Knowledge {
     }
 
     /// Like [`new`](Self::new), with an index on disk. It creates `folder` at its first use, and deletes
-    /// any other file in it. The index stops growing when only `reserve_bytes` of the disk are free.
+    /// any other file in it. The index stops growing before the disk is down to `reserve_bytes`.
     #[must_use]
     pub fn on_disk(
         zone: &Zone,

@@ -86,11 +86,8 @@ impl Knowledge {
                 Arc::new(Ok),
             )
             .await?;
-        let (revision, by_meaning, filter) = (
-            view.revision,
-            wanted.meaning.is_some(),
-            format!("{path:?} {:?}", ask.include),
-        );
+        let (revision, by_meaning) = (view.revision, wanted.meaning.is_some());
+        let filter = format!("{path:?} {:?}", ask.include);
         let narrowed = self.index.blocking(move |_| {
             if !globs.is_empty() {
                 view.keep_files(view.files.filter(&filter, &|file| {
@@ -100,6 +97,7 @@ impl Knowledge {
             view.note_gaps(by_meaning).map(|()| view)
         });
         let question = Question {
+            text: ask.query.clone(),
             wanted,
             directory: Some(path),
             hinted: Rows::default(),
@@ -306,8 +304,8 @@ fn problems(view: &View, key: Key<'_>) -> Result<Vec<Unreadable>> {
         .collect()
 }
 
-/// Ranks the passages of the proposed contents. Of several files with the same content, the one with
-/// the shortest path represents the rest.
+/// Ranks the passages of the proposed contents. Of several files with the same content, the first
+/// represents the rest.
 fn best(proposals: &Proposals) -> Vec<Found> {
     let candidates = Vec::from_iter(proposals.all.iter().map(|it| it.candidate(1.0)));
     let mut ranked = rank_among(&candidates, &proposals.wanted, &proposals.statistics);

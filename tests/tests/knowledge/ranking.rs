@@ -37,4 +37,27 @@ fn definitions_directories_and_phrases_decide_the_hits() {
     assert_eq!(found(&cli, "\"notice period\""), ["/shipping/a.txt"]);
     assert_eq!(found(&cli, "retry “period of notice”"), ["/billing/a.txt"]);
     assert_eq!(found(&cli, "\"notice period").len(), 2);
+    let absent = answer(&cli, "search \"notice notice\"");
+    assert!(absent["hits"][1].is_object() && absent["missing"].to_string().contains("quotes"));
+}
+
+#[test]
+fn copies_and_mounted_zones_do_not_hide_a_name_or_a_phrase() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    write(&cli, "/globex/invoice.md", "payment due");
+    write(&cli, "/a.md", "payment due");
+    for word in ["globex", "invoice"] {
+        assert_eq!(found(&cli, word), ["/globex/invoice.md"]);
+    }
+    cli.ok("zone create team --at /team".split(' '));
+    write(&cli, "/team/b.md", "a due payment");
+    assert_eq!(found(&cli, "\"due payment\""), ["/team/b.md"]);
+    assert_eq!(found(&cli, "\"payment due\""), ["/a.md"]);
+    assert!(
+        answer(&cli, "search status")["missing"]
+            .to_string()
+            .contains("/team is a mounted zone")
+    );
 }

@@ -21,6 +21,7 @@ fn scans_and_images_are_read_once_tesseract_is_installed() {
     assert!(text.starts_with("The cover letter"), "{text}");
     assert_eq!(text.matches("install tesseract").count(), 2, "{text}");
     assert_eq!(answer(&cli, "search status --wait")["without_text"], 1);
+    assert_eq!(found(&cli, "tesseract"), [""; 0]);
     node.stop();
 
     let path = std::env::var_os("PATH").unwrap();

@@ -51,7 +51,7 @@ enum Directory {
     /// A directory of another zone, in the FUSE mount of a node.
     BelowMount {
         mounted: Box<nexus_tests::Mounted>,
-        _home: Home,
+        _home: Box<Home>,
     },
 }
 
@@ -70,7 +70,7 @@ impl Mounted {
         Self {
             directory: Directory::BelowMount {
                 mounted: Box::new(home.mount()),
-                _home: home,
+                _home: home.into(),
             },
             runtime: runtime(),
             zone: None,

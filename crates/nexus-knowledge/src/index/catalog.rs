@@ -166,7 +166,7 @@ impl Index {
         }
         let gone = Rows::union(gone);
         if rows.len() as u64 > gone.len() {
-            self.storage.check_room()?;
+            self.storage.check_last_room()?;
         }
         let catalog = self.storage.compact(Rows::union(vec![
             catalog.without(&gone),

@@ -30,9 +30,11 @@ pub(super) struct Saved {
     skipped: Vec<String>,
     ocr: Option<String>,
     next_id: u32,
-    erased: u64,
+    pub erased: u64,
+    rewritten: u64,
     swept: i64,
     vectors_place: String,
+    vector_batches: u64,
     /// The contents that have vectors, as a serialised bitmap in hexadecimal.
     vectors: String,
 }
@@ -112,14 +114,19 @@ impl Index {
                 (state.erased, state.swept) = position
                     .map(|_| (Revision(saved.erased), saved.swept))
                     .unwrap_or_default();
+                state.rewritten = state.erased.min(Revision(saved.rewritten));
                 state.vectors = Arc::new(Progress {
                     place: saved.vectors_place,
+                    batches: saved.vector_batches,
                     stored,
                     ..Progress::default()
                 });
             });
         }
-        self.update(|state| (state.is_loaded, state.catalog_problem) = (true, None));
+        let now = self.files.revision().await?;
+        self.update(|it| {
+            (it.is_loaded, it.loaded_at, it.catalog_problem) = (true, now, None);
+        });
         Ok(())
     }
 
@@ -129,7 +136,7 @@ impl Index {
         while changed.changed().await.is_ok() {
             sleep(SAVE_EVERY).await;
             changed.mark_unchanged();
-            if let Err(error) = self.drop_unused_if_many().await.and(self.save().await) {
+            if let Err(error) = self.drop_unused(false).await.and(self.save().await) {
                 tracing::warn!(%error, "cannot save the search index; will retry");
                 sleep(5 * SAVE_EVERY).await;
                 changed.mark_changed();
@@ -170,6 +177,8 @@ impl Index {
                 ocr: index.dependencies.parser.ocr().map(str::to_owned),
                 next_id: index.next_id.load(Ordering::Relaxed),
                 erased: state.erased.0,
+                rewritten: state.rewritten.0,
+                vector_batches: state.vectors.batches,
                 swept: state.swept,
                 vectors_place: state.vectors.place.clone(),
                 vectors: hex::encode(vectors),

@@ -1,8 +1,10 @@
 //! The table of texts, with a row for each distinct content: its terms, its passages and its
 //! attributes as a memory. Files with identical contents share the row.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use nexus_api::MemoryState;
-use nexus_documents::{Format, Layout, Outline, omissions, outline};
+use nexus_documents::{Format, Layout, Outline, omissions, outline, without_omissions};
 use nexus_fs::Etag;
 use nexus_index::{Entry, Row};
 use nexus_kernel::{Error, Result, Timestamp};
@@ -72,9 +74,17 @@ pub(super) fn row(file: &File, text: Result<Option<Text>>, analyzer: &mut Analyz
         ..Row::default()
     };
     (row.numbers[ORDER], row.numbers[FORMAT]) = (hash_value(&etag) ^ named as u64, named as u64);
-    let (state, values): (_, [Vec<u8>; 4]) = match text {
-        Ok(Some(text)) => {
-            let (sequence, facts) = analyse(&text, analyzer);
+    // A bug that one text triggers must not keep all others out of the index.
+    let analysed = catch_unwind(AssertUnwindSafe(|| {
+        Ok(text?.map(|text| (analyse(&text, analyzer), text)))
+    }));
+    let bug = |_| {
+        Err(Error::invalid(
+            "the text could not be indexed, which is a bug; please report it",
+        ))
+    };
+    let (state, values): (_, [Vec<u8>; 4]) = match analysed.unwrap_or_else(bug) {
+        Ok(Some(((sequence, facts), text))) => {
             let left_out = if text.format.needs_parser() {
                 omissions(&text.text).join("; ")
             } else {
@@ -113,7 +123,7 @@ pub(super) fn row(file: &File, text: Result<Option<Text>>, analyzer: &mut Analyz
 }
 
 /// Vectors cost money, so version 1 stays in use wherever it has the same passages as today.
-pub(super) fn variant(named: Format, Text { text, format }: &Text) -> String {
+fn variant(named: Format, Text { text, format }: &Text) -> String {
     let has_banner = text.starts_with("---") && nexus_documents::front_matter(text).is_none();
     match format.needs_parser() || format.layout() == Layout::Code || has_banner {
         true => format!(
@@ -151,7 +161,7 @@ fn analyse(Text { text, format }: &Text, analyzer: &mut Analyzer) -> (Sequence, 
             // Passages count as neighbours only within the same section and page.
             passage.section + passage.page.unwrap_or_default() as usize,
             &[
-                &text[passage.bytes],
+                &without_omissions(&text[passage.bytes]),
                 &headings[passage.section],
                 &std::mem::take(&mut keywords),
             ],

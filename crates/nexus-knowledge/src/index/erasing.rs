@@ -8,9 +8,11 @@ use nexus_fs::{Erased, ProgressEdits};
 use nexus_index::{Ids, Rows};
 use nexus_kernel::{Durability, Error, Result, Revision};
 use nexus_macros::compile_once;
+use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep};
 
 use super::catalog::INODE;
+use super::content::{Content, LENGTH};
 use super::{Index, Key, WaitPolicy};
 use crate::Knowledge;
 
@@ -18,10 +20,19 @@ use crate::Knowledge;
 /// path, so an index that was closed at the time, perhaps on another node, learns of it here.
 const LAST_ERASURE: &str = "search/erased";
 const SWEEP_EVERY_NS: i64 = 24 * 3_600 * 1_000_000_000;
-const LOOK_EVERY: Duration = Duration::from_secs(60);
-/// Unused texts are kept for an undo or a search of the past, up to this many and a tenth of all.
-const UNUSED_MAX: u64 = 256;
+const LOOK_EVERY: Duration = Duration::from_secs(5 * 60);
+/// Unused texts are kept for an undo or a search of the past, up to this many terms and a tenth of all.
+const UNUSED_MAX: u64 = 250_000;
+/// A row counts as this many terms beside its own.
+const ROW_TERMS: u64 = 100;
 const CONTENTS_PAGE: usize = 1_000;
+
+/// An erasure that the zone has a record of. If it is not finished, the next sweep makes up for that.
+pub(crate) struct Erasing<'i> {
+    /// The record before it, and its own.
+    records: Result<[Revision; 2]>,
+    _alone: MutexGuard<'i, ()>,
+}
 
 #[compile_once]
 impl Knowledge {
@@ -33,13 +44,12 @@ impl Knowledge {
     /// `Unavailable` if the store cannot be written, or if the index does not catch up.
     pub async fn erase(&self, erased: &Erased) -> Result<()> {
         let started = self.start_if_stored().await;
-        self.index.forget(erased).await.and(started)?;
-        // Sweep everything, because the hashes of versions that retention or an interrupted erasure
+        // Everything is swept, because the hashes of versions that retention or an interrupted erasure
         // removed are no longer known.
-        match self.index.is_started() {
-            true => self.index.sweep(true).await,
-            false => Ok(()),
-        }
+        self.index
+            .forget(erased, self.index.begin_erasure().await, true)
+            .await
+            .and(started)
     }
 
     /// Starts the index if anything of it is stored, so that an erasure reaches that.
@@ -73,17 +83,39 @@ impl Index {
         ))
     }
 
-    /// Removes every trace of erased files.
-    #[compile_once]
-    pub(crate) async fn forget(self: &Arc<Self>, erased: &Erased) -> Result<()> {
-        let mut edits = ProgressEdits::default();
-        edits.put(
-            LAST_ERASURE,
-            erased.revision.0.to_be_bytes().to_vec().into(),
-        );
-        let noted = self.journal.commit(edits, Durability::Sync).await;
+    pub(crate) async fn begin_erasure(&self) -> Erasing<'_> {
+        let _alone = self.erasing.lock().await;
+        let records = async {
+            let (before, now, mut edits) = (
+                self.last_erasure().await?,
+                self.files.revision().await?,
+                ProgressEdits::default(),
+            );
+            edits.put(LAST_ERASURE, now.0.to_be_bytes().to_vec().into());
+            self.journal
+                .commit(edits, Durability::Sync)
+                .await
+                .map(|()| [before, now])
+        };
+        Erasing {
+            records: records.await,
+            _alone,
+        }
+    }
+
+    /// Removes every trace of erased files, and with `sweeps`, of all that belongs to no file.
+    pub(crate) async fn forget(
+        self: &Arc<Self>,
+        erased: &Erased,
+        erasing: Erasing<'_>,
+        sweeps: bool,
+    ) -> Result<()> {
         if !self.is_started() {
-            return self.texts.forget(&erased.contents).await.and(noted);
+            return self
+                .texts
+                .forget(&erased.contents)
+                .await
+                .and(erasing.records.map(drop));
         }
         self.wait_for_revision(erased.revision, Instant::now() + WaitPolicy::MOST)
             .await;
@@ -98,20 +130,26 @@ impl Index {
         let stored = {
             let _alone = self.storing_vectors.write().await;
             let stored = self.texts.forget(&erased.contents).await;
+            self.drop_cached_vectors();
             // A copy that is left gets its vectors again.
             purged
                 .map(|ids| self.update_vectors(|it| it.stored -= ids))
                 .and(stored)
         };
-        if stored.is_ok() {
-            self.update(|state| state.erased = state.erased.max(erased.revision));
-        }
-        self.save().await.and(stored).and(noted)?;
-        match self.state.borrow().position {
-            Some(_) => Ok(()),
-            None => Err(Error::unavailable(
-                "the search index cannot be opened; see the node's log for the cause",
-            )),
+        match stored.and(erasing.records) {
+            Ok([before, own])
+                if !sweeps
+                    && self.state.borrow().erased >= before
+                    && self.state.borrow().position.is_some() =>
+            {
+                self.update(|state| state.erased = own);
+                self.save().await
+            }
+            Ok(_) => self.sweep(true).await,
+            Err(error) => {
+                self.update(|state| state.swept = 0);
+                self.save().await.and(Err(error))
+            }
         }
     }
 
@@ -144,50 +182,95 @@ impl Index {
             let catalog = index
                 .storage
                 .purge(&state.catalog.without(&Rows::from_entries(&gone)), keys)?;
-            let texts = index
-                .storage
-                .purge(&state.texts.with_ids(&catalog.ids())?, keys)?;
-            Ok((found(&state.texts)?.ids(), texts.ids(), catalog, texts))
+            let ids = found(&state.texts)?.ids();
+            // Searches of the past keep the texts that cannot have been erased.
+            let used = catalog.ids() | keys.map(|_| state.used() - &ids).unwrap_or_default();
+            let texts = index.storage.purge(&state.texts.with_ids(&used)?, keys)?;
+            let is_unaffected = |past: Arc<(Rows, Revision)>| {
+                keys.is_some() && found(&past.0).is_ok_and(|it| it.is_empty())
+            };
+            let pasts = state
+                .pasts
+                .iter()
+                .filter(|it| !it.upgrade().is_some_and(is_unaffected));
+            Ok((
+                ids,
+                texts.ids(),
+                catalog,
+                texts,
+                Vec::from_iter(pasts.cloned()),
+            ))
         });
-        let (ids, kept, catalog, texts) = purged.await?;
+        let (ids, kept, catalog, texts, ended) = purged.await?;
         self.update(|state| {
-            (state.catalog, state.texts, state.pasts) = (catalog, texts, Vec::new());
+            (state.catalog, state.texts) = (catalog, texts);
+            state
+                .pasts
+                .retain(|past| !ended.iter().any(|it| it.ptr_eq(past)));
             Arc::make_mut(&mut state.vectors).stored &= kept;
         });
         Ok(ids)
     }
 
+    /// Drops the texts that belong to no file, if they are many, if space is short, or `always`.
     #[compile_once]
-    pub(super) async fn drop_unused_if_many(self: &Arc<Self>) -> Result<()> {
-        let allowed = match self.storage.check_room() {
-            Ok(()) => UNUSED_MAX + self.state.borrow().texts.len() / 10,
-            Err(_) => 0,
-        };
-        self.drop_unused(allowed).await
-    }
-
-    /// Drops the texts that belong to no file, if there are more than `allowed`.
-    async fn drop_unused(self: &Arc<Self>, allowed: u64) -> Result<()> {
-        let _writing = self.writing_texts.lock().await;
+    pub(super) async fn drop_unused(self: &Arc<Self>, always: bool) -> Result<()> {
+        let writing = self.writing_texts.lock().await;
         let kept = self.blocking(move |index| {
-            let state = index.checked(false);
-            if state.position.is_none()
-                || state.texts.ids().difference_len(&state.used()) <= allowed
-            {
+            let (state, size) = (index.checked(false), |it: &Rows| {
+                it.sum(LENGTH) + ROW_TERMS * it.len()
+            });
+            let unused = state.texts.with_ids(&(state.texts.ids() - state.used()))?;
+            let is_due = always
+                || index.storage.check_room().is_err()
+                || size(&unused) > UNUSED_MAX + size(&state.texts) / 10;
+            if state.position.is_none() || unused.is_empty() || !is_due {
                 return Ok(None);
             }
             index
                 .storage
-                .compact(state.texts.with_ids(&state.used())?)
-                .map(|texts| Some((texts.ids(), texts)))
+                .compact(state.texts.without(&unused))
+                .map(|texts| Some((texts.ids(), texts, unused)))
         });
-        if let Some((ids, texts)) = kept.await? {
-            self.update(|state| {
-                state.texts = texts;
-                Arc::make_mut(&mut state.vectors).stored &= ids;
+        let Some((ids, texts, mut unused)) = kept.await? else {
+            return Ok(());
+        };
+        self.update(|state| {
+            state.texts = texts;
+            Arc::make_mut(&mut state.vectors).stored &= ids;
+        });
+        drop(writing);
+        // The vectors of a slow model are worth keeping until the next sweep.
+        let model = self
+            .dependencies
+            .meanings
+            .as_ref()
+            .and_then(|it| it.opened());
+        while model.is_some_and(|it| it.is_quick()) && !unused.is_empty() {
+            let next = self.blocking(move |_| {
+                let page = Vec::from_iter(unused.entries().take(CONTENTS_PAGE));
+                let contents = page.iter().map(|it| Ok(Content::of(it)?.etag.to_string()));
+                Ok((
+                    contents.collect::<Result<_>>()?,
+                    unused.without(&Rows::from_entries(&page)),
+                ))
             });
+            let contents;
+            (contents, unused) = next.await?;
+            self.erase_if_unused(contents).await?;
         }
         Ok(())
+    }
+
+    async fn erase_if_unused(self: &Arc<Self>, contents: Vec<String>) -> Result<()> {
+        let _alone = self.storing_vectors.write().await;
+        match self
+            .blocking(move |index| index.unused_among(contents))
+            .await?
+        {
+            unused if unused.is_empty() => Ok(()),
+            unused => self.texts.store.erase(unused).await,
+        }
     }
 
     /// Once a day, verifies the files of the index and removes unused data.
@@ -198,33 +281,40 @@ impl Index {
             _ = changed.changed().await;
         }
         loop {
-            let swept = self.state.borrow().swept;
-            if !(0..SWEEP_EVERY_NS).contains(&self.files.now().0.saturating_sub(swept))
+            let alone = self.erasing.lock().await;
+            let since = self.files.now().0.saturating_sub(self.state.borrow().swept);
+            if !(0..SWEEP_EVERY_NS).contains(&since)
                 && let Err(error) = self.sweep(false).await
             {
                 tracing::warn!(%error, "cannot remove unused data from the search index");
-                sleep(10 * LOOK_EVERY).await;
             }
+            drop(alone);
             sleep(LOOK_EVERY).await;
         }
     }
 
+    /// The caller must hold the lock `erasing`.
     #[compile_once]
     async fn sweep(self: &Arc<Self>, after_erasure: bool) -> Result<()> {
         let (erased, store) = (self.last_erasure().await?, &self.texts.store);
-        let known = self
-            .blocking(|index| Ok(index.checked(true).erased))
-            .await?;
-        self.wait_for_revision(erased, Instant::now() + WaitPolicy::MOST)
-            .await;
-        if self.state.borrow().revision() < Some(erased) {
+        let checked = self.blocking(|index| {
+            let state = index.checked(true);
+            Ok((
+                state.is_loaded,
+                state.erased.max(state.loaded_at),
+                state.rewritten,
+            ))
+        });
+        let (true, listed, rewritten) = checked.await? else {
             return Err(Error::unavailable(
-                "the search index has not caught up; see the node's log for the cause",
+                "the search index cannot be opened; see the node's log for the cause",
             ));
-        }
-        match after_erasure || known < erased {
+        };
+        // Loading has already listed the zone if an earlier erasure required that.
+        self.catch_up(after_erasure || listed < erased).await?;
+        match after_erasure || rewritten < erased {
             true => drop(self.purge(None, HashSet::new()).await?),
-            false => self.drop_unused(0).await?,
+            false => self.drop_unused(true).await?,
         }
         let mut after = String::new();
         while store.is_in_use()
@@ -232,16 +322,10 @@ impl Index {
             && let Some(last) = contents.last()
         {
             after.clone_from(last);
-            let _alone = self.storing_vectors.write().await;
-            let unused = self
-                .blocking(move |index| index.unused_among(contents))
-                .await?;
-            if !unused.is_empty() {
-                store.erase(unused).await?;
-            }
+            self.erase_if_unused(contents).await?;
         }
-        self.update(|state| {
-            (state.erased, state.swept) = (state.erased.max(erased), self.files.now().0);
+        self.update(|it| {
+            (it.erased, it.rewritten, it.swept) = (erased, erased, self.files.now().0);
         });
         self.save().await
     }

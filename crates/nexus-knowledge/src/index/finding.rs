@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
+use nexus_api::SearchAnswer;
 use nexus_api::path::below;
 use nexus_index::{Entry, Ids, Rows};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_ranking::{
-    Candidate, DIRECTORY_MATCH, Digest, NAME_MATCH, Name, Statistics, Vectors, Wanted, file_match,
-    path_terms,
+    Candidate, DIRECTORY_MATCH, Digest, Meaning, NAME_MATCH, Name, Query, Statistics, Vectors,
+    Wanted, file_match, path_terms,
 };
 
 use super::content::{Content, LENGTH, PASSAGES};
@@ -19,10 +20,13 @@ use super::{File, Index, Key, View};
 const PROPOSED_MIN: usize = 100;
 /// No more contents are proposed once they have this many passages. This bounds a query's memory.
 const PASSAGES_MAX: u64 = 500_000;
+const VECTORS_MAX: u64 = 50_000;
 /// The number of files with the same content among which the shortest paths are chosen.
 const COPIES_COMPARED: usize = 32;
 
+#[derive(Clone)]
 pub(crate) struct Question {
+    pub text: String,
     pub wanted: Wanted,
     /// The directory that is searched, if the names of the directories below it count.
     pub directory: Option<String>,
@@ -31,11 +35,12 @@ pub(crate) struct Question {
 }
 
 pub(crate) struct Proposal {
-    /// Some files with this content, shortest path first.
+    /// Some files with this content: first those whose paths have the query's words, shortest first.
     pub files: Vec<File>,
     pub content: Content,
-    pub(super) digest: Digest,
-    pub(super) vectors: Option<Vectors>,
+    text: Entry,
+    digest: Digest,
+    vectors: Option<Arc<Vectors>>,
     /// The part of the first path whose words count, and its terms.
     pub name: String,
     name_terms: Name,
@@ -54,7 +59,7 @@ impl Proposal {
     pub(crate) fn candidate(&self, weight: f32) -> Candidate<'_> {
         Candidate::new(
             &self.digest,
-            self.vectors.as_ref(),
+            self.vectors.as_deref(),
             &self.name_terms,
             weight,
         )
@@ -62,6 +67,7 @@ impl Proposal {
 }
 
 impl Index {
+    /// Proposes by words alone, and says so, if the vectors cannot be read.
     #[compile_once]
     pub(crate) async fn propose(
         self: &Arc<Self>,
@@ -69,33 +75,55 @@ impl Index {
         mut question: Question,
     ) -> Result<Proposals> {
         let limit = PROPOSED_MIN.max(2 * question.wanted.limit);
-        let keyword_only = |error| format!("searched by keyword only: {}", crate::why(&error));
-        let mut nearest = Vec::new();
         if let Some(meaning) = &question.wanted.meaning {
-            match self.nearest(&view, meaning, limit).await {
-                Ok(found) => nearest = found,
-                Err(error) if question.wanted.words.is_none() => return Err(error),
-                Err(error) => {
-                    question.wanted.meaning = None;
-                    view.missing.push(keyword_only(error));
-                }
+            match self
+                .propose_near(meaning, view.clone(), question.clone(), limit)
+                .await
+            {
+                Ok(proposals) => return Ok(proposals),
+                Err(error) => view
+                    .missing
+                    .push(format!("searched by keyword only: {}", error.message())),
             }
+            (question.wanted.words, question.wanted.meaning) = (Query::new(&question.text), None);
         }
-        let vectors = Arc::clone(&view.state.vectors);
+        self.blocking(move |_| view.propose(question, Vec::new(), limit))
+            .await
+    }
+
+    async fn propose_near(
+        self: &Arc<Self>,
+        meaning: &Meaning,
+        view: View,
+        question: Question,
+        limit: usize,
+    ) -> Result<Proposals> {
+        let nearest = self.nearest(&view, meaning, limit).await?;
         let mut proposals = self
             .blocking(move |_| view.propose(question, nearest, limit))
             .await?;
-        if proposals.wanted.meaning.is_some() {
-            let loaded = self.load_vectors(&mut proposals.all, &vectors.stored).await;
-            proposals.missing.extend(loaded.err().map(keyword_only));
+        let texts = Vec::from_iter(proposals.all.iter().map(|it| it.text.clone()));
+        for (vectors, proposal) in self
+            .vectors_of(&texts)
+            .await?
+            .into_iter()
+            .zip(&mut proposals.all)
+        {
+            proposal.vectors = vectors;
         }
         Ok(proposals)
     }
 }
 
 impl View {
-    fn propose(self, question: Question, nearest: Vec<Entry>, limit: usize) -> Result<Proposals> {
-        let mut texts = self.texts.with(&Key::Readable.bytes())?;
+    fn propose(
+        mut self,
+        mut question: Question,
+        nearest: Vec<Entry>,
+        limit: usize,
+    ) -> Result<Proposals> {
+        let texts = self.texts.with(&Key::Readable.bytes())?;
+        let eligible = self.with_phrases(&texts, &mut question.wanted)?;
         let mut statistics = Statistics {
             files: texts.len(),
             passages: texts.sum(PASSAGES),
@@ -131,32 +159,14 @@ impl View {
                     (placed, weight * DIRECTORY_MATCH),
                 ]);
             }
-            for phrase in query.phrases() {
-                texts = texts.with_phrase(&phrase)?;
-            }
+
             let per_term = statistics.files as f32 / statistics.length.max(1) as f32;
             let matching = |count, length| file_match(count, length * per_term);
-            lists.push(texts.best(&words, matching, &bonuses, limit)?);
+            lists.push(eligible.best(&words, matching, &bonuses, limit)?);
             bonuses.push((question.hinted.clone(), 1.0));
             lists.push(question.hinted.best(&words, matching, &bonuses, limit)?);
         }
-        let (mut unproposed, mut passages, mut all): (Ids, _, _) = (texts.ids(), 0, Vec::new());
-        let lookups = question
-            .wanted
-            .words
-            .iter()
-            .flat_map(nexus_ranking::Query::lookups)
-            .collect::<Vec<_>>();
-        let longest = lists.iter().map(Vec::len).max().unwrap_or_default();
-        for text in
-            (0..longest).flat_map(|place| lists.iter().filter_map(move |list| list.get(place)))
-        {
-            if passages < PASSAGES_MAX && unproposed.remove(text.id()) {
-                passages += text.number(PASSAGES);
-                all.push(self.proposal(text, &question, &lookups)?);
-            }
-        }
-        all.sort_by(|a, b| a.files[0].path.cmp(&b.files[0].path));
+        let all = self.proposals(&lists, eligible.ids(), &question)?;
         Ok(Proposals {
             all,
             statistics,
@@ -165,12 +175,85 @@ impl View {
         })
     }
 
-    fn proposal(&self, text: &Entry, question: &Question, lookups: &[u64]) -> Result<Proposal> {
-        let (content, mut files) = (
-            Content::of(text)?,
-            File::some_of(&self.files.with_id(text.id())?, COPIES_COMPARED)?,
-        );
-        files.sort_by_key(|file| file.path.len());
+    /// Selects the texts that have the query's phrases. If none has, the query loses its quotes.
+    fn with_phrases(&mut self, texts: &Rows, wanted: &mut Wanted) -> Result<Rows> {
+        let found = wanted
+            .words
+            .iter()
+            .flat_map(Query::phrases)
+            .try_fold(texts.clone(), |texts, phrase| texts.with_phrase(&phrase))?;
+        if !found.is_empty() || texts.is_empty() {
+            return Ok(found);
+        }
+        wanted.words = wanted.words.take().map(Query::without_phrases);
+        self.missing.push(SearchAnswer::QUOTES_IGNORED.to_owned());
+        Ok(texts.clone())
+    }
+
+    /// Takes texts from the lists in turn, if they are among `unproposed`.
+    fn proposals(
+        &self,
+        lists: &[Vec<Entry>],
+        mut unproposed: Ids,
+        question: &Question,
+    ) -> Result<Vec<Proposal>> {
+        let (mut passages, mut all) = (0, Vec::new());
+        let most = if question.wanted.meaning.is_some() {
+            VECTORS_MAX
+        } else {
+            PASSAGES_MAX
+        };
+        let lookups = question
+            .wanted
+            .words
+            .iter()
+            .flat_map(Query::lookups)
+            .collect::<Vec<_>>();
+        let terms = question
+            .wanted
+            .words
+            .as_ref()
+            .map(Query::terms)
+            .unwrap_or_default();
+        let directories = terms
+            .iter()
+            .filter(|_| question.directory.is_some())
+            .copied()
+            .map(Key::InDirectoryName);
+        let path_keys = Vec::from_iter(terms.iter().copied().map(Key::InName).chain(directories));
+        let longest = lists.iter().map(Vec::len).max().unwrap_or_default();
+        for text in
+            (0..longest).flat_map(|place| lists.iter().filter_map(move |list| list.get(place)))
+        {
+            if passages < most && unproposed.remove(text.id()) {
+                passages += text.number(PASSAGES);
+                all.push(self.proposal(text, question, &lookups, &path_keys)?);
+            }
+        }
+        all.sort_by(|a, b| a.files[0].path.cmp(&b.files[0].path));
+        Ok(all)
+    }
+
+    fn proposal(
+        &self,
+        text: &Entry,
+        question: &Question,
+        lookups: &[u64],
+        path_keys: &[Key<'_>],
+    ) -> Result<Proposal> {
+        let (content, copies) = (Content::of(text)?, self.files.with_id(text.id())?);
+        let mut named = copies.clone();
+        for key in path_keys.iter().filter(|_| copies.len() > 1) {
+            named = Some(named.with(&key.bytes())?)
+                .filter(|it| !it.is_empty())
+                .unwrap_or(named);
+        }
+        let mut files = Vec::new();
+        for some in [&named, &copies.without(&named)] {
+            let mut some = File::some_of(some, COPIES_COMPARED)?;
+            some.sort_by_key(|file| file.path.len());
+            files.append(&mut some);
+        }
         let positions = lookups
             .iter()
             .map(|term| text.positions(*term))
@@ -191,6 +274,7 @@ impl View {
                 &positions,
             ),
             vectors: None,
+            text: text.clone(),
             files,
             content,
         })

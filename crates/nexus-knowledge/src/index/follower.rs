@@ -51,11 +51,17 @@ impl Index {
             }
             self.yield_to_writers(REST_MAX).await;
         }
+        self.catch_up(false).await
+    }
+
+    /// Brings the catalog to the newest revision, from the log or by listing the whole zone.
+    #[compile_once]
+    pub(super) async fn catch_up(self: &Arc<Self>, lists_all: bool) -> Result<()> {
         let _writing = self.writing_catalog.lock().await;
         let (mut catalog, after) = self
             .snapshot()
             .await
-            .map(|it| (it.catalog.clone(), it.revision()))?;
+            .map(|it| (it.catalog.clone(), it.revision().filter(|_| !lists_all)))?;
         let names = self.files.names_since(after).await?;
         // The edits of an update are read on demand, so this reads only the mark.
         let position = Mark {

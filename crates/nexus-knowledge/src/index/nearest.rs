@@ -6,28 +6,27 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use nexus_index::{Entry, Ids, Rows};
+use nexus_index::{Entry, Rows};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_ranking::{Meaning, Vectors};
+use nexus_ranking::Meaning;
 use nexus_store_api::{NearestQuery, Neighbour};
 
 use super::catalog::ORDER;
 use super::content::{Content, PASSAGES};
 use super::vectors::model_name;
-use super::{Index, Key, Proposal, View};
+use super::{Index, Key, View};
 
 /// Up to this many passages are compared by their whole vectors, and more by the signs alone.
 const COMPARED_MAX: u64 = 2_048;
-/// The signs are less precise, so they propose this many times as many passages.
-const OVERSAMPLING: usize = 2;
 /// If a view has less than one in this many passages, its contents are listed for the store.
 const LISTED_BELOW: u64 = 16;
+const LISTED_MAX: u64 = 20_000;
 const NEIGHBOURS_MAX: usize = 100_000;
 
 impl Index {
     /// Returns the name and the dimension of the model.
-    fn model(&self) -> Result<(String, usize)> {
+    pub(super) fn model(&self) -> Result<(String, usize)> {
         let embedder = self
             .dependencies
             .meanings
@@ -55,11 +54,12 @@ impl Index {
             return Ok(texts.greatest(ORDER, limit));
         }
         if passages > COMPARED_MAX
+            && texts.len() > limit as u64
             && let Some(found) = self
                 .by_signs(
                     &texts,
                     meaning,
-                    OVERSAMPLING * limit,
+                    limit,
                     in_zone / passages,
                     !view.hides_nothing,
                 )
@@ -70,7 +70,7 @@ impl Index {
         self.by_vectors(&texts, meaning, limit).await
     }
 
-    /// Returns the contents of the nearest `wanted` passages, or `None` if the store has no index.
+    /// Returns the `wanted` contents with the nearest passages, or `None` if the store cannot tell.
     /// The store has about `dilution` passages for each of those of `texts`.
     async fn by_signs(
         self: &Arc<Self>,
@@ -82,7 +82,7 @@ impl Index {
     ) -> Result<Option<Vec<Entry>>> {
         let (model, mut among) = (self.model()?.0, None);
         loop {
-            if dilution >= LISTED_BELOW && among.is_none() {
+            if dilution >= LISTED_BELOW && among.is_none() && texts.len() <= LISTED_MAX {
                 let all = texts.clone();
                 let listed = self.blocking(move |_| {
                     all.entries()
@@ -91,7 +91,7 @@ impl Index {
                 });
                 (among, dilution) = (Some(listed.await?), 1);
             }
-            let limit = NEIGHBOURS_MAX.min(2 * wanted * dilution as usize);
+            let limit = NEIGHBOURS_MAX.min(3 * wanted * dilution as usize);
             let query = NearestQuery {
                 model: model.clone(),
                 signs: meaning.signs(),
@@ -102,16 +102,15 @@ impl Index {
             let Some(neighbours) = self.texts.store.nearest(query).await? else {
                 return Ok(None);
             };
-            let (texts, model, is_all) = (
-                texts.clone(),
-                model.clone(),
-                neighbours.len() < limit || limit == NEIGHBOURS_MAX,
-            );
+            let (texts, model, is_all) = (texts.clone(), model.clone(), neighbours.len() < limit);
             if let Some(found) = self
                 .blocking(move |_| among_texts(&neighbours, &texts, &model, wanted, is_all))
                 .await?
             {
                 return Ok(Some(found));
+            }
+            if limit == NEIGHBOURS_MAX {
+                return Ok(None);
             }
             dilution *= 4;
         }
@@ -123,85 +122,36 @@ impl Index {
         meaning: &Meaning,
         limit: usize,
     ) -> Result<Vec<Entry>> {
-        let ((model, dimension), mut rest, mut best) =
-            (self.model()?, texts.clone(), Vec::<(f32, Entry)>::new());
+        let (mut rest, mut best) = (texts.clone(), Vec::<(f32, Entry)>::new());
         while !rest.is_empty() {
-            let (model, meaning) = (model.clone(), meaning.clone());
-            let next = self.blocking(move |_| {
-                let (mut page, mut keys, mut passages) = (Vec::new(), Vec::new(), 0);
-                for text in rest.entries() {
-                    passages += text.number(PASSAGES).max(1);
-                    keys.push(Content::of(&text)?.vectors_key(&model));
-                    page.push(text);
-                    if passages >= COMPARED_MAX {
-                        break;
-                    }
-                }
-                Ok((rest.without(&Rows::from_entries(&page)), page, keys))
-            });
-            let (page, keys);
-            (rest, page, keys) = next.await?;
-            let values = self.texts.store.get_all(keys).await?;
+            let mut passages = 0;
+            let page = Vec::from_iter(rest.entries().take_while(|text| {
+                let has_room = passages < COMPARED_MAX;
+                passages += text.number(PASSAGES).max(1);
+                has_room
+            }));
+            let (vectors, meaning) = (self.vectors_of(&page).await?, meaning.clone());
             let compared = self.blocking(move |_| {
-                for (text, value) in page.into_iter().zip(values) {
-                    let vectors = value.and_then(|it| {
-                        Vectors::from_bytes(&it, text.number(PASSAGES) as usize, dimension)
-                    });
-                    best.extend(vectors.map(|it| (meaning.best(&it), text)));
-                }
+                let rest = rest.without(&Rows::from_entries(&page));
+                best.extend(
+                    page.into_iter()
+                        .zip(vectors)
+                        .filter_map(|(text, vectors)| Some((meaning.best(&*vectors?), text))),
+                );
                 best.sort_by(|a, b| {
                     b.0.total_cmp(&a.0)
                         .then_with(|| a.1.number(ORDER).cmp(&b.1.number(ORDER)))
                 });
                 best.truncate(limit);
-                Ok(best)
+                Ok((rest, best))
             });
-            best = compared.await?;
+            (rest, best) = compared.await?;
         }
         Ok(best.into_iter().map(|(_, text)| text).collect())
     }
-
-    /// Reads the vectors of those proposals that have some.
-    #[compile_once]
-    pub(super) async fn load_vectors(
-        &self,
-        proposals: &mut [Proposal],
-        stored: &Ids,
-    ) -> Result<()> {
-        let ((model, dimension), mut lost) = (self.model()?, Ids::new());
-        let embedded = Vec::from_iter(
-            proposals
-                .iter_mut()
-                .filter(|it| stored.contains(it.files[0].content)),
-        );
-        let values = self
-            .texts
-            .store
-            .get_all(
-                embedded
-                    .iter()
-                    .map(|it| it.content.vectors_key(&model))
-                    .collect(),
-            )
-            .await?;
-        for (proposal, value) in embedded.into_iter().zip(values) {
-            proposal.vectors = value
-                .and_then(|it| Vectors::from_bytes(&it, proposal.digest.passages(), dimension));
-            lost.extend(
-                proposal
-                    .vectors
-                    .is_none()
-                    .then_some(proposal.files[0].content),
-            );
-        }
-        if !lost.is_empty() {
-            self.update_vectors(|it| it.stored -= lost);
-        }
-        Ok(())
-    }
 }
 
-/// Returns the texts of the nearest `wanted` passages that are among `texts`, or `None` if more
+/// Returns those `wanted` of `texts` that have the nearest passages, or `None` if more
 /// neighbours are needed to tell. The store may have left out some at the greatest distance.
 fn among_texts(
     neighbours: &[Neighbour],
@@ -217,12 +167,14 @@ fn among_texts(
     if !is_all {
         rings.next_back();
     }
+    let mut seen = HashSet::new();
     while let Some(ring) = rings.next().filter(|_| found.len() < wanted) {
-        let start = found.len();
-        for (etag, kind) in ring
-            .iter()
-            .filter_map(|it| Some((it.content.parse().ok()?, &it.kind)))
-        {
+        let (start, new) = (
+            found.len(),
+            ring.iter()
+                .filter(|it| seen.insert((&it.content, &it.kind))),
+        );
+        for (etag, kind) in new.filter_map(|it| Some((it.content.parse().ok()?, &it.kind))) {
             for text in texts.with(&Key::Content(etag).bytes())?.entries() {
                 found.extend(
                     (kind.strip_suffix(model).map(str::trim_end)
@@ -233,12 +185,6 @@ fn among_texts(
         }
         found[start..].sort_by_key(|it| it.number(ORDER));
     }
-    let mut ids = HashSet::new();
-    Ok((is_all || found.len() >= wanted).then(|| {
-        found
-            .into_iter()
-            .take(wanted)
-            .filter(|it| ids.insert(it.id()))
-            .collect()
-    }))
+    found.truncate(wanted);
+    Ok((is_all || found.len() == wanted).then_some(found))
 }

@@ -32,13 +32,17 @@ impl Index {
         if !store.is_shared() {
             return Ok(());
         }
-        let (segments, mut complete) = (
-            manifest.segments(),
-            self.shared_manifest()
-                .await?
-                .map(|it| it.segments())
-                .unwrap_or_default(),
-        );
+        let (segments, shared) = (manifest.segments(), self.shared_manifest().await?);
+        // A deposed leader must not bring back what its successor has erased.
+        if shared
+            .as_ref()
+            .and_then(Saved::of)
+            .map_or(0, |it| it.erased)
+            > self.files.revision().await?.0
+        {
+            return Ok(());
+        }
+        let mut complete = shared.map(|it| it.segments()).unwrap_or_default();
         let mut stored = store.contents(SEGMENT, SEGMENTS_MAX).await?;
         complete.retain(|name| stored.binary_search(&format!("{SEGMENT}{name}")).is_ok());
         for name in &segments - &complete {

@@ -25,6 +25,8 @@ const SLOW_AT_ONCE: usize = 16;
 const REASONS_MAX: usize = 1_000;
 /// The entry of the store that holds a random name. A store that has lost it has lost the vectors.
 const STORE_NAME: &str = "~name";
+/// The entry that counts the batches written. A store with too few has been restored or has crashed.
+const BATCHES: &str = "~batches";
 
 /// Which contents have vectors.
 #[derive(Clone, Default)]
@@ -34,6 +36,7 @@ pub(super) struct Progress {
     /// Whether `place` is known to name the present model.
     pub is_checked: bool,
     pub stored: Ids,
+    pub batches: u64,
     /// The contents that the model has rejected, and the reasons for the newest of them.
     pub rejected: Ids,
     pub reasons: BTreeMap<u32, String>,
@@ -84,9 +87,19 @@ impl Index {
         let Some(embedder) = embedder.filter(|_| self.state.borrow().is_loaded) else {
             return Ok(());
         };
-        let store = &self.texts.store;
-        let name = match store.get(STORE_NAME, "").await {
-            Ok(Some(name)) => name,
+        let (store, known) = (&self.texts.store, Arc::clone(&self.state.borrow().vectors));
+        let found = store
+            .get_all(
+                [STORE_NAME, BATCHES]
+                    .map(|it| (it.to_owned(), String::new()))
+                    .into(),
+            )
+            .await;
+        let (name, batches) = match found.as_deref() {
+            Ok([Some(name), batches]) => (
+                name.clone(),
+                batches.as_ref().and_then(|it| it.first_chunk().copied()),
+            ),
             // A damaged store fails once, and is then empty.
             _ => {
                 let _alone = self.storing_vectors.write().await;
@@ -97,15 +110,13 @@ impl Index {
                 store
                     .put(STORE_NAME, "", name.clone())
                     .await
-                    .map(|()| name)?
+                    .map(|()| (name, None))?
             }
         };
-        let (place, known) = (
-            format!("{} {}", model_name(&**embedder), hex::encode(name)),
-            Arc::clone(&self.state.borrow().vectors),
-        );
-        if known.place != place || !known.is_checked {
-            self.update_vectors(|it| match it.place == place {
+        let place = format!("{} {}", model_name(&**embedder), hex::encode(name));
+        let is_behind = batches.map_or(0, u64::from_be_bytes) < known.batches;
+        if known.place != place || is_behind || !known.is_checked {
+            self.update_vectors(|it| match it.place == place && !is_behind {
                 true => it.is_checked = true,
                 false => {
                     *it = Progress {
@@ -210,6 +221,22 @@ impl Index {
         let done = self.compute(model, jobs, &mut vectors, at_once).await;
         // Vectors cost money, so those that arrived before a failure are stored too. The next attempt
         // resumes after them.
+        while let Err(error) = self.store_vectors(embedder, jobs, &vectors).await {
+            self.update_vectors(|it| it.problem = Some(why(&error)));
+            sleep(TRY_AGAIN).await;
+        }
+        match done {
+            Err(error) if error.kind() == Kind::Unavailable => Err(error),
+            done => Ok(done),
+        }
+    }
+
+    async fn store_vectors(
+        &self,
+        embedder: &dyn Embedder,
+        jobs: &[Job],
+        vectors: &[Vec<u8>],
+    ) -> Result<()> {
         let _storing = self.storing_vectors.read().await;
         let (used, mut stored, mut entries) = (self.state.borrow().used(), Ids::new(), Vec::new());
         for (job, value) in jobs
@@ -217,7 +244,7 @@ impl Index {
             .zip(vectors)
             .filter(|(job, _)| used.contains(job.source.0.content))
         {
-            let (content, kind) = job.key.clone();
+            let ((content, kind), value) = (job.key.clone(), value.clone());
             match Vectors::from_bytes(&value, job.passages, embedder.dimension()) {
                 Some(complete) => {
                     stored.insert(job.source.0.content);
@@ -229,15 +256,23 @@ impl Index {
                     });
                 }
                 None if value.is_empty() => {}
-                None => store.put(&content, &kind, value).await?,
+                None => self.texts.store.put(&content, &kind, value).await?,
             }
         }
-        store.put_vectors(&model_name(embedder), entries).await?;
-        self.update_vectors(|it| it.stored |= stored);
-        match done {
-            Err(error) if error.kind() == Kind::Unavailable => Err(error),
-            done => Ok(done),
-        }
+        let batches = self.state.borrow().vectors.batches + 1;
+        self.texts
+            .store
+            .put_vectors(&model_name(embedder), entries)
+            .await?;
+        self.texts
+            .store
+            .put(BATCHES, "", batches.to_be_bytes().into())
+            .await?;
+        self.update_vectors(|it| {
+            it.stored |= stored;
+            it.batches = batches;
+        });
+        Ok(())
     }
 
     /// Completes the vectors of as many jobs as fill a batch.
@@ -281,7 +316,9 @@ impl Index {
 
 fn jobs(state: &State, postponed: &Ids, model: &str, most: usize) -> Result<Vec<Job>> {
     let (mut waiting, mut jobs) = (state.without_vectors()? & state.used(), Vec::new());
-    if !waiting.is_subset(postponed) {
+    if state.position.is_none() {
+        waiting.clear();
+    } else if !waiting.is_subset(postponed) {
         waiting -= postponed;
     }
     for source in state.batch_of(&waiting, most)?.into_iter().rev() {

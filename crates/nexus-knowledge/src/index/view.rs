@@ -158,7 +158,8 @@ impl Index {
                     .as_ref()
                     .map(|why| format!("the index is behind: {why}")),
             );
-            missing.extend(state.position.is_none().then(|| BEING_BUILT.to_owned()));
+            missing
+                .extend((state.revision() < Some(state.loaded_at)).then(|| BEING_BUILT.to_owned()));
         }
         let (visible, revision) = match (past, state.revision()) {
             (Some(past), _) => Arc::unwrap_or_clone(past),

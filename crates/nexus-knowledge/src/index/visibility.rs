@@ -1,5 +1,6 @@
 //! Selects the rows of the catalog that one caller may see.
 
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use nexus_fs::{Barriers, Session};
@@ -11,8 +12,9 @@ use nexus_service_api::Target;
 use super::catalog::{INODE, NO_CONTENT, ORDER, path_of, subtree};
 use super::{Index, Key};
 
-/// The number of a directory's entries that are checked at a time.
-const PAGE: usize = 16_384;
+/// The number of entries that are checked at a time grows from the first to the second.
+const PAGE_MIN: usize = 256;
+const PAGE_MAX: usize = 16_384;
 
 /// A path, and the inodes from the root to it.
 pub(super) type Place = (String, Vec<u64>);
@@ -40,27 +42,31 @@ impl Index {
                 continue;
             }
             let mut barriers = files.barriers_below(target(&place)).await;
-            let mut doubtful = None;
+            let (mut doubtful, mut limit) = (None, PAGE_MIN);
             while doubtful.as_ref().is_none_or(|it: &Rows| !it.is_empty()) {
                 let (place, barriers) = (place.clone(), barriers.take());
                 let next = self.blocking(move |_| {
                     let doubtful = doubtful
                         .map_or_else(|| to_check(&rows, &place.0, barriers.as_ref()), Ok)?;
-                    Ok((next_page(&rows, &doubtful, &place)?, doubtful, rows))
+                    Ok((next_page(&rows, &doubtful, &place, limit)?, doubtful, rows))
                 });
-                let ((directory, entries), rest, below) = next.await?;
-                let names = Vec::from_iter(entries.iter().map(|(path, it)| {
-                    (
-                        path.rsplit('/').next().unwrap_or_default(),
-                        it.number(INODE),
-                    )
-                }));
-                let verdicts = files.sees_entries(target(&directory), &names).await?;
+                let ((page, rest, below), mut verdicts) = (next.await?, Vec::new());
+                for (directory, entries) in &page {
+                    let names = entries.iter().map(|(path, it)| {
+                        (
+                            path.rsplit('/').next().unwrap_or_default(),
+                            it.number(INODE),
+                        )
+                    });
+                    let names = Vec::from_iter(names);
+                    verdicts.extend(files.sees_entries(target(directory), &names).await?);
+                }
                 let inner;
                 (rows, doubtful, inner) = self
-                    .blocking(move |_| settle(&below, &rest, (directory, entries), &verdicts))
+                    .blocking(move |_| settle(&below, &rest, &page, &verdicts))
                     .await?;
                 open.extend(inner);
+                limit = PAGE_MAX.min(4 * limit);
             }
             seen.push(rows);
         }
@@ -79,50 +85,60 @@ fn to_check(rows: &Rows, directory: &str, barriers: Option<&Barriers>) -> Result
     Ok(found.without(&found.with(&Key::Path(directory).bytes())?))
 }
 
-/// Returns doubtful entries of one directory, which has no doubtful entry above it.
-fn next_page(catalog: &Rows, doubtful: &Rows, (top, inodes): &Place) -> Result<Unchecked> {
-    let shortest = doubtful
-        .greatest(ORDER, 1)
-        .first()
-        .map(path_of)
-        .transpose()?
-        .unwrap_or_default();
-    let (mut directory, mut inodes) = (&**top, inodes.clone());
-    for (end, _) in shortest
-        .match_indices('/')
-        .filter(|(end, _)| *end > top.len())
-    {
-        directory = &shortest[..end];
-        inodes.extend(
-            catalog
-                .with(&Key::Path(directory).bytes())?
-                .entries()
-                .map(|it| it.number(INODE)),
-        );
+/// Returns doubtful entries that have no doubtful entry above them, by directory.
+fn next_page(
+    rows: &Rows,
+    doubtful: &Rows,
+    (top, inodes): &Place,
+    limit: usize,
+) -> Result<Vec<Unchecked>> {
+    let (mut directories, mut page) = (
+        HashSet::new(),
+        BTreeMap::<String, (Vec<u64>, Vec<_>)>::new(),
+    );
+    // Shorter paths come first, and so a directory before what it contains.
+    for entry in doubtful.greatest(ORDER, limit) {
+        let path = path_of(&entry)?;
+        let between = || {
+            path.match_indices('/')
+                .filter(|(end, _)| *end > top.len())
+                .map(|(end, _)| &path[..end])
+        };
+        if between().any(|above| directories.contains(above)) {
+            continue;
+        }
+        let (way, entries) = page
+            .entry(between().next_back().unwrap_or(top).to_owned())
+            .or_default();
+        if way.is_empty() {
+            way.extend(inodes);
+            for above in between() {
+                way.extend(
+                    rows.with(&Key::Path(above).bytes())?
+                        .entries()
+                        .map(|it| it.number(INODE)),
+                );
+            }
+        }
+        directories.extend((entry.id() == NO_CONTENT).then(|| path.clone()));
+        entries.push((path, entry));
     }
-    let entries = doubtful.with(&Key::In(directory).bytes())?;
-    let entries = entries
-        .entries()
-        .take(PAGE)
-        .map(|entry| Ok((path_of(&entry)?, entry)));
-    Ok((
-        (directory.to_owned(), inodes),
-        entries.collect::<Result<_>>()?,
-    ))
+    Ok(page
+        .into_iter()
+        .map(|(path, (way, entries))| ((path, way), entries))
+        .collect())
 }
 
 type Settled = (Rows, Option<Rows>, Vec<(Place, Rows)>);
 
 /// Removes the hidden files and all subdirectories of a page from `rows`, and the whole page from
 /// `doubtful`. Also returns the visible subdirectories with their rows.
-fn settle(
-    rows: &Rows,
-    doubtful: &Rows,
-    ((_, inodes), entries): Unchecked,
-    verdicts: &[bool],
-) -> Result<Settled> {
+fn settle(rows: &Rows, doubtful: &Rows, page: &[Unchecked], verdicts: &[bool]) -> Result<Settled> {
     let (mut removed, mut kept, mut inner) = (Vec::new(), Vec::new(), Vec::new());
-    for ((path, entry), is_visible) in entries.into_iter().zip(verdicts) {
+    let entries = page
+        .iter()
+        .flat_map(|((_, inodes), entries)| entries.iter().cloned().map(move |it| (inodes, it)));
+    for ((inodes, (path, entry)), is_visible) in entries.zip(verdicts) {
         if *is_visible && entry.id() != NO_CONTENT {
             kept.push(entry);
             continue;

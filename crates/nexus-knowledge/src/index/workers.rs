@@ -92,6 +92,7 @@ impl Index {
         analyzer: &Arc<Mutex<Analyzer>>,
     ) -> Result<bool> {
         let (waiting, most) = match (lane, &**self.state.borrow()) {
+            (_, state) if state.position.is_none() => return Ok(false),
             (Lane::Plain, state) => (
                 state.used() - state.texts.ids() - &state.documents,
                 FILES_AT_ONCE,

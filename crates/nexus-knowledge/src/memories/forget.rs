@@ -17,7 +17,7 @@ use crate::Knowledge;
 use crate::index::{File, Index, WaitPolicy};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
-const EXPIRED_AT_ONCE: usize = 10_000;
+const EXPIRED_AT_ONCE: usize = 1_000;
 
 #[compile_once]
 impl Knowledge {
@@ -42,7 +42,11 @@ impl Knowledge {
         let forgetting = tokio::spawn(async move {
             let bounds = files.check_administers().await.err().map(|_| &roots.0[..]);
             let erased = files.erase(&path, bounds, None).await?;
-            index.forget(&erased).await?;
+            // Without contents, this repeats an erasure that may have been interrupted.
+            let is_repeated = erased.contents.is_empty();
+            index
+                .forget(&erased, index.begin_erasure().await, is_repeated)
+                .await?;
             Ok(Forgotten {
                 path,
                 revision: erased.revision,
@@ -102,6 +106,10 @@ async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Res
         ))
     });
     let ((memories, roots), mut outcome, mut all) = (listed.await?, Ok(()), Vec::new());
+    if memories.is_empty() {
+        return Ok(());
+    }
+    let erasing = index.begin_erasure().await;
     for File { path, etag, .. } in memories {
         let forgotten = match files.erase(&path, Some(&roots.0), Some(etag)).await {
             Ok(erased) => {
@@ -127,13 +135,13 @@ async fn forget_expired(index: &Arc<Index>, registered: &dyn ServiceRows) -> Res
             outcome = outcome.and(forgotten);
         }
     }
-    if let Some(last) = all.last() {
-        let erased = Erased {
-            revision: last.revision,
-            inodes: all.iter().flat_map(|it| it.inodes.clone()).collect(),
-            contents: all.iter().flat_map(|it| it.contents.clone()).collect(),
-        };
-        index.forget(&erased).await?;
+    let erased = Erased {
+        revision: files.revision().await?,
+        inodes: all.iter().flat_map(|it| it.inodes.clone()).collect(),
+        contents: all.iter().flat_map(|it| it.contents.clone()).collect(),
+    };
+    if all.len() == EXPIRED_AT_ONCE {
+        index.has_expired.notify_one();
     }
-    outcome
+    index.forget(&erased, erasing, false).await.and(outcome)
 }

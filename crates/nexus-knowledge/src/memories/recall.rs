@@ -191,6 +191,7 @@ impl Knowledge {
                     .propose(
                         view,
                         Question {
+                            text: choice.ask.query.clone().unwrap_or_default(),
                             wanted,
                             directory: None,
                             hinted,

@@ -20,16 +20,8 @@ const QUESTIONS: usize = 300;
 pub(super) async fn run(report: &mut Report, prose: &Prose, files: usize) -> Result<()> {
     let (zone, folder, tenth) = (TestZone::new().await?, folder()?, files / 10);
     let text = |number| prose.words(number, FILE_BYTES);
-    // The baselines have no stop words, so the questions have only longer words.
-    let question = |number| {
-        let text = text(files + number);
-        let words = text
-            .split(' ')
-            .filter(|it| it.len() > 4 && it.bytes().all(|it| it.is_ascii_lowercase()));
-        Vec::from_iter(words.take(4)).join(" ")
-    };
-    let (questions, mut medians) = (Vec::from_iter((0..QUESTIONS).map(question)), Vec::new());
-    let mut unindexed = 0;
+    let questions = Vec::from_iter((files..files + QUESTIONS).map(|it| question(&text(it))));
+    let (mut medians, mut unindexed) = (Vec::new(), 0);
     for (top, first, count) in [("/a", 0, tenth), ("/b", tenth, files - tenth)] {
         zone.fill(top, count, |number| text(first + number).into())
             .await?;
@@ -89,20 +81,30 @@ pub(super) async fn run(report: &mut Report, prose: &Prose, files: usize) -> Res
             in_tantivy((0..files).map(text), &questions)?,
         ),
     ] {
-        let (ratio, baseline) = (
-            ours.div_duration_f64(theirs),
-            format!("{baseline} {}", time(theirs)),
-        );
-        report.row(
-            format!("a query over {count} files, p50"),
-            time(ours),
-            baseline,
-            Some(ratio),
-            "<= 2",
-            ratio <= 2.0,
-        );
+        compare(report, count, ours, &baseline, theirs);
     }
     Ok(())
+}
+
+fn compare(report: &mut Report, count: usize, ours: Duration, baseline: &str, theirs: Duration) {
+    let (ratio, baseline) = (
+        ours.div_duration_f64(theirs),
+        format!("{baseline} {}", time(theirs)),
+    );
+    report.row(
+        format!("a query over {count} files, p50"),
+        time(ours),
+        baseline,
+        Some(ratio),
+        "<= 2",
+        ratio <= 2.0,
+    );
+}
+
+/// The baselines have no stop words, so a question has only longer words.
+fn question(text: &str) -> String {
+    let is_long = |it: &&str| it.len() > 4 && it.bytes().all(|it| it.is_ascii_lowercase());
+    Vec::from_iter(text.split(' ').filter(is_long).take(4)).join(" ")
 }
 
 async fn search(zone: &TestZone, service: &Knowledge, question: &str) -> Result<Duration> {
