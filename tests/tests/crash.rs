@@ -155,7 +155,7 @@ async fn collect_garbage(client: &Client) {
 }
 
 /// Unpacks a sample that holds a data folder and its admin key.
-fn sample(name: &str) -> Home {
+pub(crate) fn sample(name: &str) -> Home {
     let (home, samples) = (Home::new(), concat!(env!("CARGO_MANIFEST_DIR"), "/samples"));
     let unpack = format!("tar -xzf '{samples}/{name}.tar.gz' --no-same-owner; cat key");
     home.knows_admin_key(&sh(home.folder(), &unpack));

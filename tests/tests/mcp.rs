@@ -57,6 +57,13 @@ impl Program {
         self.hear()
     }
 
+    /// Calls a tool and returns the text of its result.
+    pub(crate) fn tool(&mut self, name: &str, arguments: &Value) -> String {
+        let answer = self.ask("tools/call", &json!({"name": name, "arguments": arguments}));
+        let text = answer["result"]["content"][0]["text"].as_str();
+        text.unwrap_or_else(|| panic!("{answer}")).to_owned()
+    }
+
     fn hear(&mut self) -> Value {
         let mut line = String::new();
         self.from.read_line(&mut line).unwrap();

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use nexus_tests::{Home, installed_tools, run};
+use nexus_tests::{Home, installed_tools, run, sh};
 
 use super::{answer, each, found, write};
 use crate::sharing::{key, ok};
@@ -34,6 +34,39 @@ fn the_texts_of_a_stored_index_are_used_without_reading_them_again() {
         .unwrap()
         .filter(|it| sample.join(it.as_ref().unwrap().file_name()).exists());
     assert_eq!(kept.count(), 2, "the manifest and the texts");
+}
+
+#[test]
+fn the_cache_of_an_earlier_release_keeps_only_what_is_still_used() {
+    let home = crate::crash::sample("search-cache-without-signs");
+    let kinds_on_disk = || {
+        let files = ["search.sqlite", "search.sqlite-wal"]
+            .map(|name| std::fs::read(home.data().join(name)).unwrap_or_default());
+        let text = String::from_utf8_lossy(&files.concat()).into_owned();
+        ["text-1", "vectors-1 pdf", "vectors-1 code"].map(|kind| text.contains(kind))
+    };
+    assert_eq!(kinds_on_disk(), [true; 3]);
+
+    let (url, endpoint) = super::models::serve();
+    // The name of a model includes its port, which has as many digits as the placeholder has letters.
+    let port = url.trim_end_matches("/v1").rsplit(':').next().unwrap();
+    sh(
+        &home.data(),
+        &format!("sed -i s/PORT_/{port}/g search.sqlite"),
+    );
+    let node = home.start_with(&[
+        ("NEXUS_SEARCH_EMBEDDER", &url),
+        ("NEXUS_SEARCH_MODEL", "m"),
+        ("NEXUS_SEARCH_KEY", "env:KEY"),
+        ("KEY", "sesame"),
+    ]);
+    assert_eq!(found(&node.cli(), "bobcat"), ["/a"]);
+    assert_eq!(found(&node.cli(), "notice --by words"), ["/contract.pdf"]);
+    let asked = endpoint.lock().unwrap().asked.concat();
+    let embedded_again = ["a cat", "cinnamon", "thirty days"].map(|text| asked.contains(text));
+    assert_eq!(embedded_again, [false, true, true], "{asked}");
+    node.stop();
+    assert_eq!(kinds_on_disk(), [false; 3]);
 }
 
 #[test]

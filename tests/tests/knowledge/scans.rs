@@ -3,7 +3,8 @@
 use nexus_tests::Home;
 use serde_json::json;
 
-use super::{answer, found};
+use super::{answer, each, found};
+use crate::mcp::Program;
 use crate::sharing::{ok, refused};
 
 /// Has a page of text, a fax-compressed scan on a rotated page, and text converted to outlines.
@@ -37,4 +38,45 @@ fn scans_and_images_are_read_once_tesseract_is_installed() {
     }
     node.http().write("/cut.png", &RECEIPT[..100]).ok();
     refused(&cli, "cat /cut.png --as text", "truncated");
+}
+
+#[test]
+fn every_protocol_says_what_was_not_searched() {
+    let home = Home::new();
+    let node = home.start_with(&[("NEXUS_SEARCH_EMBEDDER", "nowhere")]);
+    let (cli, http) = (node.cli(), node.http());
+    http.write("/mixed.pdf", MIXED).ok();
+    http.write(
+        "/locked.pdf",
+        include_bytes!("../../samples/documents/locked.pdf"),
+    )
+    .ok();
+    let note = "1 file is not readable; see the search status for the cause";
+    answer(&cli, "search cover --wait");
+    for status in [
+        answer(&cli, "search status --wait"),
+        http.get("/api/v2/search/status").ok().json(),
+        http.rpc("semantic_search_stats", &json!({}))["result"].take(),
+    ] {
+        assert_eq!(each(&status["incomplete"], "path"), ["/mixed.pdf"]);
+        assert!(each(&status["incomplete"], "why")[0].contains("tesseract"));
+        assert_eq!(each(&status["unreadable"], "path"), ["/locked.pdf"]);
+        assert!(status["missing"].to_string().contains("models install"));
+    }
+
+    let request = json!({"query": "cover"});
+    for said in [
+        answer(&cli, "search cover"),
+        http.post("/api/v2/search", &request).ok().json(),
+    ] {
+        assert!(said["missing"].to_string().contains(note), "{said}");
+    }
+    let mut agent = Program::start(&cli, &[]);
+    let said = agent.tool("search", &request);
+    assert!(
+        said.starts_with("/mixed.pdf") && said.contains(note),
+        "{said}"
+    );
+    let said = agent.tool("read", &json!({"path": "/mixed.pdf"}));
+    assert!(said.contains("install tesseract"), "{said}");
 }

@@ -188,13 +188,7 @@ fn an_agents_program_searches_remembers_and_loads_skills() {
         .ok();
     ok(&cli, "search status --wait");
     let mut program = Program::start(&cli, &[]);
-    let mut tool = |name: &str, arguments: Value| {
-        let answer = program.ask("tools/call", &json!({"name": name, "arguments": arguments}));
-        answer["result"]["content"][0]["text"]
-            .as_str()
-            .unwrap()
-            .to_owned()
-    };
+    let mut tool = |name: &str, arguments: Value| program.tool(name, &arguments);
     assert_eq!(
         tool("search", json!({"query": "notice period"})),
         "/c.pdf:4-4 page 2\n  Either side may terminate with thirty days of notice.\n"

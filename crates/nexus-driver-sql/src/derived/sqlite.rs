@@ -165,6 +165,7 @@ impl File {
             let mut writer = vectors::connect(&self.config.file)?;
             writer.set_transaction_behavior(TransactionBehavior::Immediate);
             writer.execute_batch(WRITER)?;
+            remove_outdated(&writer)?;
             writer.execute_batch(include_str!("../migrations/derived-sqlite.sql"))?;
             *open = Some(Connections {
                 readers: Mutex::default(),
@@ -213,6 +214,20 @@ impl File {
             }
         })
     }
+}
+
+/// Upgrades a file that predates the table `passages`. Nothing reads its texts any more, nor its
+/// vectors of documents and code, which have other passages now.
+fn remove_outdated(db: &Connection) -> rusqlite::Result<()> {
+    if !db.table_exists(None, "derived")? || db.table_exists(None, "passages")? {
+        return Ok(());
+    }
+    db.execute_batch(
+        "DELETE FROM derived WHERE kind GLOB 'vectors-1 code *'
+            OR content IN (SELECT content FROM derived WHERE kind GLOB 'text-1 *')",
+    )?;
+    db.pragma_query(None, "incremental_vacuum", |_| Ok(()))?;
+    db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
 }
 
 #[async_trait]

@@ -3,7 +3,8 @@
 use nexus_tests::Home;
 use serde_json::{Value, json};
 
-use crate::knowledge::{answer, write};
+use crate::knowledge::{answer, each, write};
+use crate::mcp::Program;
 use crate::sharing::ok;
 
 const MODEL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/reference/tiny-bert");
@@ -35,6 +36,9 @@ fn hits_of_all_zones_are_ordered_by_the_cross_encoder() {
     let request = json!({"query": "cat", "rerank": true});
     let said = http.rpc("semantic_search", &request);
     assert!(said["error"].to_string().contains("not reranked"), "{said}");
+    let mut agent = Program::start(&cli, &[]);
+    let said = agent.tool("search", &request);
+    assert!(said.contains("not reranked"), "{said}");
 
     std::os::unix::fs::symlink(MODEL, home.folder().join("late")).unwrap();
     let by_grpc = answer(&cli, "search cat --rerank");
@@ -54,6 +58,11 @@ fn hits_of_all_zones_are_ordered_by_the_cross_encoder() {
             assert!((score(hit) - recorded).abs() < 1e-4, "{hit}");
         }
     }
+    let by_mcp = agent.tool("search", &request);
+    let paths = by_mcp.lines().filter_map(|line| line.strip_suffix(":1-1"));
+    let reranked = each(&by_grpc["hits"], "path");
+    assert_eq!(paths.collect::<Vec<_>>(), reranked, "{by_mcp}");
+    assert_ne!(each(&plain["hits"], "path"), reranked);
     let best = answer(&cli, "search cat --rerank --limit 1");
     assert_eq!(best["hits"], json!([by_grpc["hits"][0]]));
 }
