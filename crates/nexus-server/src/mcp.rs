@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, BodyDataStream};
+use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use futures::StreamExt;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use http_body_util::Full;
@@ -26,8 +25,6 @@ mod catalog;
 pub(crate) mod surrogates;
 
 const INVALID_REQUEST: i32 = -32600;
-/// The maximum number of bytes that are read and discarded from a rejected message.
-const HEARD_BYTES_MAX: usize = 1 << 30;
 /// The maximum length of the text of a rejection.
 const REASON_BYTES_MAX: usize = 4_096;
 
@@ -48,12 +45,10 @@ pub(crate) fn router(shared: &Shared) -> Router<Shared> {
 
 async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response {
     let (parts, body) = request.into_parts();
-    let mut pieces = body.into_data_stream();
-    let sent = match whole(&parts.headers, &mut pieces, &shared).await {
+    let sent = match whole(&parts.headers, body, &shared).await {
         Ok(sent) => surrogates::replaced(sent),
         Err(error) => {
             protocol::log(&error);
-            drain(pieces).await;
             return refusal(codes(error.kind()).http, None, &error.to_string());
         }
     };
@@ -68,18 +63,6 @@ async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response
     let reason = axum::body::to_bytes(answer.into_body(), REASON_BYTES_MAX).await;
     let reason = reason.unwrap_or_default();
     refusal(status, id_of(&envelope), &String::from_utf8_lossy(&reason))
-}
-
-/// Reads and discards the rest of a body, because clients finish sending before they read the
-/// error.
-async fn drain(mut pieces: BodyDataStream) {
-    let mut left = HEARD_BYTES_MAX;
-    while let Some(Ok(piece)) = pieces.next().await {
-        let Some(less) = left.checked_sub(piece.len()) else {
-            return;
-        };
-        left = less;
-    }
 }
 
 fn is_json(answer: &Response) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::body::{BodyDataStream, Bytes};
+use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
@@ -178,7 +178,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
 /// Reads a whole body into memory, within the message size limit.
 pub(crate) async fn whole_body(request: Request, shared: &Shared) -> Result<Bytes> {
     let (parts, body) = request.into_parts();
-    whole(&parts.headers, &mut body.into_data_stream(), shared).await
+    whole(&parts.headers, body, shared).await
 }
 
 /// Returns the value of `Content-Length`. The body has no size hint, because its timeout hides it.
@@ -191,13 +191,9 @@ pub(super) fn declared_length(headers: &HeaderMap) -> Option<usize> {
         .ok()
 }
 
-/// Like [`whole_body`], but borrows the stream, so that the caller can drain the rest of a rejected
-/// body.
-pub(crate) async fn whole(
-    headers: &HeaderMap,
-    pieces: &mut BodyDataStream,
-    shared: &Shared,
-) -> Result<Bytes> {
+/// Like [`whole_body`], for a caller that keeps the request's head.
+pub(crate) async fn whole(headers: &HeaderMap, body: Body, shared: &Shared) -> Result<Bytes> {
+    let mut pieces = body.into_data_stream();
     let limit = shared.app.limits.message_bytes_max;
     let too_large = |bytes: usize| {
         Error::limit("the body is too large for one message; send less, or stream a file's content")

@@ -523,3 +523,30 @@ async fn a_header_that_an_upload_would_not_honour_is_refused_by_name() {
     let refused = server.send(untyped, "ab").await;
     assert_eq!(refused.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
 }
+
+/// A client that sends its whole body before it reads, as Python's does, learns why it was refused.
+#[tokio::test]
+async fn a_refusal_reaches_a_client_that_is_still_sending() {
+    let server = Server::start().await;
+    let tus = Tus::new(&server);
+    let body = vec![0; 16 * MIB];
+    let upload = tus.begun(2 * body.len(), "/a").await;
+    for (line, key, status) in [
+        (format!("PATCH {upload}"), &tus.key[..], "409"),
+        ("PUT /api/v2/files/b".to_owned(), "wrong", "401"),
+    ] {
+        let head = format!(
+            "{line} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {key}\r\ntus-resumable: 1.0.0\r\n\
+             content-type: application/offset+octet-stream\r\nupload-offset: 1\r\n\
+             content-length: {}\r\n\r\n",
+            body.len()
+        );
+        let address = tus.url.strip_prefix("http://").unwrap();
+        let mut connection = TcpStream::connect(address).await.unwrap();
+        connection.write_all(head.as_bytes()).await.unwrap();
+        connection.write_all(&body).await.unwrap();
+        let mut answer = [0; 12];
+        connection.read_exact(&mut answer).await.unwrap();
+        assert_eq!(answer, format!("HTTP/1.1 {status}").as_bytes());
+    }
+}
