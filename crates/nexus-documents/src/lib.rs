@@ -26,7 +26,7 @@ mod tests;
 
 pub use format::{Format, HEAD_BYTES, Layout};
 use markdown::omitted;
-pub use markdown::{omissions, without_omissions};
+pub use markdown::{omissions, one_line, without_omissions};
 pub use ocr::{Tesseract, is_image};
 pub use outline::{Outline, PASSAGE_BYTES_MAX, Passage, front_matter, outline};
 

@@ -42,7 +42,9 @@ pub fn without_omissions(text: &str) -> Cow<'_, str> {
     first.into_iter().chain(rest).collect()
 }
 
-pub(crate) fn one_line(text: &str) -> String {
+/// Returns the text with single spaces between its words.
+#[must_use]
+pub fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

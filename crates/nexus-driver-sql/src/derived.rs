@@ -12,6 +12,14 @@ pub use sqlite::SqliteDerivedStore;
 /// The longest vector that sqlite-vec indexes.
 const BITS_MAX: usize = 8_192;
 
+/// What a call does to a store. Only `Create` sets up a store that does not exist yet.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Access {
+    Read,
+    Delete,
+    Create,
+}
+
 /// Checks the length of a vector, and returns its number of dimensions.
 pub(crate) fn bits_of(signs: &[u8]) -> Result<usize> {
     match signs.len() * 8 {

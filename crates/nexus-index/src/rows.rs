@@ -1,7 +1,7 @@
 //! Sets of rows, and the operations that select from them.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nexus_kernel::Result;
 use roaring::{MultiOps, RoaringBitmap};
@@ -19,6 +19,8 @@ use crate::{Ids, damaged};
 pub struct Rows(
     /// Ordered by segment. No part is empty.
     pub(crate) Vec<Part>,
+    /// The ids of all parts, once they have been asked for.
+    Arc<OnceLock<Ids>>,
 );
 
 /// One row of a table.
@@ -108,7 +110,7 @@ impl Rows {
     pub(crate) fn of(mut parts: Vec<Part>) -> Self {
         parts.retain(|part| !part.rows().is_empty());
         parts.sort_by_key(Part::order);
-        Self(parts)
+        Self(parts, Arc::default())
     }
 
     pub(crate) fn select(&self, each: &dyn Fn(&Part) -> Result<Option<Part>>) -> Result<Self> {
@@ -134,7 +136,7 @@ impl Rows {
     #[must_use]
     pub fn from_entries(entries: &[Entry]) -> Self {
         let set = |same: &[Entry]| {
-            Self(vec![Part::new(
+            Self::of(vec![Part::new(
                 Arc::clone(&same[0].segment),
                 same.iter().map(|it| it.row).collect(),
             )])
@@ -169,7 +171,8 @@ impl Rows {
     /// Returns the ids of the rows.
     #[must_use]
     pub fn ids(&self) -> Ids {
-        self.0.iter().map(Part::ids).union()
+        let all = || self.0.iter().map(Part::ids).union();
+        self.1.get_or_init(all).clone()
     }
 
     /// Returns the sum of a column.
@@ -253,9 +256,9 @@ impl Rows {
     /// Returns the rows that are in any of the sets.
     #[must_use]
     pub fn union(sets: Vec<Self>) -> Self {
-        let Self(parts) = Self::of(sets.into_iter().flat_map(|set| set.0).collect());
+        let Self(parts, _) = Self::of(sets.into_iter().flat_map(|set| set.0).collect());
         let joined = |same: &[Part]| same[0].changed_to(same.iter().map(Part::rows).union());
-        Self(
+        Self::of(
             parts
                 .chunk_by(|a, b| a.order() == b.order())
                 .map(joined)

@@ -158,7 +158,8 @@ impl Storage {
     }
 
     /// Returns the same table in fewer segments, where that is worth the work.
-    pub fn compact(&self, Rows(mut parts): Rows) -> Result<Rows> {
+    pub fn compact(&self, table: Rows) -> Result<Rows> {
+        let mut parts = table.0;
         let size = |it: &Part| {
             it.segment.bytes.len() as u64 * it.rows().len() / u64::from(it.segment.rows())
         };
@@ -296,7 +297,7 @@ impl Rows {
     /// that have been modified are checked.
     #[must_use]
     pub fn damaged(&self, is_thorough: bool) -> Self {
-        Self(
+        Self::of(
             self.0
                 .iter()
                 .filter(|part| !part.segment.is_intact(is_thorough))

@@ -37,11 +37,6 @@ pub(crate) fn normal_form(text: &str) -> String {
     normal_form
 }
 
-/// Returns the text with single spaces between its words.
-pub(crate) fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::normal_form;

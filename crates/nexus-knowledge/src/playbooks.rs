@@ -5,11 +5,12 @@
 //! avoids the loss of detail that occurs when a model rewrites the whole file.
 
 use nexus_api::{DeltaKind, Playbook, PlaybookDelta, PlaybookEntry, Playbooks, UpdatePlaybook};
+use nexus_documents::one_line;
 use nexus_fs::Session;
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 
-use crate::duplicates::{normal_form, one_line};
+use crate::duplicates::normal_form;
 use crate::files::{self, at_home, check_name, if_accessible};
 use crate::search::LIMIT_MAX;
 

@@ -100,12 +100,14 @@ fn cells(workbook: &mut Xlsx<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<Cell>, X
             cells.push((row as usize, column as usize, shown));
         }
     }
+    if !has_blanks {
+        return Ok(cells);
+    }
     drop(reader);
     // Libraries such as openpyxl save formulas without results. calamine returns either the style
     // or the formula of a cell, so these need a second pass.
     let mut reader = workbook.worksheet_cells_reader(sheet)?;
-    while has_blanks
-        && size <= TEXT_BYTES_MAX
+    while size <= TEXT_BYTES_MAX
         && let Some(cell) = reader.next_cell_with_formula()?
     {
         if let (DataRef::Empty, Some(formula)) = (cell.value, cell.formula) {

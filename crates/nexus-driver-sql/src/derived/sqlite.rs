@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
 use tokio::sync::Semaphore;
 
-use super::{bits_of, common_bits, sql_limit};
+use super::{Access, bits_of, common_bits, sql_limit};
 use crate::config::SqliteConfig;
 use crate::engine::Engine;
 
@@ -42,13 +42,6 @@ struct Connections {
     /// The idle connections for reads, which never wait for the writer.
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Connection>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Access {
-    Read,
-    Delete,
-    Create,
 }
 
 /// An entry with its position in the file, and with its model if it has signs.

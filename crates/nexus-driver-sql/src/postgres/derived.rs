@@ -15,10 +15,9 @@ use sea_orm::DatabaseConnection;
 use sqlx::{AssertSqlSafe, Executor, PgPool};
 use tokio::time::timeout;
 
-use crate::derived::{bits_of, common_bits, distinct, sql_limit};
+use crate::derived::{Access, bits_of, common_bits, distinct, sql_limit};
 use crate::error::{no_rights, of_sqlx};
 use catalog::{Catalog, Model};
-use connections::Access;
 pub(crate) use connections::Connections;
 use indexer::Indexer;
 

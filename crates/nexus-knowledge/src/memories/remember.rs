@@ -5,6 +5,7 @@ use std::time::Duration;
 use nexus_api::{
     Memory, MemoryScope, MemoryState, Recall, Remember, RememberOutcome, Remembered, Rights, ask,
 };
+use nexus_documents::one_line;
 use nexus_fs::time::format_rfc3339;
 use nexus_fs::{At, BatchStep, Session, Stat};
 use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
@@ -13,7 +14,7 @@ use nexus_ranking::{Query, Wanted};
 use serde_json::{Value, json};
 
 use super::{Roots, memory, read, scope_at};
-use crate::duplicates::{normal_form, one_line};
+use crate::duplicates::normal_form;
 use crate::files::{if_accessible, lost_race, over};
 use crate::index::WaitPolicy;
 use crate::mentions::model::{self, Extraction};

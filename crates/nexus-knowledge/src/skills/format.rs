@@ -1,8 +1,8 @@
 //! Validates the front matter of `SKILL.md` against <https://agentskills.io/specification>.
 
+use nexus_documents::one_line;
 use serde_json::{Map, Value};
 
-use crate::duplicates::one_line;
 use crate::note::{Note, words};
 
 const DESCRIPTION_CHARS_MAX: usize = 1_024;

@@ -1,9 +1,9 @@
 //! Reads a `SKILL.md` as tolerantly as agent programs do. Many published skills have front matter
 //! that is not valid YAML, or none at all.
 
+use nexus_documents::one_line;
 use serde_json::{Map, Value};
 
-use crate::duplicates::one_line;
 use crate::note::{Note, parse_yaml};
 
 const FRONT_BYTES_MAX: usize = 64 << 10;

@@ -12,6 +12,7 @@ use sqlx::postgres::{PgConnectOptions, PgPool};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
+use crate::derived::Access;
 use crate::error::not_responding;
 use crate::postgres::session::{self, Settings};
 
@@ -34,13 +35,6 @@ const SETTINGS: Settings = &[
     ("plan_cache_mode", "force_custom_plan"),
     ("jit", "off"),
 ];
-
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Access {
-    Read,
-    Delete,
-    Create,
-}
 
 /// A pool that any number of zones can share. It connects on first use.
 #[derive(nexus_macros::SendSync)]
