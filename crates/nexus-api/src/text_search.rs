@@ -67,7 +67,7 @@ pub struct SearchPassages {
 
 /// The results of a search.
 #[serde_as]
-#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct SearchAnswer {
     /// The hits, best first.
     pub hits: Vec<Hit>,
@@ -76,22 +76,18 @@ pub struct SearchAnswer {
     pub revision: Revision,
     /// Notes on what was not searched, or not searched by meaning, and why.
     pub missing: Vec<String>,
+    /// Whether the query's quotes were ignored, because no file has its phrases.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub quotes_ignored: bool,
+    /// Why the hits were not reranked, although the request asked for that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rerank_error: Option<String>,
 }
 
 impl SearchAnswer {
-    /// The phrase that marks a note in `missing` as a failure of reranking.
-    pub const NOT_RERANKED: &str = "not reranked";
-
-    /// The note in `missing` if no file has the query's phrases.
+    /// The note in `missing` that accompanies `quotes_ignored`.
     pub const QUOTES_IGNORED: &str =
         "no file has the quoted words in succession, so the quotes were ignored";
-
-    /// Returns the note that says why reranking failed, if it failed in any zone.
-    #[must_use]
-    pub fn why_not_reranked(&self) -> Option<&str> {
-        let mut notes = self.missing.iter().map(String::as_str);
-        notes.find(|note| note.contains(Self::NOT_RERANKED))
-    }
 }
 
 /// A passage that matches a search.

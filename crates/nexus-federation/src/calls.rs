@@ -166,11 +166,7 @@ pub(crate) fn not_applied(error: Error) -> Error {
     if error.outcome() == Outcome::NotApplied {
         return error;
     }
-    let plain = Error::new(error.kind(), error.message().to_owned());
-    let facts = error.context().iter();
-    facts
-        .fold(plain, |plain, (name, value)| plain.with(name, value))
-        .because(error)
+    error.to_not_applied().because(error)
 }
 
 #[compile_once]

@@ -46,8 +46,8 @@ pub(crate) async fn search(call: &Call, request: Search) -> Outcome {
     let search = ask!(SearchPassages { mode, rerank, ..request.{query, path, limit} });
     let found = call.run(search).await?;
     // The result is a plain list, which has no place for a note.
-    if let Some(why) = found.why_not_reranked().filter(|_| rerank) {
-        return Err(Error::unavailable(why.to_owned()).into());
+    if let Some(why) = found.rerank_error {
+        return Err(Error::unavailable(why).into());
     }
     let hits = found.hits.into_iter().map(|hit| {
         json!({

@@ -121,6 +121,14 @@ impl Error {
         self
     }
 
+    /// Returns an error with the same kind, message and context, for a request that changed nothing.
+    #[must_use]
+    pub fn to_not_applied(&self) -> Self {
+        let mut copy = Self::new(self.0.kind, self.0.message.clone());
+        copy.0.context.clone_from(&self.0.context);
+        copy
+    }
+
     /// Returns the category of the error.
     #[must_use]
     pub fn kind(&self) -> Kind {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use nexus_api::{Hit, SearchAnswer};
+use nexus_api::Hit;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::Reranker;
 use tokio::sync::Mutex;
@@ -53,7 +53,7 @@ impl LazyReranker {
             "the model did not finish within 10 seconds; try again when the node is less busy";
         let scores = scores
             .unwrap_or_else(|_| Err(Error::unavailable(late)))
-            .map_err(|error| format!("{}: {}", SearchAnswer::NOT_RERANKED, crate::why(&error)))?;
+            .map_err(|error| format!("not reranked: {}", crate::why(&error)))?;
         for (hit, score) in best.iter_mut().zip(scores) {
             hit.score = score;
         }

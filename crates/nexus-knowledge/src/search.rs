@@ -104,15 +104,19 @@ impl Knowledge {
         };
         let mut proposals = self.index.propose(narrowed.await?, question).await?;
         missing.append(&mut proposals.missing);
+        let (quotes_ignored, mut rerank_error) = (proposals.quotes_ignored, None);
         let mut hits = self.hits(files, proposals, &query, revision).await?;
         if let Some(reranker) = reranker {
-            missing.extend(reranker.rerank(&ask.query, &mut hits).await.err());
+            rerank_error = reranker.rerank(&ask.query, &mut hits).await.err();
+            missing.extend(rerank_error.clone());
             hits.truncate(limit);
         }
         Ok(SearchAnswer {
             hits,
             revision,
             missing,
+            quotes_ignored,
+            rerank_error,
         })
     }
 

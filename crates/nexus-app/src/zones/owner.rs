@@ -59,7 +59,7 @@ impl Owner {
         let (registry, requested_at) = (self.registry(), Instant::now());
         let mut failed = registry.lock(&name).await;
         if let Some((_, error)) = failed.as_ref().filter(|(at, _)| *at > requested_at) {
-            return Err(copy_of(error));
+            return Err(error.to_not_applied());
         }
         if let Some(open) = registry.get(&name)
             && !open.may_answer(consistency).await
@@ -71,7 +71,7 @@ impl Owner {
         *failed = opened
             .as_ref()
             .err()
-            .map(|error| (Instant::now(), copy_of(error)));
+            .map(|error| (Instant::now(), error.to_not_applied()));
         opened
     }
 
@@ -194,12 +194,4 @@ impl Owner {
         })
         .await
     }
-}
-
-fn copy_of(error: &Error) -> Error {
-    let copy = Error::new(error.kind(), error.message().to_owned());
-    error
-        .context()
-        .iter()
-        .fold(copy, |copy, (name, value)| copy.with(name, value))
 }

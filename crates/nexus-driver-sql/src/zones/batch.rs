@@ -11,7 +11,7 @@ use sqlx::{Executor, FromRow, PgConnection, Row};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use super::error::{copy_of, failed, lost};
+use super::error::{failed, lost};
 use super::group::{Earlier, Found, Group};
 use super::readers::Readers;
 use super::statement::Statement;
@@ -181,10 +181,10 @@ impl Batch {
 
     pub(super) fn fail(self, error: &Error) {
         for callback in self.on_rows {
-            callback(Err(copy_of(error)));
+            callback(Err(error.to_not_applied()));
         }
         for callback in self.on_commits {
-            callback(Err(copy_of(error)));
+            callback(Err(error.to_not_applied()));
         }
     }
 }

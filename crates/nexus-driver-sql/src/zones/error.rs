@@ -24,12 +24,6 @@ pub(super) fn failed(error: sqlx::Error) -> Error {
     .with("cause", said.message())
 }
 
-/// Copies an error for one of several callers that shared a statement.
-pub(super) fn copy_of(error: &Error) -> Error {
-    let copy = Error::new(error.kind(), error.message().to_owned());
-    (error.context().iter()).fold(copy, |copy, (name, value)| copy.with(name, value))
-}
-
 pub(super) fn read_only() -> Error {
     Error::unavailable("the database is read-only and may be a standby; connect to the primary")
 }

@@ -8,7 +8,7 @@ use nexus_kernel::{Result, Value};
 use sqlx::query_as;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::error::{copy_of, lost, other_tables};
+use super::error::{lost, other_tables};
 use super::readers::Readers;
 use super::reads::revision;
 
@@ -74,7 +74,7 @@ async fn work(readers: Arc<Readers>, waiting: Arc<Mutex<mpsc::Receiver<Lookup>>>
         for lookup in lookups.drain(..) {
             _ = lookup.reply.send(match &mut found {
                 Ok(values) => Ok(values.take(lookup.keys.len()).collect()),
-                Err(error) => Err(copy_of(error)),
+                Err(error) => Err(error.to_not_applied()),
             });
         }
     }

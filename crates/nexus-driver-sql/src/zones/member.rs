@@ -14,7 +14,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::error::copy_of;
 use crate::postgres::session::parsed;
 pub use directory::DatabaseNode;
 use directory::Directory;
@@ -119,7 +118,7 @@ impl DatabaseMember {
         let mut failure = self.shared.failure.subscribe();
         loop {
             if let Some(error) = &*failure.borrow_and_update() {
-                return copy_of(error);
+                return error.to_not_applied();
             }
             _ = failure.changed().await;
         }

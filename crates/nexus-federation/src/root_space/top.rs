@@ -165,11 +165,7 @@ impl RootSpace {
             check_top(&grep.path)
                 .map(|()| AnyAnswer::new(stream::empty::<Result<GrepMatch>>().boxed()))
         } else if let Some(search) = request.get::<SearchPassages>() {
-            let nothing = SearchAnswer {
-                hits: Vec::new(),
-                revision: Revision::ZERO,
-                missing: Vec::new(),
-            };
+            let nothing = SearchAnswer::default();
             check_top(search.path.as_deref().unwrap_or("/")).map(|()| AnyAnswer::new(nothing))
         } else if request.get::<Watch>().is_some() {
             Ok(AnyAnswer::new(

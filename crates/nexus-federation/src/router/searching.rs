@@ -271,6 +271,8 @@ impl Router {
                 Ok(mut found) => {
                     found.hits.retain(|hit| filter.matches(&hit.path));
                     rankings.push(found.hits);
+                    answer.quotes_ignored |= found.quotes_ignored;
+                    answer.rerank_error = answer.rerank_error.or(found.rerank_error);
                     let notes = found
                         .missing
                         .into_iter()
@@ -289,7 +291,7 @@ impl Router {
             }
         }
         let limit = search.limit.unwrap_or(PASSAGES_DEFAULT);
-        answer.hits = match search.rerank && answer.why_not_reranked().is_none() {
+        answer.hits = match search.rerank && answer.rerank_error.is_none() {
             true => by_score(rankings, limit),
             false => by_rank(rankings, limit),
         };
@@ -299,14 +301,14 @@ impl Router {
 
 /// Drops the hits of the zones that ignored the query's quotes, if another zone has the phrases.
 fn prefer_phrases(answers: Vec<&mut SearchAnswer>) {
-    let is_note = |note: &String| note == SearchAnswer::QUOTES_IGNORED;
-    let (loose, exact): (Vec<_>, Vec<_>) = answers
-        .into_iter()
-        .partition(|it| it.missing.iter().any(is_note));
+    let (loose, exact): (Vec<_>, Vec<_>) = answers.into_iter().partition(|it| it.quotes_ignored);
     if exact.iter().any(|it| !it.hits.is_empty()) {
         for answer in loose {
             answer.hits.clear();
-            answer.missing.retain(|note| !is_note(note));
+            answer.quotes_ignored = false;
+            answer
+                .missing
+                .retain(|note| note != SearchAnswer::QUOTES_IGNORED);
         }
     }
 }

@@ -51,6 +51,7 @@ pub(crate) struct Proposals {
     pub all: Vec<Proposal>,
     pub statistics: Statistics,
     pub wanted: Wanted,
+    pub quotes_ignored: bool,
     /// The reasons why the result is incomplete.
     pub missing: Vec<String>,
 }
@@ -123,7 +124,8 @@ impl View {
         limit: usize,
     ) -> Result<Proposals> {
         let texts = self.texts.with(&Key::Readable.bytes())?;
-        let eligible = self.with_phrases(&texts, &mut question.wanted)?;
+        let quoted = self.with_phrases(&texts, &mut question.wanted)?;
+        let eligible = quoted.as_ref().unwrap_or(&texts);
         let mut statistics = Statistics {
             files: texts.len(),
             passages: texts.sum(PASSAGES),
@@ -171,23 +173,24 @@ impl View {
             all,
             statistics,
             wanted: question.wanted,
+            quotes_ignored: quoted.is_none(),
             missing: self.missing,
         })
     }
 
     /// Selects the texts that have the query's phrases. If none has, the query loses its quotes.
-    fn with_phrases(&mut self, texts: &Rows, wanted: &mut Wanted) -> Result<Rows> {
+    fn with_phrases(&mut self, texts: &Rows, wanted: &mut Wanted) -> Result<Option<Rows>> {
         let found = wanted
             .words
             .iter()
             .flat_map(Query::phrases)
             .try_fold(texts.clone(), |texts, phrase| texts.with_phrase(&phrase))?;
         if !found.is_empty() || texts.is_empty() {
-            return Ok(found);
+            return Ok(Some(found));
         }
         wanted.words = wanted.words.take().map(Query::without_phrases);
         self.missing.push(SearchAnswer::QUOTES_IGNORED.to_owned());
-        Ok(texts.clone())
+        Ok(None)
     }
 
     /// Takes texts from the lists in turn, if they are among `unproposed`.

@@ -5,7 +5,7 @@ use nexus_api::SearchMode;
 use super::{enumerations, messages, requests};
 
 messages! {
-    SearchAnswer = SearchAnswer { hits, revision, missing, }
+    SearchAnswer = SearchAnswer { hits, revision, missing, quotes_ignored, rerank_error, }
     Hit = Hit { path, first_line, last_line, page, heading, text, score, words, similarity, copies, }
     SearchStatus = SearchStatus {
         revision, newest, files, passages, without_text, waiting, without_vectors, model, dimension,
