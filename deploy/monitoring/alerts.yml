@@ -114,7 +114,7 @@ groups:
           severity: warning
         annotations:
           summary: "Less than 15% of the disk is free ({{ $labels.instance }})"
-          description: "Enlarge the disk, or shorten retention and run `nexus gc`."
+          description: "Enlarge the disk, or shorten retention."
       - alert: NexusDiskIsAlmostFull
         expr: >-
           nexus_disk_free_bytes / nexus_disk_size_bytes < 0.05
@@ -124,6 +124,14 @@ groups:
         annotations:
           summary: "Less than 5% of the disk is free ({{ $labels.instance }})"
           description: "Free space now. A full disk refuses writes, and stops a cluster member."
+      - alert: NexusScrubFoundDamage
+        expr: >-
+          increase(nexus_scrub_problems_total[1d]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A scrub found damaged data ({{ $labels.instance }})"
+          description: "The node's log names the zone and the files. Restore them from a backup."
       - alert: NexusQuotaIsAlmostUsed
         expr: >-
           max_over_time(nexus_zone_quota_used_ratio_max[15m]) > 0.9

@@ -212,6 +212,12 @@ impl Node<'_> {
         self.key
     }
 
+    /// Returns the most resident memory that the node has had, in bytes.
+    #[must_use]
+    pub fn peak_memory(&self) -> u64 {
+        self.process.peak_memory()
+    }
+
     /// Returns the node's process, which gives access to its output and its ID.
     #[must_use]
     pub fn process(&self) -> &Process {

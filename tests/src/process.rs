@@ -85,6 +85,16 @@ impl Process {
         self.child.id()
     }
 
+    /// Returns the most resident memory that the process has had, in bytes.
+    #[must_use]
+    pub fn peak_memory(&self) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.id()));
+        let status = status.expect("the process runs");
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        let kilobytes = peak.and_then(|peak| peak.trim().strip_suffix(" kB")?.parse().ok());
+        kilobytes.map(|kb: u64| kb << 10).expect("the process runs")
+    }
+
     /// Kills the process with SIGKILL and waits until it has exited.
     #[track_caller]
     pub fn kill(mut self) {

@@ -15,6 +15,7 @@ mod bucket;
 mod cluster;
 mod one_zone;
 mod paths;
+mod repair;
 
 /// Returns content that is too large to be stored inline in the metastore.
 fn large(seed: u64) -> Vec<u8> {

@@ -113,6 +113,15 @@ fn what_retention_lets_go_is_refused_at_every_protocol() {
         metrics.contains("nexus_collected_rows_total 1"),
         "{metrics}"
     );
+    let thinned = cli.ok("retention set /logs/** --keep-within 1d --keep-daily 30".split(' '));
+    assert_eq!(
+        thinned.trim(),
+        "/logs/**  keeps everything for 1d, 30 daily"
+    );
+    assert_eq!(
+        http.get("/api/v2/retention").ok().json()[0]["keep"]["daily"],
+        30
+    );
     cli.ok(["retention", "remove", "/logs/**"]);
     assert!(
         cli.fails(["retention", "remove", "/logs/**"])

@@ -1,6 +1,5 @@
 //! Checks that a node streams files that are much larger than the memory that it may use.
 
-use std::fs;
 use std::io::{self, Read};
 
 use bytes::Bytes;
@@ -17,18 +16,9 @@ const STAMP_EVERY: usize = 64 << 10;
 /// The limit is half the file's size. The caches alone may use 144 MiB.
 const MEMORY_BYTES_MAX: u64 = 256 << 20;
 
-/// Returns the node's peak resident memory in bytes.
-fn peak_memory(node: &Node<'_>) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.process().id()));
-    let status = status.expect("the process runs");
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kilobytes = peak.and_then(|peak| peak.trim().strip_suffix(" kB")?.parse().ok());
-    kilobytes.map(|kb: u64| kb << 10).expect("Linux says so")
-}
-
 #[track_caller]
 fn assert_memory_is_bounded(node: &Node<'_>) {
-    let peak = peak_memory(node);
+    let peak = node.peak_memory();
     assert!(peak < MEMORY_BYTES_MAX, "the node took {} MiB", peak >> 20);
 }
 

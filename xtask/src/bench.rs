@@ -8,11 +8,13 @@ use crate::{nemesis, rivals};
 /// Builds the programs and the benchmark in release mode, and runs the benchmark. The first
 /// argument may name a single group: `bench mount` means `bench --only mount`. With no other
 /// arguments, `bench permissions` also benchmarks the permission engine against other engines.
-/// `bench peers` runs the program in `tests/peers` instead, and `bench scaling` the one in
-/// `tests/nemesis`. With no other arguments, `bench cluster` ends with `bench scaling`.
+/// `bench peers` runs the program in `tests/peers` instead, `bench tenants` the one in
+/// `tests/tenants`, and `bench scaling` the one in `tests/nemesis`. With no other arguments,
+/// `bench cluster` ends with `bench scaling`.
 pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
     match arguments {
         [first, options @ ..] if first == "peers" => return peers(cargo, options),
+        [first, options @ ..] if first == "tenants" => return tenants(cargo, "bench", options),
         [first, options @ ..] if first == "scaling" => {
             return nemesis::run(cargo, "scale", options);
         }
@@ -36,16 +38,29 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
 
 /// Compares Nexus with JuiceFS, MinIO and etcd.
 fn peers(cargo: Cargo, options: &[String]) -> Result<()> {
-    let options = options.iter().map(String::as_str);
-    let has = |name| {
+    build_unless_given(cargo, &["--node", "--nexus"], options)?;
+    let words = cargo.words("run --quiet -p nexus-peers").chain(["--"]);
+    command("cargo", words.chain(options.iter().map(String::as_str)))
+}
+
+/// Runs the subcommand `what` of the program in `tests/tenants`.
+pub(crate) fn tenants(cargo: Cargo, what: &str, options: &[String]) -> Result<()> {
+    build_unless_given(cargo, &["--node"], options)?;
+    let words = cargo
+        .words("run --quiet -p nexus-tenants")
+        .chain(["--", what]);
+    command("cargo", words.chain(options.iter().map(String::as_str)))
+}
+
+/// Building Nexus takes many minutes, so skip it if the user supplies it or only wants help.
+fn build_unless_given(cargo: Cargo, programs: &[&str], options: &[String]) -> Result<()> {
+    let has = |name: &str| {
         options
-            .clone()
+            .iter()
             .any(|word| word.split('=').next() == Some(name))
     };
-    // Building Nexus takes many minutes, so skip it if the user supplies it or only wants help.
-    if !(has("--node") && has("--nexus") || has("--help") || has("-h")) {
-        cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/driver-raft,nexus-node/driver-postgres")?;
+    if programs.iter().copied().all(has) || has("--help") || has("-h") {
+        return Ok(());
     }
-    let words = cargo.words("run --quiet -p nexus-peers").chain(["--"]);
-    command("cargo", words.chain(options))
+    cargo.run("build --release -p nexus-node -p nexus-cli --features nexus-node/driver-raft,nexus-node/driver-postgres")
 }

@@ -64,6 +64,14 @@ enum Command {
     Bench {
         /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
         /// `scaling` measures how a cluster grows, which is also the last step of `cluster`.
+        /// `tenants` measures a quiet tenant beside noisy ones, very large zones and many zones.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
+    /// Run mixed agent work against a node for a long time, and check that its use of resources levels off.
+    #[command(disable_help_flag = true)]
+    Soak {
+        /// Options such as `--minutes 60`; `--help` lists them.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -95,6 +103,14 @@ enum Command {
         /// The factor by which to multiply the amount of work.
         #[arg(default_value_t = 10)]
         times: u32,
+    },
+    /// Try every limit of docs/reference/limits.md against a release build, including the cases that are too slow for `ci`.
+    Limits {
+        /// Use this node, instead of building one.
+        #[arg(long, value_name = "FILE")]
+        program: Option<PathBuf>,
+        /// Try only the rows whose first cell contains one of these texts.
+        items: Vec<String>,
     },
     /// Run the tests of WebAssembly plugins, whose engine `ci` does not build.
     Plugins,
@@ -150,6 +166,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Test { filters, options } => subset::test(cargo, &filters, &options),
         Command::Sim { seeds } => subset::simulation(cargo, &seeds),
         Command::Wide { times } => subset::wide(cargo, times),
+        Command::Limits { program, items } => subset::limits(cargo, program, &items),
         Command::Plugins => ci::plugins(cargo),
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
@@ -159,6 +176,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Docs => docs::write(cargo),
         Command::Promises { words } => promises::list(&words),
         Command::Bench { arguments } => bench::run(cargo, &arguments),
+        Command::Soak { arguments } => bench::tenants(cargo, "soak", &arguments),
         Command::Dist { from } => dist::make(cargo, from),
         Command::Conformance => conformance::run(cargo),
         Command::Relations { folder } => relations::run(cargo, &folder),

@@ -1,6 +1,6 @@
 //! Builds and runs a subset of the tests. The build reuses the artefacts of the full `ci` build.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -11,7 +11,8 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 18] = [
+const WIDE: [&str; 19] = [
+    "main/tenants::",
     "pass_their_tests_on_pgvector",
     "a_mount_of_another_member",
     "between_the_members_of_a_cluster",
@@ -38,28 +39,48 @@ const SIMULATION: &str = "nexus-driver-raft/nothing_acknowledged_is_lost";
 pub(crate) fn test(cargo: Cargo, filters: &[String], options: &[String]) -> Result<()> {
     let filters: Vec<_> = filters.iter().map(String::as_str).collect();
     let options: Vec<_> = options.iter().map(String::as_str).collect();
-    build_and_run(cargo, &filters, None, &options)
+    build_and_run(cargo, &filters, &[], &options)
 }
 
 /// Runs the randomised tests with `times` times as much work and no time limit.
 pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     let variable = format!("NEXUS_WIDE={times}");
-    build_and_run(cargo, &WIDE, Some(&variable), &["--profile", "long"])
+    build_and_run(cargo, &WIDE, &[&variable], &["--profile", "long"])
 }
 
 /// Runs the cluster simulation with these seeds and no time limit.
 pub(crate) fn simulation(cargo: Cargo, seeds: &str) -> Result<()> {
     let variable = format!("NEXUS_SIM_SEEDS={seeds}");
     let options = ["--profile", "long", "--no-capture"];
-    build_and_run(cargo, &[SIMULATION], Some(&variable), &options)
+    build_and_run(cargo, &[SIMULATION], &[&variable], &options)
 }
 
-/// Builds and runs the selected tests. `variable` is a `NAME=value` pair to add to their
+/// Runs the whole cases of the limits against `program`, or against a new release build.
+pub(crate) fn limits(cargo: Cargo, program: Option<PathBuf>, items: &[String]) -> Result<()> {
+    if program.is_none() {
+        cargo.run("build --release -p nexus-node")?;
+    }
+    let built = Workspace::read()?
+        .target_directory
+        .join("release/nexus-node");
+    let program = std::path::absolute(program.unwrap_or(built))?;
+    let node = format!("NEXUS_TEST_NODE={}", program.display());
+    let items = format!("NEXUS_LIMITS={}", items.join("|"));
+    let options = ["--profile", "long", "--no-capture"];
+    build_and_run(
+        cargo,
+        &["main/each_limit_holds"],
+        &[&node, &items],
+        &options,
+    )
+}
+
+/// Builds and runs the selected tests. `variables` are `NAME=value` pairs to add to their
 /// environment.
 fn build_and_run(
     cargo: Cargo,
     filters: &[&str],
-    variable: Option<&str>,
+    variables: &[&str],
     options: &[&str],
 ) -> Result<()> {
     let workspace = Workspace::read()?;
@@ -87,7 +108,7 @@ fn build_and_run(
             "-E",
             &filter,
         ];
-        let words = variable.iter().chain(&words).chain(options);
+        let words = variables.iter().chain(&words).chain(options);
         steps.step("tests", || run("env", words));
     }
     if binaries.exists() {

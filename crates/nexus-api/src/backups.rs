@@ -159,6 +159,8 @@ pub struct ImportZone {
     pub description: String,
     /// The quota to give the zone if it does not exist yet.
     pub quota: Quota,
+    /// The storage quota to give the zone if it does not exist yet.
+    pub storage_quota: Option<u64>,
 }
 
 /// Show when the node was last backed up.

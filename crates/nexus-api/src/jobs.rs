@@ -12,6 +12,8 @@ use crate::operation::operations;
 
 operations! { "jobs":
     StartJob => Job: "start_job", Post "/api/v2/jobs", "Jobs/Start", for_admins [Zone];
+    StartImport => Job:
+        "start_import", Post "/api/v2/jobs/import", "Jobs/StartImport", for_admins [Zone];
     ListJobs => Vec<Job>: "list_jobs", Get "/api/v2/jobs", "Jobs/List", for_admins [Zone];
     GetJob => Job: "job", Get "/api/v2/jobs/{id}", "Jobs/Get", for_admins [Zone];
     PauseJob => Job:
@@ -32,7 +34,7 @@ pub enum JobKind {
     Verify,
     /// Removes history that retention policies no longer keep, and unreferenced content.
     Gc,
-    /// Rebuilds the SQL tables. This job cannot be paused or cancelled.
+    /// Rebuilds the SQL tables.
     RebuildRecords,
     /// Scans an attached store for changes made by other programs.
     SyncStore,
@@ -98,15 +100,24 @@ impl JobState {
 pub struct Job {
     /// The id of the job.
     pub id: String,
-    /// The kind of job.
+    /// The kind of job. For a task that is not a kind, this is the closest kind.
     pub kind: JobKind,
+    /// What the job does: the name of its kind, or `import`, `scrub` or `compact`. Later releases
+    /// may add tasks, and earlier releases leave this empty.
+    #[serde(default)]
+    pub task: String,
     /// For `sync_store`, the directory that is scanned.
     pub path: Option<String>,
+    /// For `import`, the zone that is restored.
+    pub zone: Option<String>,
     /// For `gc`, whether the job only counts what it would remove.
     pub dry_run: bool,
     /// Whether the work was started as a background job, whose record is stored. Other work is
     /// listed only while it runs.
     pub background: bool,
+    /// Whether the node started the job by itself.
+    #[serde(default)]
+    pub automatic: bool,
     /// The state of the job.
     pub state: JobState,
     /// The principal that started the job.
@@ -117,17 +128,20 @@ pub struct Job {
     /// When the job ended.
     #[serde_as(as = "Option<Rfc3339>")]
     pub ended: Option<Timestamp>,
+    /// How often the running job was resumed after a restart, a failover or a move of its zone.
+    #[serde(default)]
+    pub resumed: u64,
     /// The job's counters, by name. When the job has ended, they are its result.
     pub progress: BTreeMap<String, u64>,
-    /// For `verify`, the first 20 problems found.
+    /// The first 20 problems that a verification or an import found.
     pub problems: Vec<String>,
-    /// Why the job failed.
+    /// Why the job failed, or why it is being retried.
     pub error: Option<String>,
 }
 
 /// Start a background job: gc, verify, rebuild_records or sync_store.
 ///
-/// The job is stored. If the node restarts, the job runs again from the beginning.
+/// The job is stored. After a restart or a failover, it resumes from its last checkpoint.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -139,6 +153,24 @@ pub struct StartJob {
     /// For `gc`, count what would be removed without changing anything.
     #[serde(default)]
     pub dry_run: bool,
+}
+
+/// Start a background job that restores one zone from a backup in a bucket.
+///
+/// Only administrators of the root zone may send this request. The job belongs to the root zone.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct StartImport {
+    /// The name of the zone to restore.
+    pub name: String,
+    /// The URL of the bucket. Defaults to the bucket that holds the node's file contents.
+    pub destination: Option<String>,
+    /// The number of the backup. By default, the newest.
+    pub id: Option<u64>,
+    /// Replace the zone if it exists. Its changes since the backup are lost.
+    #[serde(default)]
+    pub replace: bool,
 }
 
 /// List all unfinished jobs and the last 100 finished ones, newest first.

@@ -31,6 +31,9 @@ pub struct RetentionPolicy {
     /// The limits beyond which history is deleted.
     #[serde(flatten)]
     pub limits: RetentionLimits,
+    /// The rules that thin out the history within those limits.
+    #[serde(default, skip_serializing_if = "Thinning::is_empty")]
+    pub keep: Thinning,
     /// The principal that set the policy, as `kind:id`.
     pub actor: String,
     /// When the policy was set.
@@ -49,6 +52,37 @@ pub struct RetentionLimits {
     pub max_age: Option<Duration>,
     /// The number of versions to keep for each file, including the current one.
     pub max_versions: Option<u64>,
+}
+
+/// Rules that thin out history. If any rule is set, a superseded state is deleted unless a rule
+/// keeps it. Hours, days, weeks, months and years are those of UTC, and a week ends with Sunday.
+#[skip_serializing_none]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct Thinning {
+    /// Keep every state that was superseded within this many milliseconds, at least 1,000.
+    pub within_ms: Option<u64>,
+    /// Keep this many of the newest versions of each file, including the current one.
+    pub last: Option<u32>,
+    /// Keep the state at the end of each of this many past hours, at most 1,000.
+    pub hourly: Option<u32>,
+    /// Keep the state at the end of each of this many past days, at most 1,000.
+    pub daily: Option<u32>,
+    /// Keep the state at the end of each of this many past weeks, at most 1,000.
+    pub weekly: Option<u32>,
+    /// Keep the state at the end of each of this many past months, at most 1,000.
+    pub monthly: Option<u32>,
+    /// Keep the state at the end of each of this many past years, at most 100.
+    pub yearly: Option<u32>,
+}
+
+impl Thinning {
+    /// Returns whether no rule is set, in which case history is not thinned.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// The retention policies that remain after one was removed.
@@ -76,7 +110,7 @@ pub struct CompactReport {
 
 /// Set how much history is kept for the paths that match a pattern.
 ///
-/// A policy with no age or version limit keeps everything. If several policies match a path, the
+/// A policy without limits or thinning keeps everything. If several policies match a path, the
 /// most specific one applies. If none matches, everything is kept.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -88,6 +122,10 @@ pub struct SetRetention {
     pub max_age_ms: Option<u64>,
     /// The number of versions to keep for each file, at least 1.
     pub max_versions: Option<u64>,
+    /// The rules that thin out history. `max_age_ms` and `max_versions` also delete states that
+    /// these rules keep.
+    #[serde(default)]
+    pub keep: Thinning,
 }
 
 /// List the retention policies.

@@ -1,6 +1,6 @@
 //! Looks up the policy of an operation for callers that have only its descriptor, a [`Row`].
 
-use crate::{Policy, Retry, Row, changes, compare, files, history, metadata, search};
+use crate::{Policy, Retry, Row, changes, compare, files, history, metadata, quotas, search};
 
 impl Row {
     /// Returns whether the operation takes an idempotency key, and so may be resent if its response
@@ -27,6 +27,7 @@ impl Row {
             files::OPERATIONS,
             history::OPERATIONS,
             metadata::OPERATIONS,
+            quotas::OPERATIONS,
             search::STREAMS,
         ];
         let mut declared = groups.into_iter().flatten();

@@ -31,7 +31,7 @@ pub struct StoreMount {
 }
 
 /// The external changes that a scan of an attached store found.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StoreSync {
     /// The number of names that were examined.
     pub names: u64,
@@ -44,7 +44,7 @@ pub struct StoreSync {
     /// The number of objects that are hidden because their object key is too long for a file name.
     pub hidden: u64,
     /// After a shallow scan, the subdirectories that were not scanned, in order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directories: Vec<String>,
 }
 

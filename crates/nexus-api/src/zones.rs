@@ -37,7 +37,7 @@ pub struct Quota {
     pub requests_per_second: Option<u32>,
 }
 
-/// A zone other than the root zone. It has its own files, keys, users and history.
+/// A zone. It has its own files, keys, users and history.
 #[serde_as]
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -57,6 +57,10 @@ pub struct ZoneInfo {
     /// The number of bytes that count against the quota. Listings include it only for zones that
     /// are open.
     pub bytes: Option<u64>,
+    /// The maximum number of bytes that the zone stores, including history, uploads and indexes.
+    pub storage_quota: Option<u64>,
+    /// The number of bytes that count against the storage quota, if the zone has one and is open.
+    pub storage: Option<u64>,
 }
 
 /// Create a zone, and return the API key of its first administrator.
@@ -73,6 +77,8 @@ pub struct CreateZone {
     pub quota: Quota,
     /// Also mount the new zone at this path, which must not exist yet.
     pub at: Option<String>,
+    /// The maximum number of bytes that the zone stores, including history, uploads and indexes.
+    pub storage_quota: Option<u64>,
 }
 
 /// List all zones except the root zone.
@@ -104,6 +110,8 @@ pub struct UpdateZone {
     /// The limits to change. A value of 0 removes that limit.
     #[serde(default)]
     pub quota: Quota,
+    /// The new maximum number of bytes that the zone stores. A value of 0 removes the limit.
+    pub storage_quota: Option<u64>,
 }
 
 /// Destroy a zone with all its files, history and keys. This cannot be undone.

@@ -51,6 +51,9 @@ pub struct Services {
     pub records: Option<Arc<Records>>,
     /// Long-running maintenance jobs, such as garbage collection.
     pub jobs: Option<Arc<Jobs>>,
+    /// Paces the housekeeping of all zones of a node.
+    #[doc(hidden)]
+    pub housekeeper: Option<Arc<nexus_fs::Housekeeper>>,
     /// Search, memories and contexts.
     pub knowledge: Option<Arc<Knowledge>>,
     /// Workflows, webhooks, exporters and hooks. The server starts this service when it begins

@@ -19,6 +19,7 @@ use nexus_services::zones::ListedZone;
 
 use crate::ServedZone;
 use crate::audit::note_wait;
+use crate::jobs::{BACKUP, JobHandle};
 use crate::zones::{OpenZone, Zones};
 
 /// Creates and reads backups. The caller of each method must have checked that the request comes
@@ -67,9 +68,21 @@ pub trait Backups: Send + Sync + 'static {
 pub struct ServedZones {
     pub(crate) root: ServedZone,
     pub(crate) zones: Arc<Zones>,
+    /// The job to which an import belongs.
+    pub(crate) job: JobHandle,
 }
 
 impl ServedZones {
+    pub(crate) fn new(root: ServedZone, zones: Arc<Zones>) -> Self {
+        let job = JobHandle::default();
+        Self { root, zones, job }
+    }
+
+    /// Notes which backup is being restored, so that an interrupted restore resumes with the same one.
+    pub fn note_backup(&self, id: u64) {
+        self.job.count(&[(BACKUP, id)]);
+    }
+
     /// Returns the entries of all zones except the root zone, including zones that are being
     /// created or erased.
     ///
@@ -147,10 +160,16 @@ impl ServedZones {
         archive: ByteStream,
     ) -> Result<RestoreReport> {
         let closing = self.root.app.closing.clone().cancelled_owned();
-        let archive = archive.take_until(closing).boxed();
+        let archive = self.job.metered(archive).take_until(closing).boxed();
         let zones = Arc::clone(&self.zones);
         let report = zones
-            .restore(self.root.clone(), who.clone(), request, archive)
+            .restore(
+                self.root.clone(),
+                who.clone(),
+                request,
+                archive,
+                self.job.clone(),
+            )
             .await?;
         // Open the zone now, so that its workflows and other background work resume without waiting
         // for a request.
@@ -207,7 +226,7 @@ impl ServedZone {
             Error::unsupported("backups are not available on this server; use `nexus zones export`")
         })?;
         note_wait(true);
-        Ok((backups, ServedZones { root, zones }))
+        Ok((backups, ServedZones::new(root, zones)))
     }
 
     /// Starts the backup schedule of a root zone. The schedule ends when the node stops serving.
@@ -218,7 +237,7 @@ impl ServedZone {
         };
         let closing = self.app.closing.clone();
         tokio::spawn(async move {
-            let zones = ServedZones { root, zones };
+            let zones = ServedZones::new(root, zones);
             closing
                 .run_until_cancelled(backups.run_schedule(&zones))
                 .await;

@@ -79,10 +79,18 @@ impl<A> Codec<A> {
     ///
     /// Returns `InvalidArgument` if the request cannot be decoded, or the error of the operation.
     pub async fn call(&self, zone: &ZoneClient, request: Bytes) -> Result<A> {
-        let request = (self.decode)(request)?;
-        zone.dispatch(request).await.map(&self.encode)
+        // The encoded request is kept to the end, because it carries the reservation of its memory.
+        let (decode, encoded) = (self.decode, request.clone());
+        let decoded = match request.len() > DECODED_IN_PLACE_MAX {
+            true => nexus_resources::cpu::compute(move || decode(encoded)).await??,
+            false => decode(encoded)?,
+        };
+        zone.dispatch(decoded).await.map(&self.encode)
     }
 }
+
+/// Decoding a request of more bytes is heavy work.
+const DECODED_IN_PLACE_MAX: usize = 4 << 20;
 
 pub(crate) trait FromJson: DeserializeOwned + JsonSchema {}
 

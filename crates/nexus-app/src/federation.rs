@@ -222,7 +222,7 @@ impl Node for Neighbours {
     /// A restore skips revisions, so the zone is restored from its own archive.
     async fn skip_revisions(&self, name: &str) -> Result<()> {
         let (root, zones) = self.zone.zones()?;
-        let zones = ServedZones { root, zones };
+        let zones = ServedZones::new(root, zones);
         // The restore needs the zone here, and a move would interrupt the export.
         zones.zones.enter(&zones.root, name, None).await?;
         let request = ask!(ImportZone {

@@ -14,6 +14,7 @@ mod app;
 pub mod audit;
 mod backups;
 mod cluster;
+mod cost;
 pub mod encoded;
 mod errors;
 mod federation;

@@ -7,6 +7,7 @@ use nexus_fs::{Session, Zone};
 use nexus_kernel::{Error, Result};
 use nexus_service_api::{Context, KeyService};
 
+use crate::cost::Cost;
 use crate::errors::offered;
 use crate::operations::TABLE;
 use crate::reach::reach_of;
@@ -56,15 +57,14 @@ impl Dispatcher for Local {
         {
             files = files.once(&name.key, &name.request);
         }
-        let served = self.served.clone();
-        if !files.may_miss_deferred_changes() {
-            return handler(Call { files, served }, request);
-        }
-        Box::pin(async move {
-            let reach = reach_of(&request);
-            files.recall_subtrees(reach.as_deref()).await;
-            handler(Call { files, served }, request).await
-        })
+        let (served, tenant, cost) = (self.served.clone(), files.tenant(), Cost::of(&request));
+        Box::pin(tenant.scope(async move {
+            if files.may_miss_deferred_changes() {
+                let reach = reach_of(&request);
+                files.recall_subtrees(reach.as_deref()).await;
+            }
+            cost.charge(handler(Call { files, served }, request)).await
+        }))
     }
 }
 

@@ -88,7 +88,7 @@ impl Gauges for ZoneGauges {
             "collected_rows": Counter(stats.collected), "Rows of history and of the operation log deleted by retention";
             "open_handles": Gauge(handles.count() as f64), "File handles currently held open by clients";
             "zone_quota_used_ratio_max": Gauge(zones.upgrade().map_or(0.0, |zones| zones.fullest_quota())),
-                "The largest share of its quota of files or bytes that an open zone uses";
+                "The largest share of its quota of files, bytes or storage that an open zone uses";
         };
         all.extend(app.gauges.sample());
         all

@@ -37,6 +37,7 @@ mod maintenance;
 mod metadata;
 mod people;
 mod public;
+mod quotas;
 mod records;
 mod sandboxes;
 mod sharing;
@@ -75,6 +76,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     jobs::serve(&mut table);
     people::serve(&mut table);
     zones::serve(&mut table);
+    quotas::serve(&mut table);
     federation::serve(&mut table);
     backups::serve(&mut table);
     cluster::serve(&mut table);

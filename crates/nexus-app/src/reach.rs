@@ -34,6 +34,8 @@ fn by_path(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
         OpenFile => [Reach::Path(&r.path)];
         ReadFile => [Reach::Path(&r.0.path)];
         WriteFile => [Reach::Path(&r.path)];
+        CheckSpace => [Reach::Path(&r.path)];
+        ListInodeQuotas => [];
         Append => [Reach::Path(&r.path)];
         WriteBasedOn => [Reach::Path(&r.path)];
         EditFile => [Reach::Path(&r.path)];

@@ -18,6 +18,7 @@ use crate::admission::{Admission, Permit};
 use crate::audit::Reason;
 use crate::errors::{offered, stopping};
 use crate::handles::{Handles, SWEEP_EVERY};
+use crate::jobs::Scheduler;
 use crate::local::Local;
 use crate::observability::ZoneGauges;
 use crate::sandboxes::ForWorkflows;
@@ -27,6 +28,15 @@ use crate::{App, Gauges, Services, Zones};
 /// A zone with its services. Clones share one state.
 #[derive(Clone)]
 pub struct ServedZone(Arc<ZoneState>);
+
+/// A reference to a [`ServedZone`] that does not keep it alive.
+pub(crate) struct WeakZone(Weak<ZoneState>);
+
+impl WeakZone {
+    pub(crate) fn upgrade(&self) -> Option<ServedZone> {
+        self.0.upgrade().map(ServedZone)
+    }
+}
 
 /// The state that the clones of a [`ServedZone`] share.
 #[derive(nexus_macros::SendSync)]
@@ -180,14 +190,20 @@ impl ServedZone {
         }
     }
 
-    /// Starts workflows, webhooks and exporters.
+    /// Starts jobs, workflows, webhooks and exporters.
     pub(crate) fn start_automation(&self) {
-        if let Some(automation) = &self.services.automation {
-            let zone = Arc::downgrade(&self.0);
-            automation.start(Some(Arc::new(ForWorkflows(move || {
-                zone.upgrade().map(Self)
-            }))));
+        if let Some(jobs) = &self.services.jobs {
+            jobs.serve(self);
+            Scheduler::start(self);
         }
+        if let Some(automation) = &self.services.automation {
+            let zone = self.downgrade();
+            automation.start(Some(Arc::new(ForWorkflows(move || zone.upgrade()))));
+        }
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakZone {
+        WeakZone(Arc::downgrade(&self.0))
     }
 
     /// Returns the root zone, if it owns this zone.

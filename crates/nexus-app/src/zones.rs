@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use nexus_api::{CreateZone, DestroyZone, NewKey, RestoreReport, UpdateZone, ZoneInfo};
 use nexus_kernel::{ByteStream, Error, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_placement::{Coordinator, RootFacts, Term};
+use nexus_placement::{Coordinator, RootFacts, Term, Usage};
 use nexus_service_api::{Context, Rights};
 use nexus_services::rates::Rates;
 use nexus_services::task::run_to_completion;
@@ -37,6 +37,11 @@ pub(crate) use registry::Registry;
 pub trait ZoneHost: Send + Sync + 'static {
     /// Returns the bucket that stores the file contents of new zones, if there is one.
     fn bucket(&self) -> Option<String>;
+
+    /// Fails if there is no space for a new zone.
+    fn check_room(&self) -> Result<()> {
+        Ok(())
+    }
 
     /// Creates the storage for a new zone.
     async fn lay_out(&self, zone: &ListedZone) -> Result<()>;
@@ -91,6 +96,12 @@ pub trait ZoneHost: Send + Sync + 'static {
             "this server cannot restore zones while it is running; use `nexus-node \
              import-zone`",
         ))
+    }
+
+    /// Returns whether this node has staged stores with a partial import, which
+    /// [`import`](Self::import) would resume.
+    async fn can_resume_import(&self, _staged: &ListedZone) -> Result<bool> {
+        Ok(false)
     }
 
     /// Waits until a quorum has the imported data. It is called only if zones are
@@ -181,6 +192,9 @@ impl Zones {
     pub(crate) async fn open_all(self: Arc<Self>, root: ServedZone) {
         let mut all = self.list.all();
         all.retain(|zone| zone.destroyed || zone.unfinished || !self.host.is_replicated());
+        if let Some(jobs) = &root.services.jobs {
+            all.retain(|zone| !zone.is_staged() || !jobs.imports_into(&zone.id));
+        }
         all.sort_by_key(|zone| zone.destroyed);
         for zone in all {
             let _guard = self.open.lock(&zone.name).await;
@@ -234,11 +248,16 @@ impl Zones {
         self.open.served()
     }
 
-    /// Returns the largest share of its quota of files or bytes that an open zone uses.
+    /// Returns the largest share of its quota of files, bytes or storage that an open zone uses.
     pub(crate) fn fullest_quota(&self) -> f64 {
         let zones = self.list.all().into_iter().map(|zone| self.info(&zone));
-        let used =
-            zones.flat_map(|it| [it.files.zip(it.quota.files), it.bytes.zip(it.quota.bytes)]);
+        let used = zones.flat_map(|it| {
+            [
+                it.files.zip(it.quota.files),
+                it.bytes.zip(it.quota.bytes),
+                it.storage.zip(it.storage_quota),
+            ]
+        });
         let shares = used.flatten().map(|(used, most)| used as f64 / most as f64);
         shares.fold(0.0, f64::max)
     }
@@ -256,6 +275,8 @@ impl Zones {
     ) -> Result<NewKey> {
         run_to_completion(async move {
             let _guard = self.open.lock(&request.name).await;
+            self.list.permit_life_cycle(&who).await?;
+            self.host.check_room()?;
             let zone = self
                 .list
                 .begin(&who, request, self.host.bucket(), self.host.is_replicated())
@@ -341,9 +362,7 @@ impl Zones {
         info(
             zone,
             match &self.cluster {
-                Some((_, coordinator)) => {
-                    coordinator.usage(&zone.id).map(|it| (it.files, it.bytes))
-                }
+                Some((_, coordinator)) => coordinator.usage(&zone.id),
                 None => self.open.used(zone),
             },
         )
@@ -351,6 +370,17 @@ impl Zones {
 }
 
 impl ServedZone {
+    /// Returns the zone's size, without its load. The root zone's size is not counted.
+    pub(crate) fn size(&self) -> Option<Usage> {
+        let (files, bytes) = self.app.zone.meter()?.used();
+        Some(Usage {
+            files,
+            bytes,
+            storage: self.app.zone.storage_used(),
+            ..Usage::default()
+        })
+    }
+
     /// Opens a zone, and describes it.
     pub(crate) async fn describe_zone(&self, who: &Context, name: &str) -> Result<ZoneInfo> {
         if who.principal.zone != name || who.principal.rights != Rights::Admin || self.is_root() {
@@ -367,15 +397,16 @@ impl ServedZone {
     }
 }
 
-/// Describes a zone. `used` is the number and the size of its files, if it is open.
-pub(crate) fn info(zone: &ListedZone, used: Option<(u64, u64)>) -> ZoneInfo {
-    let (files, bytes) = used.unzip();
+/// Describes a zone. `used` is its size, if it is open.
+pub(crate) fn info(zone: &ListedZone, used: Option<Usage>) -> ZoneInfo {
     ZoneInfo {
         name: zone.name.clone(),
         description: zone.description.clone(),
         created: Timestamp(zone.created),
         quota: zone.quota,
-        files,
-        bytes,
+        files: used.map(|it| it.files),
+        bytes: used.map(|it| it.bytes),
+        storage_quota: zone.storage_quota,
+        storage: used.and_then(|it| it.storage),
     }
 }

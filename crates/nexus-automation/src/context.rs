@@ -24,6 +24,12 @@ use crate::sandbox_forks::Refusals;
 /// the task sleeps.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// The bounds of [`ZoneContext::record_bytes_max`].
+const RECORD_BYTES_MIN: u64 = 128 << 10;
+const RECORD_BYTES_MAX: u64 = 256 << 20;
+/// The approximate size of an entry's name in the metastore.
+pub(crate) const NAME_BYTES: u64 = 64;
+
 /// The dependencies of automation that all zones of a node share.
 #[derive(Clone)]
 #[non_exhaustive]
@@ -141,6 +147,13 @@ impl ZoneContext {
     /// Returns the current time in nanoseconds, the unit of all stored times.
     pub(crate) fn now(&self) -> i64 {
         self.means.clock.now().0
+    }
+
+    /// Returns the space for one kind of records, which is an eighth of the zone's storage quota
+    /// or, if it has none, of its quota of live bytes.
+    pub(crate) fn record_bytes_max(&self) -> u64 {
+        let (live, storage) = self.zone.byte_limits();
+        (storage.or(live).unwrap_or(u64::MAX) / 8).clamp(RECORD_BYTES_MIN, RECORD_BYTES_MAX)
     }
 
     pub(crate) fn random<const BYTES: usize>(&self) -> [u8; BYTES] {

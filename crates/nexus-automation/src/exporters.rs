@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::context::{ZoneContext, encode, read_entry};
+use crate::position::Position;
 use crate::sealing::open_register;
-use crate::subscription::{Events, Position, Status, SubscriptionSpec, Tasks, taken};
+use crate::subscription::{Events, Status, SubscriptionSpec, Tasks, taken};
 
 const EXPORTERS_MAX: usize = 16;
 /// The maximum number of messages in one published batch.

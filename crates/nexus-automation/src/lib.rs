@@ -21,6 +21,7 @@ mod context;
 mod event;
 mod exporters;
 mod hooks;
+mod position;
 mod sandbox_forks;
 mod sealing;
 mod signing;

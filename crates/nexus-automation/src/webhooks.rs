@@ -69,7 +69,7 @@ impl Registered for Webhook {
 #[derive(nexus_macros::SendSync)]
 pub struct Webhooks {
     context: Arc<ZoneContext>,
-    all: Register<Webhook>,
+    all: Arc<Register<Webhook>>,
     tasks: Tasks,
     /// Held while a webhook's task is being replaced.
     changing: tokio::sync::Mutex<()>,
@@ -80,7 +80,7 @@ impl Webhooks {
     pub(crate) async fn open(context: &Arc<ZoneContext>) -> Result<Self> {
         Ok(Self {
             context: Arc::clone(context),
-            all: open_register(context, Webhook::reseal).await?,
+            all: Arc::new(open_register(context, Webhook::reseal).await?),
             tasks: Tasks::default(),
             changing: tokio::sync::Mutex::default(),
         })
@@ -97,9 +97,14 @@ impl Webhooks {
     }
 
     fn follow(&self, name: &str, webhook: Arc<Webhook>) {
-        let context = Arc::clone(&self.context);
+        let (context, all) = (Arc::clone(&self.context), Arc::clone(&self.all));
         self.tasks.start(name, move |control| {
-            sender::deliver(Arc::clone(&context), Arc::clone(&webhook), control)
+            sender::deliver(
+                Arc::clone(&context),
+                Arc::clone(&all),
+                Arc::clone(&webhook),
+                control,
+            )
         });
     }
 
@@ -129,6 +134,10 @@ impl Webhooks {
         };
         self.context.means.http.check(&of.url)?;
         of.check(files).await?;
+        self.context
+            .zone
+            .check_storage(sender::LOG_BYTES_MIN)
+            .await?;
         let own_max = if administers(files).await {
             OF_ZONE_MAX
         } else {

@@ -27,8 +27,10 @@ mod deleting;
 mod dialect;
 mod dry_run;
 mod engine;
+mod ledger;
 mod mcp;
 mod names;
+mod purged;
 mod queue;
 mod references;
 mod run;
@@ -82,7 +84,7 @@ impl Workflows {
             sandbox,
         });
         let expiring =
-            deleting::expire_hourly(Arc::clone(&self.context), Arc::downgrade(&self.engine));
+            deleting::follow_retention(Arc::clone(&self.context), Arc::downgrade(&self.engine));
         *self.expiring.lock() = Some(AbortOnDropHandle::new(tokio::spawn(expiring)));
     }
 

@@ -15,6 +15,7 @@
 //! | `input` | reading an archive from a stream |
 //! | `writing` | creating a backup |
 //! | `reading` | reassembling a zone's archive from a backup |
+//! | `salvage` | reading single rows and blobs for a repair |
 #![deny(missing_docs)]
 
 mod bucket;
@@ -25,6 +26,7 @@ mod manifest;
 mod names;
 mod reading;
 mod repository;
+mod salvage;
 mod storage;
 #[cfg(test)]
 mod tests;

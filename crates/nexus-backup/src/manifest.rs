@@ -34,6 +34,9 @@ pub struct SourceZone {
     pub description: String,
     /// The zone's quota.
     pub quota: Quota,
+    /// The zone's storage quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_quota: Option<u64>,
     /// The zone's id, which is empty for the root zone. It is set only if file contents are not
     /// copied, because the destination is the bucket that already holds them.
     pub id_in_bucket: Option<String>,

@@ -7,9 +7,10 @@ use crate::app::App;
 use crate::commands::{
     agents, archive, cluster, completions, context, copy, credentials, cursors, delegate, diff,
     edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp, memories,
-    metadata, models, mount, mount_store, names, passages, playbooks, profile, read, records,
-    refusals, relations, retention, runs, search, sessions, sharing, skills, snapshot, sql,
-    subscriptions, trajectories, undo, users, watch, workflow, workspace, write, zone,
+    metadata, models, mount, mount_store, names, passages, playbooks, profile, quotas, read,
+    records, refusals, relations, retention, runs, search, sessions, sharing, skills, snapshot,
+    sql, subscriptions, trajectories, undo, uploads, users, watch, workflow, workspace, write,
+    zone,
 };
 use crate::connection::Connection;
 
@@ -169,6 +170,13 @@ commands! {
     Snapshot(snapshot::Snapshot),
     /// Set how much history is kept
     Retention(retention::Retention),
+    /// Limit the files, bytes or storage of a directory or of the whole zone
+    #[command(alias = "quota")]
+    Quotas(quotas::Quotas),
+    /// Show what takes the zone's storage, and what would free it
+    Usage(quotas::Usage),
+    /// List and cancel unfinished uploads
+    Uploads(uploads::Uploads),
     /// Register directories as workspaces, and list forks
     #[command(name = "workspaces", alias = "workspace")]
     Workspace(workspace::WorkspaceCommand),

@@ -32,7 +32,7 @@ const TOPICS: [Topic; 8] = [
         name: "files",
         heading: "Files and directories",
         everyday: "ls cat write cp mv rm",
-        others: "edit mkdir ln chmod stat tree du meta tags locks export import",
+        others: "edit mkdir ln chmod stat tree du meta tags locks export import uploads",
     },
     Topic {
         name: "searching",
@@ -68,7 +68,7 @@ const TOPICS: [Topic; 8] = [
         name: "administration",
         heading: "Administration",
         everyday: "",
-        others: "doctor backup zones cluster stores credentials jobs records verify gc sync erase",
+        others: "doctor backup zones quotas usage cluster stores credentials jobs records verify gc sync erase",
     },
 ];
 

@@ -1,6 +1,6 @@
 //! Reads local files and standard input, and converts local I/O errors to Nexus errors.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Seek};
 use std::path::Path;
 
 use futures::StreamExt;
@@ -24,6 +24,17 @@ pub(crate) fn standard_input() -> ByteStream {
     pieces
         .map(|piece| piece.map_err(|e| io_error("could not read standard input", &e)))
         .boxed()
+}
+
+/// Returns the number of unread bytes in standard input, if it is a regular file.
+pub(crate) fn size_of_standard_input() -> Option<u64> {
+    #[cfg(unix)]
+    let input = std::os::fd::AsFd::as_fd(&std::io::stdin()).try_clone_to_owned();
+    #[cfg(windows)]
+    let input = std::os::windows::io::AsHandle::as_handle(&std::io::stdin()).try_clone_to_owned();
+    let mut file = std::fs::File::from(input.ok()?);
+    let size = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    size.checked_sub(file.stream_position().ok()?)
 }
 
 /// Reads until the end of the input, or until `bytes_max` bytes have been read.

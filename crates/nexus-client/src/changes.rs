@@ -4,9 +4,10 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::stream::{self, Stream, StreamExt};
 use nexus_api::{
-    Append, Batch, BatchStep, ChangeAttributes, Changed, Copy, Edit, EditFile, Edited,
-    MakeDirectory, MakeHardLink, MakeSymlink, MergedWrite, MkdirOptions, MoveOptions, Remove,
-    Rename, Retry, SetMetadata, SetTags, Sync, WriteBasedOn, WriteOptions, ask,
+    Append, Batch, BatchStep, CONTENT_LENGTH_HEADER, ChangeAttributes, Changed, Copy, Edit,
+    EditFile, Edited, MakeDirectory, MakeHardLink, MakeSymlink, MergedWrite, MkdirOptions,
+    MoveOptions, Remove, Rename, Retry, SetMetadata, SetTags, Sync, WriteBasedOn, WriteOptions,
+    ask,
 };
 use nexus_kernel::{ByteStream, Durability, Error, Result, Revision};
 use nexus_macros::compile_once;
@@ -36,8 +37,32 @@ impl Client {
         content: Bytes,
         options: WriteOptions,
     ) -> Result<Changed> {
+        let size = Some(content.len() as u64);
         let body = Box::pin(stream::once(async { Ok(content) }));
-        self.write_stream(path, body, options).await
+        self.write_announced(path, body, size, options).await
+    }
+
+    /// Works like [`write_stream`](Self::write_stream), and announces the expected size if it is
+    /// known. The node refuses a content that cannot fit into a quota before it reads the stream.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`write`](Self::write).
+    pub async fn write_announced(
+        &self,
+        path: &str,
+        body: ByteStream,
+        size: Option<u64>,
+        options: WriteOptions,
+    ) -> Result<Changed> {
+        // A single message is on its way before a refusal could arrive.
+        let Some(size) = size.filter(|size| *size > PIECE_BYTES_MAX as u64) else {
+            return self.write_stream(path, body, options).await;
+        };
+        let client = self
+            .clone()
+            .set_header(CONTENT_LENGTH_HEADER, Some(&size.to_string()));
+        client.write_stream(path, body, options).await
     }
 
     /// Creates a file or replaces its content from a stream of any length. If the stream fails,

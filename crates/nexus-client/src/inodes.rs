@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nexus_api::{At, Replace, Stat, Version};
+use nexus_api::{At, ListInodeQuotas, QuotaUse, Replace, Stat, Version};
 use nexus_kernel::{Durability, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
 use nexus_proto::v1::inodes_client::InodesClient;
@@ -235,6 +235,16 @@ impl Inodes {
         let at = at.as_str().to_owned();
         let answer = ask!(self.parent_of, v1::ParentOfRequest { ino, at })?;
         Ok(answer.ino)
+    }
+
+    /// Returns the quotas that apply to an inode.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`lookup`](Self::lookup).
+    pub async fn quotas(&self, ino: u64) -> Result<Vec<QuotaUse>> {
+        let request = nexus_api::ask!(ListInodeQuotas { ino });
+        self.client.call(request).await
     }
 
     /// Returns one custom metadata value.

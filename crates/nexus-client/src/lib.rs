@@ -58,6 +58,7 @@ mod shared_memory;
 mod snapshots;
 mod trust;
 mod undo;
+mod uploads;
 mod workspaces;
 
 pub use archive::ExportOptions;
@@ -78,9 +79,10 @@ pub use nexus_api::{
     LineageSource, LockMode, LockState, LockWaiter, LogPage, MergeChange, MergeConflict,
     MergeOptions, MergeReport, MergeStrategy, MergedWrite, MkdirOptions, MoveOptions, NewKey,
     NewSnapshot, NewWorkspace, OnConflict, Precondition, PrincipalKind, Rate, Record, Replace,
-    RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, Stat, TreeChange,
+    RestoreOptions, RetentionLimits, RetentionPolicy, Rights, Snapshot, Stat, Thinning, TreeChange,
     TreeChangeKind, TreeDiffPage, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoMerged,
-    UndoReport, Usage, VerifyProgress, Version, VersionAt, Workspace, WriteOptions,
+    UndoReport, UnfinishedUpload, Usage, VerifyProgress, Version, VersionAt, Workspace,
+    WriteOptions,
 };
 pub use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result, Revision, Timestamp};
 pub use nexus_proto::OPEN_AHEAD_MAX;

@@ -2,9 +2,9 @@
 
 use nexus_api::{
     CompactReport, ListRetention, RemoveRetention, RetentionLimits, RetentionPolicy, RunRetention,
-    SetRetention, ask,
+    SetRetention, Thinning, ask,
 };
-use nexus_kernel::Result;
+use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 
 use crate::connection::Client;
@@ -23,12 +23,37 @@ impl Client {
         pattern: &str,
         limits: RetentionLimits,
     ) -> Result<RetentionPolicy> {
+        self.set_thinning_retention(pattern, limits, Thinning::default())
+            .await
+    }
+
+    /// Like [`set_retention`](Self::set_retention), and also thins out the history that is within
+    /// the limits.
+    ///
+    /// # Errors
+    ///
+    /// As [`set_retention`](Self::set_retention), and `Unsupported` if the node is too old to thin
+    /// history.
+    pub async fn set_thinning_retention(
+        &self,
+        pattern: &str,
+        limits: RetentionLimits,
+        keep: Thinning,
+    ) -> Result<RetentionPolicy> {
         let ask = ask!(SetRetention {
             pattern: pattern.to_owned(),
             max_age_ms: limits.max_age.map(millis),
             max_versions: limits.max_versions,
+            keep,
         });
-        self.call(ask).await
+        let policy = self.call(ask).await?;
+        if policy.keep != keep {
+            return Err(Error::unsupported(
+                "the node is too old to thin history, and set the policy without those rules; \
+                 upgrade the node and set the policy again",
+            ));
+        }
+        Ok(policy)
     }
 
     /// Lists the retention policies, ordered by pattern.

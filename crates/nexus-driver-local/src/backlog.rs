@@ -1,7 +1,10 @@
 //! The queue of sealed segments of the write-ahead log that are waiting for a checkpoint.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 
+use nexus_resources::disk::{Claim, Ledger};
+use nexus_resources::worker::Worker;
 use parking_lot::{Condvar, Mutex};
 
 use crate::config::LocalConfig;
@@ -11,6 +14,9 @@ use crate::segments::Sealed;
 #[derive(Debug)]
 pub(crate) struct Backlog {
     state: Mutex<State>,
+    /// The thread that runs checkpoints.
+    pub(crate) worker: Worker,
+    /// Signals the end of a checkpoint.
     changed: Condvar,
     resting_max: usize,
     behind_max: usize,
@@ -19,6 +25,11 @@ pub(crate) struct Backlog {
 #[derive(Debug, Default)]
 struct State {
     sealed: VecDeque<Sealed>,
+    /// The length of the segment that will be sealed next.
+    active_bytes: u64,
+    /// The space for the checkpoint of the longest segment. Deletions free nothing until the segments
+    /// before them are checkpointed, so new contents must not take this space.
+    claim: Claim,
     /// The number of checkpoint attempts that have ended.
     attempts: u64,
     /// The error of the last attempt, if it failed.
@@ -31,13 +42,20 @@ struct State {
 }
 
 impl Backlog {
-    pub(crate) fn new(sealed: impl IntoIterator<Item = Sealed>, config: &LocalConfig) -> Self {
-        let sealed = sealed.into_iter().collect();
+    pub(crate) fn new(
+        sealed: impl IntoIterator<Item = Sealed>,
+        config: &LocalConfig,
+        ledger: &Ledger,
+    ) -> Self {
+        let mut state = State {
+            sealed: sealed.into_iter().collect(),
+            claim: ledger.claim(0),
+            ..State::default()
+        };
+        state.update_claim();
         Self {
-            state: Mutex::new(State {
-                sealed,
-                ..State::default()
-            }),
+            state: Mutex::new(state),
+            worker: Worker::new("nexus-checkpoint"),
             changed: Condvar::new(),
             resting_max: config.segments_resting_max,
             behind_max: config.segments_behind_max,
@@ -45,14 +63,17 @@ impl Backlog {
     }
 
     pub(crate) fn push(&self, segment: Sealed) {
-        self.state.lock().sealed.push_back(segment);
-        self.changed.notify_all();
+        let mut state = self.state.lock();
+        state.sealed.push_back(segment);
+        state.active_bytes = 0;
+        self.wake_if_due(&state);
     }
 
     /// Records whether the store is idle, which allows checkpoints to start.
     pub(crate) fn set_idle(&self, idle: bool) {
-        self.state.lock().idle = idle;
-        self.changed.notify_all();
+        let mut state = self.state.lock();
+        state.idle = idle;
+        self.wake_if_due(&state);
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -77,7 +98,7 @@ impl Backlog {
         let seen = state.attempts;
         // The cause of an earlier failure may have gone, so trigger a new attempt.
         state.failure = None;
-        self.changed.notify_all();
+        self.wake_if_due(&state);
         while state.sealed.len() > behind_max {
             if let Some(failure) = state.failure.as_ref().filter(|_| state.attempts > seen) {
                 return Err(failure.clone());
@@ -87,20 +108,27 @@ impl Backlog {
         Ok(())
     }
 
-    /// Waits until a checkpoint is due and no failure is pending, then returns the oldest segment.
-    /// Returns `None` once the backlog is closed and there is nothing to attempt.
-    pub(crate) fn wait_for_work(&self) -> Option<Sealed> {
-        let mut state = self.state.lock();
-        loop {
-            let due = state.is_due(self.resting_max) && state.failure.is_none();
-            if let Some(segment) = state.sealed.front().filter(|_| due) {
-                return Some(segment.clone());
-            }
-            if state.closed {
-                return None;
-            }
-            self.changed.wait(&mut state);
+    fn wake_if_due(&self, state: &State) {
+        if state.due(self.resting_max).is_some() {
+            self.worker.wake();
         }
+    }
+
+    /// Returns the oldest segment if its checkpoint is due. Returns `Break` once the backlog is
+    /// closed and there is nothing to attempt.
+    pub(crate) fn next_due(&self) -> ControlFlow<(), Option<Sealed>> {
+        let state = self.state.lock();
+        match state.due(self.resting_max) {
+            None if state.closed => ControlFlow::Break(()),
+            due => ControlFlow::Continue(due.cloned()),
+        }
+    }
+
+    /// Records the length of the active segment.
+    pub(crate) fn set_active_bytes(&self, bytes: u64) {
+        let mut state = self.state.lock();
+        state.active_bytes = bytes;
+        state.update_claim();
     }
 
     /// Records the outcome of a checkpoint of the oldest segment.
@@ -110,6 +138,7 @@ impl Backlog {
         state.failure = outcome.err();
         if state.failure.is_none() {
             state.sealed.pop_front();
+            state.update_claim();
         }
         drop(state);
         self.changed.notify_all();
@@ -118,7 +147,7 @@ impl Backlog {
     /// Records that no more segments will be pushed.
     pub(crate) fn close(&self) {
         self.state.lock().closed = true;
-        self.changed.notify_all();
+        self.worker.wake();
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -127,7 +156,16 @@ impl Backlog {
 }
 
 impl State {
-    fn is_due(&self, resting_max: usize) -> bool {
-        self.sealed.len() > resting_max || self.idle || self.closed || self.waiting > 0
+    fn update_claim(&mut self) {
+        let lengths = self.sealed.iter().map(|sealed| sealed.end);
+        self.claim.resize(lengths.fold(self.active_bytes, u64::max));
+    }
+
+    fn due(&self, resting_max: usize) -> Option<&Sealed> {
+        let is_due =
+            self.sealed.len() > resting_max || self.idle || self.closed || self.waiting > 0;
+        self.sealed
+            .front()
+            .filter(|_| is_due && self.failure.is_none())
     }
 }

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use nexus_kernel::{ObjectKey, Timestamp};
@@ -23,9 +24,9 @@ use crate::overlay::Entry;
 use crate::record::{Logged, Op, scan};
 use crate::segments::{Sealed, Segment, unless_missing};
 
-/// Runs checkpoints until the backlog is closed and empty.
-pub(crate) fn run(core: &Core) {
-    while let Some(sealed) = core.backlog.wait_for_work() {
+/// Runs the checkpoints that are due. Returns `Break` once the backlog is closed.
+pub(crate) fn run(core: &Core) -> ControlFlow<()> {
+    while let Some(sealed) = core.backlog.next_due()? {
         let ended = checkpoint(core, &sealed);
         if let Err(failure) = &ended {
             let number = sealed.segment.number;
@@ -42,6 +43,7 @@ pub(crate) fn run(core: &Core) {
         }
         core.backlog.ended(ended);
     }
+    ControlFlow::Continue(())
 }
 
 /// Writes the blobs of a segment to files, and removes the segment from the log.
@@ -57,7 +59,7 @@ pub(crate) fn checkpoint(core: &Core, sealed: &Sealed) -> Result<()> {
     }
     let mut replay = Replay::of(core, segment)?;
     let last = last_changes(&*core.disk, &scan.changes)?;
-    core.room.check_checkpoint(replay.bytes_of(last.values()))?;
+    let _turn = core.room.admit_checkpoint(replay.bytes_of(last.values()))?;
     for logged in last.values() {
         replay.apply(logged)?;
     }

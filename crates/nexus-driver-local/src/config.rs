@@ -16,8 +16,8 @@ pub struct LocalConfig {
     /// Relaxed blobs up to this size are written to the write-ahead log. No caller waits for a
     /// relaxed blob to be flushed, so larger ones are not worth writing twice.
     pub relaxed_journal_blob_bytes_max: usize,
-    /// The size of a segment of the write-ahead log. A full segment is queued for a checkpoint,
-    /// which writes its blobs to files.
+    /// The size to which a segment of the write-ahead log grows. A full segment is queued for a
+    /// checkpoint, which writes its blobs to files.
     pub segment_bytes: u64,
     /// How many full segments may wait until the store is idle. Above this number, checkpoints run
     /// while the store is busy, and compete with writers for disk and processor time.

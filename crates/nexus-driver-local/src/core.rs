@@ -8,7 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::backlog::Backlog;
 use crate::config::LocalConfig;
 use crate::disk::{Disk, DiskFile};
-use crate::error::{Failure, Result};
+use crate::error::Result;
 use crate::layout;
 use crate::overlay::Overlay;
 use crate::relaxed::Flusher;
@@ -86,17 +86,5 @@ impl Core {
             return Err(failure);
         }
         Ok(file)
-    }
-
-    /// Fails if free space is below the reserve. Spare log segments are deleted first, because they
-    /// are only an optimisation.
-    pub(crate) fn check_room(&self) -> Result<()> {
-        if self.room.is_short() {
-            self.segments.lock().give_back_spares();
-        }
-        match self.room.is_short() {
-            true => Err(Failure::nearly_full()),
-            false => Ok(()),
-        }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::Timestamp;
+use nexus_resources::disk::Ledger;
 
 mod real;
 #[cfg(any(test, feature = "simulated-disk"))]
@@ -47,6 +48,11 @@ pub(crate) trait Disk: Debug + Send + Sync + 'static {
 
     /// Returns the number of free bytes.
     fn free(&self) -> io::Result<u64>;
+
+    /// Returns the claims on the free space, which other stores may share.
+    fn ledger(&self) -> Ledger {
+        Ledger::default()
+    }
 
     /// Returns how many files the store may keep open.
     fn files_open_max(&self) -> usize;

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::thread::{self, JoinHandle};
 
 use async_trait::async_trait;
 use futures::TryStreamExt;
@@ -13,6 +12,7 @@ use nexus_kernel::{
     Blob, ByteStream, Capabilities, Durability, Error, ObjectKey, ObjectMeta, ObjectPage,
     ObjectStore, PutMode, PutOptions, PutOutcome, Result,
 };
+use nexus_resources::disk::Claim;
 use nexus_service_api::Clock;
 
 use crate::body::{self, blocking};
@@ -36,8 +36,6 @@ pub struct LocalObjectStore {
     core: Arc<Core>,
     queue: Arc<Queue>,
     clock: Arc<dyn Clock>,
-    journal: Option<JoinHandle<()>>,
-    checkpoint: Option<JoinHandle<()>>,
 }
 
 impl LocalObjectStore {
@@ -95,17 +93,20 @@ impl LocalObjectStore {
         reserve: u64,
     ) -> Result<Self> {
         let queue = Arc::new(Queue::new(config.queue_bytes_max));
-        let (core, journal) = recovery::open(config, disk, reserve)?;
+        let (core, mut journal) = recovery::open(config, disk, reserve)?;
         let (from, checkpoints) = (Arc::clone(&queue), Arc::clone(&core));
-        Ok(Self {
-            journal: Some(start("nexus-journal", move || journal.run(&from))?),
-            checkpoint: Some(start("nexus-checkpoint", move || {
-                checkpoint::run(&checkpoints);
-            })?),
-            core,
-            queue,
-            clock,
-        })
+        journal.schedule_backlog(&queue);
+        let started = queue.worker.start(move || journal.run(&from));
+        let started = started.and_then(|()| {
+            core.backlog
+                .worker
+                .start(move || checkpoint::run(&checkpoints))
+        });
+        started.map_err(|cause| {
+            Error::limit("cannot start a thread for the object store; raise the limit on threads")
+                .because(cause)
+        })?;
+        Ok(Self { core, queue, clock })
     }
 
     /// Returns the folder of the store.
@@ -154,18 +155,19 @@ impl LocalObjectStore {
         }
     }
 
-    /// Fails if free space is below the reserve, even after a checkpoint has applied pending
-    /// deletions.
-    async fn check_room(&self) -> Result<(), Failure> {
-        if !self.core.room.is_short() {
-            return Ok(());
+    /// Claims space for new contents. If there is none, it first frees the space of the write-ahead
+    /// log, which also applies pending deletions.
+    async fn claim(&self, bytes: usize) -> Result<Claim, Failure> {
+        if let Ok(claim) = self.core.room.claim(bytes as u64) {
+            return Ok(claim);
         }
+        self.core.segments.lock().give_back_spares();
         let core = Arc::clone(&self.core);
         if self.queue.submit(Change::Rotate, false).await.is_ok() {
             // A failed checkpoint is treated as lack of space, which the check below reports.
             drop(blocking(move || core.backlog.wait_until_empty()).await);
         }
-        self.core.check_room()
+        self.core.room.claim(bytes as u64)
     }
 
     async fn flush(&self) -> Result<(), Failure> {
@@ -193,6 +195,8 @@ impl LocalObjectStore {
         content: Content,
         options: PutOptions,
     ) -> Result<PutOutcome> {
+        // The blob is written twice. The log and the checkpoint claim the space when they need it.
+        drop(self.claim(2 * content.size).await?);
         let size = content.size as u64;
         let change = Change::Put {
             key: key.clone(),
@@ -246,9 +250,10 @@ impl LocalObjectStore {
             }
             let (last, written) = (next.is_none(), std::mem::take(&mut content));
             next.into_iter().for_each(|piece| content.push(piece));
+            let claim = self.claim(written.size).await?;
             let core = Arc::clone(&self.core);
             let (now, done) = blocking(move || {
-                core.check_room()?;
+                let _claim = claim;
                 let mut stager =
                     stager.map_or_else(|| Stager::create(core, modified, durable), Ok)?;
                 stager.write(&written)?;
@@ -304,7 +309,6 @@ impl ObjectStore for LocalObjectStore {
         {
             return self.taken(options).await;
         }
-        self.check_room().await?;
         let journaled_bytes_max = match options.durability {
             Durability::Sync => self.core.config.journal_blob_bytes_max,
             Durability::Relaxed => self.core.config.relaxed_journal_blob_bytes_max,
@@ -378,28 +382,12 @@ impl Drop for LocalObjectStore {
     /// Shuts down cleanly: applies the queued changes and checkpoints the write-ahead log.
     fn drop(&mut self) {
         self.queue.close();
-        join(self.journal.take());
+        self.queue.worker.join();
         self.core.backlog.close();
-        join(self.checkpoint.take());
+        self.core.backlog.worker.join();
         if self.core.shrinks.load(Ordering::Relaxed) {
             self.core.segments.lock().give_back_spares();
         }
-    }
-}
-
-fn start(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
-    let started = thread::Builder::new().name(name.to_owned()).spawn(work);
-    started.map_err(|cause| {
-        Error::limit("cannot start a thread for the object store; raise the limit on threads")
-            .because(cause)
-    })
-}
-
-fn join(thread: Option<JoinHandle<()>>) {
-    if let Some(Err(_panic)) = thread.map(JoinHandle::join) {
-        tracing::error!(
-            "an object store thread panicked; the store will recover at the next start"
-        );
     }
 }
 

@@ -30,8 +30,7 @@ impl Failure {
     }
 
     pub(crate) fn corrupt(detail: String) -> Self {
-        let message =
-            "the object store's folder is damaged; restore it from a backup or ask for help";
+        let message = "the object store's folder is damaged; restore it from a backup or run `nexus-node repair`";
         let mut failure = Self::new(Kind::Corrupt, message);
         failure.detail = Some(detail);
         failure

@@ -28,6 +28,7 @@ mod record;
 mod recovery;
 mod relaxed;
 mod reserve;
+mod salvage;
 mod segments;
 mod staging;
 mod stats;
@@ -39,6 +40,8 @@ pub use config::LocalConfig;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use disk::sim::{DiskFault, Power, SimDisk};
 pub use driver::LocalObjectStore;
+#[doc(hidden)]
+pub use salvage::salvage;
 pub use stats::LocalStats;
 
 #[cfg(any(test, feature = "simulated-disk"))]

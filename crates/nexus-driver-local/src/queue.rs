@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{ObjectKey, PutMode, Timestamp};
-use parking_lot::{Condvar, Mutex};
+use nexus_resources::worker::Worker;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::deletes::{PendingDelete, PendingDeletes};
@@ -95,7 +95,8 @@ impl Content {
 #[derive(Debug)]
 pub(crate) struct Queue {
     state: Mutex<State>,
-    filled: Condvar,
+    /// The consumer.
+    pub(crate) worker: Worker,
     space: Arc<Semaphore>,
     bytes_max: usize,
     deletes: PendingDeletes,
@@ -107,12 +108,11 @@ struct State {
     closed: bool,
 }
 
-/// The result of waiting for requests.
+/// The result of taking the queued requests.
 #[derive(Debug)]
 pub(crate) enum Taken {
     Group(Vec<Request>),
-    /// No request arrived before the timeout.
-    Idle,
+    Empty,
     /// The queue is closed and empty.
     Closed,
 }
@@ -124,7 +124,7 @@ impl Queue {
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
             state: Mutex::default(),
-            filled: Condvar::new(),
+            worker: Worker::new("nexus-journal"),
             space: Arc::new(Semaphore::new(bytes_max)),
             bytes_max,
             deletes: PendingDeletes::default(),
@@ -168,35 +168,25 @@ impl Queue {
         }
         state.waiting.push_back(request);
         drop(state);
-        self.filled.notify_one();
+        self.worker.wake();
         Ok(())
     }
 
-    /// Takes all queued requests. If there are none, waits for one, for at most `patience` if that
-    /// is given.
-    pub(crate) fn take(&self, patience: Option<Duration>) -> Taken {
+    /// Takes all queued requests.
+    pub(crate) fn take(&self) -> Taken {
         let mut state = self.state.lock();
-        while state.waiting.is_empty() {
-            if state.closed {
-                return Taken::Closed;
-            }
-            match patience {
-                None => self.filled.wait(&mut state),
-                Some(patience) => {
-                    if self.filled.wait_for(&mut state, patience).timed_out() {
-                        return Taken::Idle;
-                    }
-                }
-            }
+        match (state.waiting.is_empty(), state.closed) {
+            (false, _) => Taken::Group(state.waiting.drain(..).collect()),
+            (true, false) => Taken::Empty,
+            (true, true) => Taken::Closed,
         }
-        Taken::Group(state.waiting.drain(..).collect())
     }
 
     /// Rejects new requests. Requests that are already queued are still applied.
     pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.space.close();
-        self.filled.notify_one();
+        self.worker.wake();
     }
 }
 

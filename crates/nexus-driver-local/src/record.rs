@@ -26,7 +26,7 @@ use crate::disk::DiskFile;
 use crate::error::{Failure, Result};
 
 pub(crate) const HEADER_BYTES: usize = 36;
-const MAGIC: &[u8; 3] = b"NXJ";
+pub(crate) const MAGIC: &[u8; 3] = b"NXJ";
 const VERSION: u8 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Header {
     }
 
     /// Decodes a header. Returns `None` if the bytes are not a valid header of this segment.
-    fn decode(bytes: &[u8], segment: u64) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8], segment: u64) -> Option<Self> {
         let bytes: &[u8; HEADER_BYTES] = bytes.try_into().ok()?;
         let ours = bytes.starts_with(MAGIC) && bytes[3] == VERSION;
         let whole = u32_at(bytes, 4) == crc32fast::hash(&bytes[8..]);

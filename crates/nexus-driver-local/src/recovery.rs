@@ -45,7 +45,7 @@ pub(crate) fn open(
         end: scan.end,
         damaged: scan.damaged,
     });
-    let backlog = Backlog::new(sealed, &config);
+    let backlog = Backlog::new(sealed, &config, &disk.ledger());
     // Ids from before this start must not be reused, because a log record may still refer to them.
     let first_id = active.number << 32;
     let core = Core::new(config, disk, overlay, segments, backlog, room, first_id)?;

@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use nexus_resources::disk::{Claim, Ledger};
+use parking_lot::{Mutex, MutexGuard};
+
 use crate::disk::Disk;
 use crate::error::{Failure, Result};
 
@@ -12,11 +15,16 @@ use crate::error::{Failure, Result};
 pub(crate) struct DiskReserve {
     disk: Arc<dyn Disk>,
     reserve: u64,
+    ledger: Ledger,
 }
 
 impl DiskReserve {
     pub(crate) fn new(disk: Arc<dyn Disk>, reserve: u64) -> Self {
-        Self { disk, reserve }
+        Self {
+            ledger: disk.ledger(),
+            disk,
+            reserve,
+        }
     }
 
     /// Returns whether free space is below the reserve.
@@ -24,19 +32,34 @@ impl DiskReserve {
         self.reserve > 0 && self.free() < self.reserve
     }
 
-    /// Returns the number of free bytes above the reserve, or `u64::MAX` if there is no reserve.
+    /// Returns the number of free bytes above the reserve that no store has claimed.
     pub(crate) fn above_reserve(&self) -> u64 {
-        match self.reserve {
-            0 => u64::MAX,
-            reserve => self.free().saturating_sub(reserve),
-        }
+        let kept = self.reserve.saturating_add(self.ledger.claimed());
+        self.free().saturating_sub(kept)
     }
 
-    /// Rejects a checkpoint that would write `bytes` of files, if that is more than half of the
-    /// free space. Other components may need the same space.
-    pub(crate) fn check_checkpoint(&self, bytes: u64) -> Result<()> {
-        match self.reserve == 0 || bytes <= self.free() / 2 {
-            true => Ok(()),
+    /// Claims `bytes`, if that leaves the reserve free.
+    pub(crate) fn claim(&self, bytes: u64) -> Result<Claim> {
+        if self.reserve == 0 {
+            return Ok(self.ledger.claim(bytes));
+        }
+        let available = || self.free().saturating_sub(self.reserve);
+        // Even an empty blob needs space.
+        let claim = self.ledger.try_claim(bytes.max(1), available);
+        claim.ok_or_else(Failure::nearly_full)
+    }
+
+    /// Admits a checkpoint that writes `bytes` of files and then frees as much. If the space that was
+    /// claimed for it has gone, it may borrow half of what is left of the reserve while it holds the
+    /// returned guard.
+    pub(crate) fn admit_checkpoint(&self, bytes: u64) -> Result<Option<MutexGuard<'static, ()>>> {
+        static BORROWING: Mutex<()> = Mutex::new(());
+        if self.reserve == 0 || bytes == 0 || self.above_reserve() > 0 {
+            return Ok(None);
+        }
+        let (turn, free) = (BORROWING.lock(), self.free());
+        match bytes <= free - free.min(self.reserve) / 2 {
+            true => Ok(Some(turn)),
             false => Err(Failure::nearly_full()),
         }
     }

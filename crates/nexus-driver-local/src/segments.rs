@@ -4,7 +4,6 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use nexus_kernel::Timestamp;
-use rustix::io::Errno;
 
 use crate::disk::{Access, Disk, DiskFile};
 use crate::error::{Failure, Result};
@@ -16,8 +15,11 @@ use crate::reserve::DiskReserve;
 /// takes a quarter of the time of writing to new space.
 const SPARES_MAX: usize = 8;
 
-/// The size of a segment when the disk has no space for a full-sized one.
-const SMALL_BYTES: u64 = 1 << 20;
+/// The size of a new segment, and the step by which a segment grows when space is low.
+pub(crate) const STEP_BYTES: u64 = 64 << 10;
+
+/// The factor by which a segment grows when there is enough space.
+const GROWTH: u64 = 4;
 
 /// One file of the write-ahead log.
 #[derive(Debug)]
@@ -27,6 +29,27 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
+    /// Preallocates at least `needed` and at most `most` bytes, and returns the new capacity. Only a
+    /// record without contents may take a step into the reserve, because deletions need such records.
+    pub(crate) fn grow(
+        &self,
+        reserve: &DiskReserve,
+        needed: u64,
+        most: u64,
+        has_contents: bool,
+    ) -> Result<u64> {
+        let room = self.room();
+        let ahead = (needed * (GROWTH - 1)).min(reserve.above_reserve() / 8);
+        let wanted = (needed + ahead).next_multiple_of(STEP_BYTES).min(most);
+        let claim = reserve.claim(wanted.saturating_sub(room));
+        let least = needed.next_multiple_of(STEP_BYTES).min(most);
+        match &claim {
+            Err(refused) if has_contents => Err(refused.clone()),
+            Ok(_) if self.file.reserve(wanted).is_ok() => Ok(wanted),
+            _ => Ok(self.file.reserve(least).map(|()| least)?),
+        }
+    }
+
     /// Returns the segment's capacity, all of which is preallocated.
     pub(crate) fn room(&self) -> u64 {
         self.file.facts().map_or(0, |file| file.size)
@@ -88,7 +111,7 @@ impl Segments {
         let number = self.next;
         self.next += 1;
         let (half, log) = (layout::spare(number), layout::log(segment.number));
-        let file = self.create(&half)?;
+        let file = self.create(&half, end + HEADER_BYTES as u64)?;
         copy(&*segment.file, &*file, end)?;
         file.sync()?;
         self.disk.rename(&half, &log)?;
@@ -117,7 +140,7 @@ impl Segments {
         let path = layout::log(number);
         let file = match self.spares.pop() {
             Some(spare) => self.reuse(spare, &path)?,
-            None => self.create(&path)?,
+            None => self.create(&path, STEP_BYTES.min(self.bytes / GROWTH))?,
         };
         self.sync_names()?;
         match begin(&*file, number, previous) {
@@ -141,22 +164,7 @@ impl Segments {
         Ok(self.disk.open(path, Access::ReadWrite)?)
     }
 
-    /// Creates a preallocated segment file. If space is low, the file is small, so that deletions
-    /// can still be logged. Near the reserve, it takes half of the space above the reserve, but at
-    /// least enough for one blob.
-    fn create(&self, path: &str) -> Result<Arc<dyn DiskFile>> {
-        let small = SMALL_BYTES.min(self.bytes);
-        if !self.room.is_short() {
-            let fitting = (self.room.above_reserve() / 2).max(2 * SMALL_BYTES);
-            match self.create_with(path, fitting.min(self.bytes)) {
-                Err(cause) if is_full(&cause) => {}
-                file => return Ok(file?),
-            }
-        }
-        Ok(self.create_with(path, small)?)
-    }
-
-    fn create_with(&self, path: &str, bytes: u64) -> io::Result<Arc<dyn DiskFile>> {
+    fn create(&self, path: &str, bytes: u64) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.disk.create(path)?;
         if let Err(cause) = file.reserve(bytes) {
             self.disk.remove(path)?;
@@ -165,10 +173,9 @@ impl Segments {
         Ok(file)
     }
 
-    /// Removes all spare segments. If space is low, one stays, because the next segment needs it.
+    /// Removes all spare segments.
     pub(crate) fn give_back_spares(&mut self) {
-        let kept = usize::from(self.room.above_reserve() < self.bytes);
-        for spare in self.spares.drain(kept.min(self.spares.len())..) {
+        for spare in self.spares.drain(..) {
             if let Err(cause) = self.disk.remove(&layout::spare(spare)) {
                 tracing::warn!(%cause, spare, "could not remove a spare segment; the next start will remove it");
             }
@@ -189,9 +196,10 @@ impl Segments {
     /// be reused.
     pub(crate) fn retire(&mut self, segment: &Segment, idle: bool) -> Result<()> {
         let number = segment.number;
-        let spares_max = if self.room.is_short() { 1 } else { SPARES_MAX };
-        let is_whole = segment.room() >= self.bytes;
-        let keep = idle && is_whole && number >= self.reused_from && self.spares.len() < spares_max;
+        let keep = idle
+            && number >= self.reused_from
+            && self.spares.len() < SPARES_MAX
+            && self.room.above_reserve() >= self.bytes;
         let log = layout::log(number);
         let gone = if keep {
             self.disk.rename(&log, &layout::spare(number))
@@ -207,13 +215,6 @@ impl Segments {
         }
         Ok(())
     }
-}
-
-fn is_full(cause: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(cause),
-        Some(Errno::NOSPC | Errno::DQUOT)
-    )
 }
 
 /// Ignores a "not found" error. An earlier attempt may have removed the file before its flush

@@ -7,9 +7,10 @@
 
 use std::io::IoSlice;
 use std::mem;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nexus_kernel::{ObjectKey, PutMode};
 use tokio::sync::oneshot;
@@ -19,7 +20,7 @@ use crate::error::{Failure, Result};
 use crate::layout;
 use crate::overlay::{Entry, NamedByJournal};
 use crate::queue::{Change, Done, HeldByRequest, Queue, Request, Taken};
-use crate::record::HEADER_BYTES;
+use crate::record::{HEADER_BYTES, Kind};
 use crate::segments::{Sealed, Segment, unless_missing};
 use crate::staging::slices;
 
@@ -43,8 +44,8 @@ pub(crate) struct WalWriter {
     /// Set when the log's contents are uncertain: it may contain rejected changes or lack
     /// acknowledged ones.
     broken: Option<Failure>,
-    /// Whether no request has arrived during the idle timeout.
-    idle: bool,
+    /// When the store becomes idle unless a request arrives. `None` if it is idle and has no work left.
+    idle_at: Option<Instant>,
 }
 
 impl WalWriter {
@@ -57,39 +58,59 @@ impl WalWriter {
             begin: end,
             must_rotate: false,
             broken: None,
-            idle: false,
+            idle_at: None,
         }
     }
 
-    /// Applies requests from the queue until the queue is closed.
-    pub(crate) fn run(mut self, queue: &Queue) {
+    /// Applies the queued requests, and seals the active segment once the store is idle. Returns
+    /// `Break` when the queue is closed.
+    pub(crate) fn run(&mut self, queue: &Queue) -> ControlFlow<()> {
+        loop {
+            match queue.take() {
+                Taken::Group(group) => {
+                    self.core.backlog.set_idle(false);
+                    self.commit(group);
+                    self.idle_at = Some(self.idle_deadline());
+                }
+                Taken::Empty => break,
+                Taken::Closed => {
+                    self.close();
+                    return ControlFlow::Break(());
+                }
+            }
+        }
+        if self.idle_at.is_some_and(|at| at <= Instant::now()) {
+            // An idle store must not keep a large spare as its active segment.
+            self.core.segments.lock().give_back_spares();
+            self.flush_and_rotate_or_warn();
+            self.core.backlog.set_idle(true);
+            let unsettled = self.is_used() || !self.core.is_durable() && self.broken.is_none();
+            self.idle_at = unsettled.then(|| self.idle_deadline());
+        }
+        if let Some(at) = self.idle_at {
+            queue.worker.wake_by(at);
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Has the segments of an earlier process checkpointed once the store is idle.
+    pub(crate) fn schedule_backlog(&mut self, queue: &Queue) {
+        if self.core.backlog.len() > 0 {
+            queue
+                .worker
+                .wake_by(*self.idle_at.insert(self.idle_deadline()));
+        }
+    }
+
+    fn idle_deadline(&self) -> Instant {
         /// The factor by which the idle timeout is shortened when space is low, so that deletions
         /// free space sooner.
         const HURRY: u32 = 20;
-        loop {
-            let idle = Duration::from_millis(self.core.config.idle_ms);
-            let idle = if self.core.room.is_short() {
-                idle / HURRY
-            } else {
-                idle
-            };
-            let unsettled = self.is_used() || !self.core.is_durable() && self.broken.is_none();
-            let patience = (unsettled || !self.idle).then_some(idle);
-            match queue.take(patience) {
-                Taken::Group(group) => {
-                    self.set_idle(false);
-                    self.commit(group);
-                }
-                Taken::Idle => {
-                    self.flush_and_rotate_or_warn();
-                    self.set_idle(true);
-                }
-                Taken::Closed => return self.close(),
-            }
-        }
+        let hurry = if self.core.room.is_short() { HURRY } else { 1 };
+        Instant::now() + Duration::from_millis(self.core.config.idle_ms) / hurry
     }
 
-    fn close(mut self) {
+    fn close(&mut self) {
         self.flush_and_rotate_or_warn();
         // The next start discards an empty segment, and needs only its number and first record.
         if self.core.shrinks.load(Ordering::Relaxed)
@@ -99,13 +120,6 @@ impl WalWriter {
             && let Err(cause) = self.active.file.shrink(self.end + HEADER_BYTES as u64)
         {
             tracing::warn!(%cause, "could not free the unused space of the write-ahead log");
-        }
-    }
-
-    fn set_idle(&mut self, idle: bool) {
-        if self.idle != idle {
-            self.idle = idle;
-            self.core.backlog.set_idle(idle);
         }
     }
 
@@ -219,14 +233,19 @@ impl WalWriter {
         flushing: &mut Vec<(Reply, Done)>,
     ) -> Result<()> {
         let bytes = record.header.record_bytes();
-        if self.must_rotate || self.end + batch.bytes + bytes > self.room {
+        let most = self.core.config.segment_bytes;
+        if self.must_rotate || self.end + batch.bytes + bytes > most {
             self.append(batch, flushing);
             self.rotate()?;
         }
-        match self.end + batch.bytes + bytes > self.room {
-            true => Err(Failure::nearly_full()),
-            false => Ok(()),
+        let needed = self.end + batch.bytes + bytes;
+        if needed > self.room {
+            let has_contents = record.header.kind == Kind::Put;
+            self.room = self
+                .active
+                .grow(&self.core.room, needed, most, has_contents)?;
         }
+        Ok(())
     }
 
     /// Writes the batch, makes it visible, and replies to the callers that do not need a flush.
@@ -284,6 +303,7 @@ impl WalWriter {
         if let Err(cause) = self.active.file.write_at(&mut pieces, self.end) {
             return Err(self.invalidate_failed_write(cause));
         }
+        self.core.backlog.set_active_bytes(self.end + batch.bytes);
         self.core.counters.journal_bytes.add(batch.bytes);
         self.core
             .counters

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_resources::{Capacity, FairSemaphore, cpu};
 use nexus_service_api::Reranker;
 use rten::ThreadPool;
-use tokio::sync::Mutex;
 
 use crate::bert::{Bert, is_cross_encoder};
 use crate::error::computed;
@@ -17,9 +17,9 @@ use crate::tokenizer::Tokenizer;
 
 const THREADS_MAX: usize = 8;
 
-/// The lock makes searches take turns. If they shared the threads, a burst of searches would all
+/// The semaphore makes searches take turns. If they shared the threads, a burst of searches would all
 /// miss their deadlines together.
-pub(crate) struct CrossEncoder(Mutex<Arc<Model>>);
+pub(crate) struct CrossEncoder(FairSemaphore, Arc<Model>);
 
 struct Model {
     tokenizer: Tokenizer,
@@ -38,11 +38,14 @@ impl CrossEncoder {
         }
         let files = Files::read(folder, SAFETENSORS)?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        Ok(Self(Mutex::new(Arc::new(Model {
-            tokenizer: Tokenizer::new(files.tokenizer),
-            bert: Bert::new(&config, files.weights)?,
-            threads: ThreadPool::with_num_threads((cores / 2).clamp(1, THREADS_MAX)),
-        }))))
+        Ok(Self(
+            FairSemaphore::new(Capacity::slots(1, 0)),
+            Arc::new(Model {
+                tokenizer: Tokenizer::new(files.tokenizer),
+                bert: Bert::new(&config, files.weights)?,
+                threads: ThreadPool::with_num_threads((cores / 2).clamp(1, THREADS_MAX)),
+            }),
+        ))
     }
 }
 
@@ -64,12 +67,12 @@ impl Model {
 #[async_trait]
 impl Reranker for CrossEncoder {
     async fn relevance(&self, query: &str, passages: Vec<String>) -> Result<Vec<f64>> {
-        let model = self.0.lock().await;
+        let _turn = self.0.acquire(1).await;
         let mut scores = Vec::new();
         // Each passage is a task of its own, so that the work stops when the caller gives up.
         for passage in passages {
-            let (model, query) = (Arc::clone(&model), query.to_owned());
-            scores.push(computed(move || model.relevance(&query, &passage)).await?);
+            let (model, query) = (Arc::clone(&self.1), query.to_owned());
+            scores.push(computed(&cpu::GENERAL, move || model.relevance(&query, &passage)).await?);
         }
         Ok(scores)
     }

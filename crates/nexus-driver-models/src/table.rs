@@ -161,7 +161,7 @@ impl Embedder for Table {
         if let [text] = &texts[..] {
             return Ok(vec![model.vector(text, &mut [Known::default()])]);
         }
-        computed(move || {
+        computed(&nexus_resources::cpu::GENERAL, move || {
             let mut known = model.known.lock();
             Ok(texts
                 .iter()

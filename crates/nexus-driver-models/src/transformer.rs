@@ -2,10 +2,12 @@
 //! vectors of the tokens.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_resources::Capacity;
+use nexus_resources::cpu::Queue;
 use nexus_service_api::Embedder;
 use rten::{RunOptions, ThreadPool, Value};
 
@@ -13,6 +15,10 @@ use crate::bert::{Bert, is_cross_encoder};
 use crate::error::{computed, unusable};
 use crate::files::{CONFIG, Files, ONNX, SAFETENSORS, read_json};
 use crate::tokenizer::Tokenizer;
+
+/// Tenants take turns, text by text, on each of the model's two threads.
+static PASSAGES: LazyLock<Queue> = LazyLock::new(|| Queue::new(Capacity::slots(1, 0)));
+static QUERIES: LazyLock<Queue> = LazyLock::new(|| Queue::new(Capacity::slots(1, 0)));
 
 /// The number of tokens that covers a typical passage. It is the input length of a model that
 /// states none. A model with a shorter input reads that many tokens in several windows.
@@ -202,16 +208,21 @@ impl Embedder for Transformer {
     }
 
     async fn embed(&self, texts: Vec<String>) -> Result<Vec<Vec<f32>>> {
-        let model = Arc::clone(&self.model);
-        let vector = move |text: String| {
-            model.vector(&model.options.passage_prefix, &text, &model.passage_thread)
-        };
-        computed(move || texts.into_iter().map(vector).collect()).await
+        let mut vectors = Vec::new();
+        for text in texts {
+            let model = Arc::clone(&self.model);
+            let vector =
+                move || model.vector(&model.options.passage_prefix, &text, &model.passage_thread);
+            vectors.push(computed(&PASSAGES, vector).await?);
+        }
+        Ok(vectors)
     }
 
     async fn embed_query(&self, query: String) -> Result<Vec<f32>> {
         let model = Arc::clone(&self.model);
-        computed(move || model.vector(&model.options.query_prefix, &query, &model.query_thread))
-            .await
+        computed(&QUERIES, move || {
+            model.vector(&model.options.query_prefix, &query, &model.query_thread)
+        })
+        .await
     }
 }

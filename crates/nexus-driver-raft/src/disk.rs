@@ -65,6 +65,11 @@ pub trait ZoneDisk: Send + Sync + 'static {
     /// Closes and deletes the metastore of the given generation, if it exists, even if it is damaged.
     async fn discard_state(&self, generation: u64) -> Result<()>;
 
+    /// Returns whether the stores have work of their own, for which an idle zone stays open.
+    fn is_busy(&self) -> bool {
+        false
+    }
+
     /// Returns whether the disk has enough free space. If it does not, a leader accepts only
     /// changes that delete something.
     fn has_room(&self) -> bool;

@@ -63,7 +63,7 @@ impl Batch<'_> {
     }
 
     fn fill(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {
-        self.fill_rows(txn)?;
+        write_rows(txn, self.layers)?;
         self.facts.store(txn)?;
         if !self.ids.is_empty() {
             let mut recent = txn.open_table(RECENT)?;
@@ -71,22 +71,22 @@ impl Batch<'_> {
         }
         Ok(())
     }
+}
 
-    /// Writes each row once, with its value from the newest layer.
-    fn fill_rows(&self, txn: &WriteTransaction) -> Result<(), redb::Error> {
-        let mut rows = txn.open_table(ROWS)?;
-        let mut newer = self.layers;
-        while let Some((layer, rest)) = newer.split_first() {
-            newer = rest;
-            for range in layer.removed().iter() {
-                rows.retain_in(bounds(&range), |_, _| false)?;
-            }
-            let is_newest = |key: &[u8]| newer.iter().all(|layer| layer.get(key).is_none());
-            let changes: Vec<_> = layer.iter().filter(|(key, _)| is_newest(key)).collect();
-            sorted_changes::apply(&mut rows, &changes)?;
+/// Writes each row once, with its value from the newest layer, which is the last.
+pub(crate) fn write_rows(txn: &WriteTransaction, layers: &[&Memtable]) -> Result<(), redb::Error> {
+    let mut rows = txn.open_table(ROWS)?;
+    let mut newer = layers;
+    while let Some((layer, rest)) = newer.split_first() {
+        newer = rest;
+        for range in layer.removed().iter() {
+            rows.retain_in(bounds(&range), |_, _| false)?;
         }
-        Ok(())
+        let is_newest = |key: &[u8]| newer.iter().all(|layer| layer.get(key).is_none());
+        let changes: Vec<_> = layer.iter().filter(|(key, _)| is_newest(key)).collect();
+        sorted_changes::apply(&mut rows, &changes)?;
     }
+    Ok(())
 }
 
 impl Facts {

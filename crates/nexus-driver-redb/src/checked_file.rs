@@ -14,9 +14,9 @@
 use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use redb::{BackendError, StorageBackend};
 
 use crate::format::{self, FLAGS_AT, Header, Link, PAGE_BYTES, Regions, Rows};
@@ -26,11 +26,36 @@ use crate::write_back::WriteBack;
 
 /// The offset of the write-ahead log's mark: the second sector of the first page, of which redb
 /// uses only the header.
-const WAL_MARK_AT: u64 = 512;
+pub(crate) const WAL_MARK_AT: u64 = 512;
 
 /// The storage backend that is passed to redb.
 #[derive(Debug)]
-pub(crate) struct CheckedFile(pub(crate) Arc<Checks>);
+pub(crate) struct CheckedFile(pub(crate) Arc<Checks>, pub(crate) Arc<Usage>);
+
+/// How one redb database uses a file, which it may share with its successor.
+#[derive(Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) access: RwLock<Access>,
+    /// The bytes that it has read and written, and may therefore have cached.
+    pub(crate) bytes: AtomicUsize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Access {
+    None,
+    Read,
+    #[default]
+    Write,
+}
+
+impl Usage {
+    /// Begins an operation on `bytes`. The access cannot be taken away until the guard is dropped.
+    fn begin(&self, needed: Access, bytes: usize) -> io::Result<RwLockReadGuard<'_, Access>> {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let access = Some(self.access.read()).filter(|access| **access >= needed);
+        access.ok_or_else(|| io::Error::other("another database has taken over the file"))
+    }
+}
 
 /// The underlying file, with the known checksums of its pages and its header.
 #[derive(Debug)]
@@ -171,17 +196,20 @@ impl StorageBackend for CheckedFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let _access = self.1.begin(Access::Read, out.len())?;
         self.0.file.read(offset, out)?;
         self.0.check(offset, out)
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
+        let _access = self.1.begin(Access::Write, 0)?;
         self.0.file.set_len(length)?;
         self.0.pages.resize(length);
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        let _access = self.1.begin(Access::Write, 0)?;
         self.0.write_back.iter().try_for_each(WriteBack::run)?;
         self.0.file.sync_data()?;
         if self.0.trusted.load(Ordering::Acquire) {
@@ -191,6 +219,7 @@ impl StorageBackend for CheckedFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let _access = self.1.begin(Access::Write, data.len())?;
         match offset {
             0 => *self.0.header.lock() = Header::read(data),
             _ => self.0.pages.written(offset, data),
@@ -202,6 +231,7 @@ impl StorageBackend for CheckedFile {
     }
 
     fn close(&self) -> io::Result<()> {
+        let _access = self.1.begin(Access::Write, 0)?;
         self.0.file.close()
     }
 
@@ -226,6 +256,7 @@ impl StorageBackend for CheckedFile {
     }
 
     fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
+        let _access = self.1.begin(Access::Write, 0)?;
         self.0.file.unlock_range(start, end)
     }
 

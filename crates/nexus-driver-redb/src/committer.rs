@@ -1,5 +1,6 @@
 //! The committer, which evaluates each transaction and decides when changes become durable.
 
+mod cache;
 mod checkpoints;
 mod group;
 mod in_memory;
@@ -9,7 +10,7 @@ mod rewriting;
 mod syncing;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,7 @@ use tokio::sync::watch;
 use crate::barrier::Barrier;
 use crate::batch::Failure;
 use crate::committer::syncing::Syncing;
+use crate::compaction::Uncopied;
 use crate::config::RedbConfig;
 use crate::layers::{Shared, View};
 use crate::memtable::Memtable;
@@ -80,6 +82,9 @@ pub(crate) struct Committer {
     relaxed_delay_max: Duration,
     relaxed_commits_max: u64,
     memtable_bytes_max: usize,
+    cache_bytes: usize,
+    /// When a page cache that was shrunk may get its full size again.
+    grow_cache_at: Option<Instant>,
     /// The deadline by which the changes in memory must be written to the file.
     flush_at: Option<Instant>,
     /// Whether a checkpoint is in progress.
@@ -87,6 +92,8 @@ pub(crate) struct Committer {
     syncing: VecDeque<Syncing>,
     /// How long the last flush took that made a commit durable.
     last_flush: Duration,
+    /// Receives the changes to the file while a compaction copies it.
+    uncopied: Weak<Uncopied>,
 }
 
 /// The state that the committer shares with the rest of the store.
@@ -125,10 +132,13 @@ impl Committer {
             relaxed_delay_max: config.relaxed_delay_max,
             relaxed_commits_max: config.relaxed_commits_max,
             memtable_bytes_max: config.memtable_bytes_max,
+            cache_bytes: config.cache_bytes,
+            grow_cache_at: None,
             flush_at: None,
             flushing: false,
             syncing: VecDeque::new(),
             last_flush: Duration::ZERO,
+            uncopied: Weak::new(),
         }
     }
 
@@ -157,9 +167,10 @@ impl Committer {
 
     /// Tells the committer's thread when it has work other than queued requests.
     pub(crate) fn schedule(&self) {
-        let checkpoint = self.flush_at.filter(|_| !self.flushing);
+        let timer = self.flush_at.into_iter().chain(self.grow_cache_at).min();
+        let timer = timer.filter(|_| !self.flushing);
         let for_syncing = !self.syncing.is_empty() && (!self.flushing || self.loggable().is_some());
-        let wake_at = for_syncing.then(Instant::now).or(checkpoint);
+        let wake_at = for_syncing.then(Instant::now).or(timer);
         self.queue.set_wake_at(wake_at);
     }
 

@@ -6,18 +6,20 @@
 //! meanwhile. Under load the committer's thread does this work, and callers do not block. That
 //! thread also starts the checkpoints, each of which runs in another thread without the lock.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use nexus_kernel::{RestoreStep, Result, Txn};
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use nexus_resources::memory::Shrink;
+use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 use crate::committer::{Committer, CommitterThread, Served};
-use crate::config::RedbConfig;
 use crate::evaluate::Verdict;
 use crate::flush::Flush;
-use crate::queue::{Closed, Queue};
+use crate::queue::{Closed, Queue, Step};
 
 /// How long a caller waits for the lock. This is longer than an in-memory commit takes, and shorter
 /// than a hand-off to the committer's thread.
@@ -28,6 +30,9 @@ pub(crate) struct CommitterLock {
     committer: Mutex<Option<Committer>>,
     /// Signals the end of a checkpoint.
     flushed: Condvar,
+    /// Read-locked until a checkpoint has freed the layers that it replaced.
+    freeing: RwLock<()>,
+    should_shrink: AtomicBool,
     queue: Arc<Queue>,
 }
 
@@ -36,26 +41,44 @@ impl CommitterLock {
         Self {
             committer: Mutex::new(Some(committer)),
             flushed: Condvar::new(),
+            freeing: RwLock::default(),
+            should_shrink: AtomicBool::new(false),
             queue,
         }
     }
 
-    /// Runs the committer's thread. Returns once the queue is closed and drained, or a write has
-    /// failed.
-    pub(crate) fn serve(&self) {
+    /// Runs the committer's thread until nothing is due. Returns `Break` once the queue is closed
+    /// and drained, or a write has failed.
+    pub(crate) fn serve(self: &Arc<Self>) -> ControlFlow<()> {
         let _panics = DropCommitterOnPanic(self);
-        thread::scope(|scope| {
-            while self.queue.wait_for_work() {
-                if let Some(flush) = self.serve_once() {
-                    let thread = thread::Builder::new().name("redb-checkpoint".into());
-                    let started = thread.spawn_scoped(scope, || self.checkpoint(flush));
-                    started.expect("the system can start a thread");
-                }
+        if self.should_shrink.load(Ordering::Relaxed) {
+            self.with_committer(|committer| self.resize_cache_if_due(committer));
+        }
+        loop {
+            match self.queue.next_step() {
+                Step::Serve => {}
+                Step::Rest => return ControlFlow::Continue(()),
+                Step::Finish => break,
             }
-        });
-        if let Some(committer) = self.committer.lock().take() {
+            if let Some(flush) = self.serve_once() {
+                let lock = Arc::clone(self);
+                let thread = thread::Builder::new().name("redb-checkpoint".into());
+                let started = thread.spawn(move || lock.checkpoint(flush));
+                started.expect("the system can start a thread");
+            }
+        }
+        if let Some(committer) = self.lock_between_checkpoints().take() {
             committer.finish();
         }
+        ControlFlow::Break(())
+    }
+
+    /// Locks the committer at a time when no checkpoint uses the file.
+    fn lock_between_checkpoints(&self) -> MutexGuard<'_, Option<Committer>> {
+        let mut committer = self.committer.lock();
+        self.wait_for_checkpoint(&mut committer);
+        drop(self.freeing.write());
+        committer
     }
 
     /// Does the work that is due in the committer's thread, and returns a checkpoint to run.
@@ -71,11 +94,29 @@ impl CommitterLock {
             });
             committer.as_mut()?.end_sync(prefix, flushed);
         }
+        self.resize_cache_if_due(committer.as_mut()?);
         committer.as_mut()?.begin_flush()
+    }
+
+    fn resize_cache_if_due(&self, committer: &mut Committer) {
+        if committer.is_flushing() {
+            return;
+        }
+        let shrinks =
+            self.should_shrink.swap(false, Ordering::Relaxed) && committer.has_large_cache();
+        if shrinks || committer.should_grow_cache() {
+            drop(self.freeing.write());
+            match shrinks {
+                true => committer.shrink_cache(),
+                false => committer.grow_cache(),
+            }
+            committer.schedule();
+        }
     }
 
     fn checkpoint(&self, flush: Flush) {
         let _panics = DropCommitterOnPanic(self);
+        let _freeing = self.freeing.read();
         let flushed = flush.run();
         let replaced = self.with_committer(|committer| committer.end_flush(flushed));
         self.flushed.notify_all();
@@ -117,12 +158,12 @@ impl CommitterLock {
         self.with_committer(|committer| committer.restore(step))
     }
 
-    /// Replaces the file with a copy that contains no deleted data, and blocks until that is
-    /// durable. Returns `None` if the store is closed.
-    pub(crate) fn rewrite(&self, config: &RedbConfig) -> Option<Result<()>> {
-        let mut committer = self.committer.lock();
-        self.wait_for_checkpoint(&mut committer);
-        Some(committer.as_mut()?.rewrite(config))
+    /// Calls `act` when no checkpoint is in progress. Returns `None` if the store is closed.
+    pub(crate) fn between_checkpoints<T>(
+        &self,
+        act: impl FnOnce(&mut Committer) -> T,
+    ) -> Option<T> {
+        self.lock_between_checkpoints().as_mut().map(act)
     }
 
     /// Serves the requests that were queued while the lock was held, because the committer's thread
@@ -145,8 +186,19 @@ impl CommitterLock {
         self.flushed.notify_all();
     }
 
-    fn with_committer<T>(&self, act: impl FnOnce(&mut Committer) -> T) -> Option<T> {
+    pub(crate) fn with_committer<T>(&self, act: impl FnOnce(&mut Committer) -> T) -> Option<T> {
         self.committer.lock().as_mut().map(act)
+    }
+}
+
+impl Shrink for CommitterLock {
+    fn shrink(&self) {
+        // A busy committer decides for itself, and an idle one needs a thread only if it has a cache.
+        let idle = self.committer.try_lock();
+        if idle.is_none_or(|idle| idle.as_ref().is_some_and(Committer::has_large_cache)) {
+            self.should_shrink.store(true, Ordering::Relaxed);
+            self.queue.worker.wake();
+        }
     }
 }
 

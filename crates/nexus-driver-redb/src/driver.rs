@@ -1,7 +1,6 @@
 //! [`RedbMetastore`], which implements the kernel's `Metastore` trait on one redb file.
 
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -9,13 +8,15 @@ use nexus_kernel::{
     Commit, Durability, Error, FlushBarrier, Freshness, Limits, Metastore, MetastoreSnapshot, Page,
     RestoreStep, Restoring, Result, Revision, Scan, Txn, Value,
 };
-use parking_lot::{Mutex, RwLock};
+use nexus_resources::memory;
+use parking_lot::RwLock;
 use redb::{StorageBackend, StorageError};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{OwnedMutexGuard, oneshot, watch};
 
 use crate::barrier::Barrier;
 use crate::committer::{Committer, SharedParts};
 use crate::committer_lock::CommitterLock;
+use crate::compaction::{Compaction, Compactor};
 use crate::config::RedbConfig;
 use crate::layers::{Shared, View};
 use crate::memtable::Memtable;
@@ -42,10 +43,11 @@ pub struct RedbMetastore {
     queue: Arc<Queue>,
     counters: Arc<Counters>,
     newest: watch::Receiver<Revision>,
-    committer: Arc<CommitterLock>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    pub(crate) committer: Arc<CommitterLock>,
     /// `None` if the store runs on a backend that the caller supplied.
     file: Option<RedbConfig>,
+    /// `None` in the same case.
+    compactor: Option<Arc<tokio::sync::Mutex<Compactor>>>,
 }
 
 impl RedbMetastore {
@@ -117,6 +119,15 @@ impl RedbMetastore {
         self.counters.flushed()
     }
 
+    /// Returns whether the file is being measured or rewritten. Closing the store would waste that
+    /// work.
+    #[must_use]
+    pub fn is_compacting(&self) -> bool {
+        self.compactor
+            .as_ref()
+            .is_some_and(|it| it.try_lock().is_err())
+    }
+
     /// Returns the store's current statistics.
     #[must_use]
     pub fn stats(&self) -> RedbStats {
@@ -138,6 +149,10 @@ impl RedbMetastore {
         self.queue.close(Closed::Gracefully);
         let mut newest = self.newest.clone();
         while newest.changed().await.is_ok() {}
+        if let Some(compactor) = &self.compactor {
+            // A compaction keeps the file open until its next step fails.
+            drop(compactor.lock().await);
+        }
         self.queue.check_closed_gracefully()
     }
 
@@ -163,19 +178,19 @@ impl RedbMetastore {
         let committer = Committer::new(parts, progress, wal, space, config);
         let newest = committer.newest();
         let committer = Arc::new(CommitterLock::new(committer, queue.clone()));
-        let thread = thread::Builder::new().name("redb-committer".into());
-        let thread = thread.spawn({
-            let committer = committer.clone();
-            move || committer.serve()
-        });
+        let served = committer.clone();
+        let started = queue.worker.start(move || served.serve());
+        started.map_err(|error| error::io(&error))?;
+        memory::on_pressure(Arc::<CommitterLock>::downgrade(&committer));
+        let compactor = |file| Compactor::new(committer.clone(), queue.clone(), file);
         Ok(Arc::new(Self {
+            compactor: file.clone().map(|file| Arc::new(compactor(file).into())),
             view,
             barrier,
             queue,
             counters,
             newest,
             committer,
-            thread: Mutex::new(Some(thread.map_err(|error| error::io(&error))?)),
             file,
         }))
     }
@@ -213,6 +228,22 @@ impl RedbMetastore {
 
     fn check_whole(&self) -> Result<()> {
         self.look(|_| ())
+    }
+
+    async fn lock_compactor(&self) -> Result<Option<OwnedMutexGuard<Compactor>>> {
+        self.check_whole()?;
+        Ok(match self.compactor.clone() {
+            Some(compactor) => Some(compactor.lock_owned().await),
+            None => None,
+        })
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let done = tokio::task::spawn_blocking(work).await;
+        done.map_err(|_| self.queue.why_closed())?
     }
 
     async fn ask<T>(
@@ -268,10 +299,7 @@ impl Drop for WakeThreadOnDrop<'_> {
 impl Drop for RedbMetastore {
     fn drop(&mut self) {
         self.queue.close(Closed::Gracefully);
-        if let Some(thread) = self.thread.lock().take() {
-            // If the thread panicked, every waiting caller has already received an error.
-            let _ = thread.join();
-        }
+        self.queue.worker.join();
     }
 }
 
@@ -333,18 +361,42 @@ impl Metastore for RedbMetastore {
     }
 
     async fn scrub(&self) -> Result<Vec<String>> {
-        self.check_whole()?;
-        let Some(config) = self.file.clone() else {
+        let Some(mut compactor) = self.lock_compactor().await? else {
             return Ok(vec![
                 "the freed pages of a metastore on a custom backend are not overwritten".into(),
             ]);
         };
-        let committer = self.committer.clone();
-        let done = tokio::task::spawn_blocking(move || committer.rewrite(&config)).await;
-        done.ok()
-            .flatten()
-            .ok_or_else(|| self.queue.why_closed())??;
+        self.blocking(move || compactor.rewrite()).await?;
         Ok(Vec::new())
+    }
+
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        match self.lock_compactor().await? {
+            Some(mut compactor) => self.blocking(move || compactor.reclaimable_bytes()).await,
+            None => Ok(0),
+        }
+    }
+
+    async fn compact(&self) -> Result<u64> {
+        // A store without commits may begin a restore, whose rows the copy would miss.
+        let has_commits = *self.newest.borrow() > Revision::ZERO;
+        let Some(compactor) = self.lock_compactor().await?.filter(|_| has_commits) else {
+            return Ok(0);
+        };
+        let mut compaction = self.blocking(|| Compaction::begin(compactor)).await?;
+        loop {
+            let began = tokio::time::Instant::now();
+            compaction = match self
+                .blocking(move || Ok((compaction.step()?, compaction)))
+                .await?
+            {
+                (Some(freed), _) => return Ok(freed),
+                (None, compaction) => compaction,
+            };
+            if !compaction.is_catching_up() {
+                tokio::time::sleep(began.elapsed()).await;
+            }
+        }
     }
 
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>> {

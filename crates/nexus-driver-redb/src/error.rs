@@ -91,22 +91,22 @@ pub(crate) fn full(free: u64) -> Error {
 
 pub(crate) fn corrupt() -> Error {
     Error::corrupt(
-        "the metastore file is damaged; restore a copy of the data folder, or import the \
-         latest archive into a new folder with `nexus-node import-zone`",
+        "the metastore file is damaged; salvage the data folder with `nexus-node repair`, or \
+         import the latest archive into a new folder with `nexus-node import-zone`",
     )
 }
 
 pub(crate) fn damaged_wal() -> Error {
     Error::corrupt(
-        "the metastore's write-ahead log is damaged; restore a copy of the data folder, or \
-         import the latest archive into a new folder with `nexus-node import-zone`",
+        "the metastore's write-ahead log is damaged; salvage the data folder with \
+         `nexus-node repair`",
     )
 }
 
 pub(crate) fn missing_database() -> Error {
     Error::corrupt(
-        "the metastore is missing, but its `.wal` file exists; put the metastore file back, or \
-         remove the `.wal` file to start with an empty metastore",
+        "the metastore is missing, but its `.wal` file exists; put the metastore file back, run \
+         `nexus-node repair`, or remove the `.wal` file to start with an empty metastore",
     )
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn missing_wal() -> Error {
     Error::corrupt(
         "the metastore was not closed, and the `.wal` file with its newest commits is missing; \
          put that file beside the metastore file, restore a copy of the whole data folder, or \
-         import the latest archive into a new folder with `nexus-node import-zone`",
+         salvage the folder with `nexus-node repair`",
     )
 }
 

@@ -17,13 +17,13 @@ const VERSION: u8 = 3;
 const SECOND_IS_NEWEST: u8 = 1;
 /// redb's two-phase commit flag: the newest commit was flushed before it was marked as the newest.
 const IS_WHOLE: u8 = 4;
-const COMMITS_AT: [usize; 2] = [64, 192];
+pub(crate) const COMMITS_AT: [usize; 2] = [64, 192];
 /// For each of a commit slot's two table trees, the offsets of its "is present" byte and of its
 /// root.
 const ROOTS_AT: [(usize, usize); 2] = [(1, 8), (2, 40)];
 
-const LEAF: u8 = 1;
-const BRANCH: u8 = 2;
+pub(crate) const LEAF: u8 = 1;
+pub(crate) const BRANCH: u8 = 2;
 /// The only kind of table that this store uses.
 const PLAIN_TABLE: u8 = 3;
 
@@ -123,8 +123,14 @@ impl Header {
 }
 
 impl Regions {
+    /// The geometry of every file that this driver creates.
+    pub(crate) const USUAL: Self = Self {
+        header_bytes: 0,
+        bytes: (PAGE_BYTES as u64) << 20,
+    };
+
     /// Parses a page number that is directly followed by its checksum.
-    fn root(&self, bytes: &[u8], at: usize, rows: Rows) -> Option<Link> {
+    pub(crate) fn root(&self, bytes: &[u8], at: usize, rows: Rows) -> Option<Link> {
         self.link(bytes, at, at + 8, rows)
     }
 
@@ -164,7 +170,7 @@ impl Regions {
     }
 
     /// Returns the root of the `nth` table, or `Some(None)` if the table is empty.
-    fn table(&self, page: &[u8], count: usize, nth: usize) -> Option<Option<Link>> {
+    pub(crate) fn table(&self, page: &[u8], count: usize, nth: usize) -> Option<Option<Link>> {
         // The end offsets of all keys come first, followed by those of all values.
         let start = number(page, 4 * (count + nth))?;
         let table = page.get(start..)?;
@@ -215,7 +221,7 @@ fn leaf_end(page: &[u8], count: usize, rows: Rows) -> Option<usize> {
 }
 
 /// Returns the number of keys in a page, which must be at least one.
-fn count(page: &[u8]) -> Option<usize> {
+pub(crate) fn count(page: &[u8]) -> Option<usize> {
     let count = u16::from_le_bytes(array(page, 2)?);
     (count > 0).then_some(count.into())
 }
@@ -227,10 +233,10 @@ fn width(bytes: &[u8], at: usize) -> Option<Width> {
     }
 }
 
-fn number(bytes: &[u8], at: usize) -> Option<usize> {
+pub(crate) fn number(bytes: &[u8], at: usize) -> Option<usize> {
     usize::try_from(u32::from_le_bytes(array(bytes, at)?)).ok()
 }
 
-fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }

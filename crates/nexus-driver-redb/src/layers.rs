@@ -39,7 +39,7 @@ pub(crate) struct View {
 /// The immutable layers, which may be read without a lock.
 pub(crate) struct FrozenLayers {
     /// The memtable that is being flushed.
-    pub(crate) sealed: Option<Sealed>,
+    pub(crate) sealed: Option<Arc<Sealed>>,
     pub(crate) base: Arc<FileRows>,
 }
 
@@ -83,7 +83,7 @@ impl View {
     }
 
     pub(crate) fn sealed(&self) -> Option<&Sealed> {
-        self.below.sealed.as_ref()
+        self.below.sealed.as_deref()
     }
 
     /// Returns the memtables, newest first.
@@ -120,6 +120,24 @@ impl FileRows {
     pub(crate) fn bytes(&self) -> Result<u64> {
         let stats = self.table.stats()?;
         Ok(stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes())
+    }
+
+    pub(crate) fn count(&self) -> Result<u64> {
+        self.table.len()
+    }
+
+    /// Returns about `bytes` of the rows from `start` on, and the key of the next row if there is one.
+    pub(crate) fn slice(&self, start: &[u8], bytes: usize) -> Result<(Memtable, Option<Bytes>)> {
+        let mut slice = Memtable::default();
+        for row in ReadableTable::range(&self.table, start..)? {
+            let (key, value) = row?;
+            let key = Bytes::copy_from_slice(key.value());
+            if slice.bytes() > bytes {
+                return Ok((slice, Some(key)));
+            }
+            slice.set(key, Some(layout::decode(value.value())?));
+        }
+        Ok((slice, None))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Value>> {

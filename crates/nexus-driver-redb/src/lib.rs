@@ -30,7 +30,9 @@
 //! | `reading` | point reads and scans |
 //! | `snapshots` | read snapshots |
 //! | `restore` | restoring another store's state into an empty file |
+//! | `salvage` | reading what is left of a damaged file |
 //! | `rewrite` | replacing the file with a copy that has no freed pages |
+//! | `compaction` | deciding when that is worth it, and doing it while commits continue |
 //! | `flush`, `batch` | checkpoints: writing memtables to the file |
 //! | `barrier` | the flush barrier, which completes before each flush |
 //! | `recent` | recent transaction ids, for recognising retries |
@@ -43,6 +45,7 @@ mod batch;
 mod checked_file;
 mod committer;
 mod committer_lock;
+mod compaction;
 mod config;
 mod damage;
 mod driver;
@@ -68,6 +71,7 @@ mod recent;
 mod recovery;
 mod restore;
 mod rewrite;
+mod salvage;
 mod snapshots;
 mod sorted_changes;
 mod space;
@@ -79,4 +83,6 @@ mod write_back;
 
 pub use config::RedbConfig;
 pub use driver::RedbMetastore;
+#[doc(hidden)]
+pub use salvage::Salvage;
 pub use stats::RedbStats;

@@ -9,14 +9,14 @@ use std::sync::{Arc, OnceLock, Weak};
 use nexus_kernel::Result;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
-use redb::{Builder, Database, ReadableDatabase, StorageBackend};
+use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
-use crate::checked_file::{CheckedFile, Checks};
+use crate::checked_file::{Access, CheckedFile, Checks, Usage};
 use crate::config::RedbConfig;
 use crate::layout::{FACTS, FORMAT_FACT, FORMAT_WITHOUT_WAL, RECENT, ROWS};
 use crate::lock::{LastShutdown, Lock};
 use crate::write_back::WriteBack;
-use crate::{damage, error, page_cache, recovery, rewrite};
+use crate::{damage, error, page_cache, recovery};
 
 /// An open database, with its lock if it is backed by a file. Dropping it closes the file and then
 /// releases the lock.
@@ -27,6 +27,11 @@ pub(crate) struct Opened {
     lock: Mutex<Option<Lock>>,
     damaged: AtomicBool,
     readers: Mutex<Weak<Readers>>,
+    usage: Arc<Usage>,
+    /// The size of the cache, if it is not the configured one.
+    cache_bytes: Option<usize>,
+    /// After [`reopen`](Self::reopen), keeps the new database from reusing the pages that this one reads.
+    pinned: OnceLock<(ReadTransaction, Arc<Readers>)>,
 }
 
 /// A handle shared by all readers of one file. After the file is replaced, it keeps the old file
@@ -35,6 +40,52 @@ pub(crate) struct Opened {
 pub(crate) struct Readers(OnceLock<Arc<Opened>>);
 
 impl Opened {
+    fn new(builder: &Builder, checks: Arc<Checks>) -> Result<Self, redb::DatabaseError> {
+        let usage = Arc::<Usage>::default();
+        let checked = CheckedFile(checks.clone(), usage.clone());
+        Ok(Self {
+            db: Some(damage::caught(|| builder.create_with_backend(checked))?),
+            checks,
+            lock: Mutex::default(),
+            damaged: AtomicBool::new(false),
+            readers: Mutex::default(),
+            usage,
+            cache_bytes: None,
+            pinned: OnceLock::new(),
+        })
+    }
+
+    /// Returns an upper bound on the memory that the page cache uses.
+    pub(crate) fn cached_bytes_max(&self) -> usize {
+        let used = self.usage.bytes.load(Ordering::Relaxed);
+        used.min(self.cache_bytes.unwrap_or(usize::MAX))
+    }
+
+    /// Returns whether only the view and its readers use the database. A second database would not
+    /// know which pages the readers of older commits need.
+    pub(crate) fn may_reopen(self: &Arc<Self>) -> bool {
+        Arc::strong_count(self) == 1 && self.readers.lock().strong_count() == 1
+    }
+
+    /// Opens the same file with an empty cache, as a start after a crash would. Afterwards this
+    /// database can only read its newest rows.
+    pub(crate) fn reopen(&self, cache_bytes: usize) -> Result<Self, redb::Error> {
+        // Without a record of the free pages, redb would scan the whole file.
+        damage::caught(|| {
+            let mut txn = self.db().begin_write()?;
+            txn.set_quick_repair(true);
+            Ok::<_, redb::Error>(txn.commit()?)
+        })?;
+        *self.usage.access.write() = Access::Read;
+        let mut next = Self::new(
+            Builder::new().set_cache_size(cache_bytes),
+            self.checks.clone(),
+        )?;
+        next.cache_bytes = Some(cache_bytes);
+        drop(self.pinned.set((next.db().begin_read()?, next.readers())));
+        Ok(next)
+    }
+
     pub(crate) fn readers(&self) -> Arc<Readers> {
         let mut known = self.readers.lock();
         let readers = known.upgrade().unwrap_or_default();
@@ -66,6 +117,12 @@ impl Opened {
         let Some(db) = self.db.take() else {
             return false;
         };
+        if *self.usage.access.read() != Access::Write {
+            // redb commits when it closes, and that commit must fail without touching the file.
+            *self.usage.access.write() = Access::None;
+            drop(damage::caught(|| db.close()));
+            return false;
+        }
         let closed = damage::caught(|| db.close());
         if let Err(cause) = &closed {
             tracing::warn!(%cause, "the metastore did not close cleanly; it will be checked at the next start");
@@ -119,7 +176,7 @@ pub(crate) fn file(config: &RedbConfig) -> Result<Opened> {
     // replaced.
     lock.begin().map_err(|error| at(error::io(&error)))?;
     *opened.lock.lock() = Some(lock);
-    rewrite::remove_unfinished(&config.path).map_err(|error| at(error::io(&error)))?;
+    remove_unfinished_copy(&config.path).map_err(|error| at(error::io(&error)))?;
     Ok(opened)
 }
 
@@ -165,17 +222,9 @@ fn open(
     write_back: Option<WriteBack>,
 ) -> Result<Opened> {
     let checks = Checks::of(file, write_back).map_err(|error| error::io(&error))?;
-    let checked = CheckedFile(checks.clone());
-    let db = damage::caught(|| builder.create_with_backend(checked));
-    let db = db.map_err(error::opening)?;
-    checks.trust().map_err(|error| error::io(&error))?;
-    Ok(Opened {
-        db: Some(db),
-        checks,
-        lock: Mutex::default(),
-        damaged: AtomicBool::new(false),
-        readers: Mutex::default(),
-    })
+    let opened = Opened::new(builder, checks).map_err(error::opening)?;
+    opened.checks.trust().map_err(|error| error::io(&error))?;
+    Ok(opened)
 }
 
 /// Opens the existing file. It syncs the folder first, because the process that created the file
@@ -224,6 +273,18 @@ fn initialise(db: &Database) -> Result<(), redb::Error> {
 
 fn is_blank(db: &Database) -> Result<bool, redb::Error> {
     Ok(db.begin_read()?.list_tables()?.next().is_none())
+}
+
+/// Returns the real path of the file, with symbolic links resolved, and the path of its copy.
+pub(crate) fn file_and_copy(path: &Path) -> io::Result<(PathBuf, PathBuf)> {
+    let file = path.canonicalize()?;
+    let copy = with_suffix(&file, ".rewritten");
+    Ok((file, copy))
+}
+
+/// Removes a copy that a crash or a failure left behind.
+pub(crate) fn remove_unfinished_copy(path: &Path) -> io::Result<()> {
+    remove_if_there(&file_and_copy(path)?.1)
 }
 
 pub(crate) fn remove_if_there(path: &Path) -> io::Result<()> {

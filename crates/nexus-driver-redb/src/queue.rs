@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use nexus_kernel::{Commit, Durability, Error, Kind, Result, Revision, Txn};
+use nexus_resources::worker::Worker;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -26,8 +27,10 @@ pub(crate) enum Request {
 /// A first-in, first-out queue of requests. It is bounded in bytes and has one consumer at a time.
 pub(crate) struct Queue {
     state: Mutex<State>,
-    /// Wakes the committer's thread.
-    work: Condvar,
+    /// The committer's thread.
+    pub(crate) worker: Worker,
+    /// Wakes that thread while it waits for more requests to share a flush.
+    gathered: Condvar,
     /// One bit for each of the last eight groups, which is set if it had several requests.
     crowded: AtomicU8,
     /// Whether the queue was closed with [`Closed::Damaged`].
@@ -55,6 +58,15 @@ pub(crate) struct Waiting {
     pub(crate) request: Request,
     pub(crate) bytes: usize,
     _room: OwnedSemaphorePermit,
+}
+
+/// What the committer's thread must do next.
+pub(crate) enum Step {
+    Serve,
+    /// Nothing is due. The thread is woken when that changes.
+    Rest,
+    /// The queue is closed and drained.
+    Finish,
 }
 
 /// The reason why the queue accepts no more requests.
@@ -93,7 +105,8 @@ impl Queue {
         let permits_max = (config.queue_bytes_max / PERMIT_BYTES).max(1);
         Self {
             state: Mutex::default(),
-            work: Condvar::new(),
+            worker: Worker::new("redb-committer"),
+            gathered: Condvar::new(),
             crowded: AtomicU8::new(0),
             damaged: AtomicBool::new(false),
             room: Arc::new(Semaphore::new(permits_max)),
@@ -127,35 +140,36 @@ impl Queue {
         let state = self.state.lock();
         if state.waiting.len() >= state.wanted.max(1) {
             drop(state);
-            self.work.notify_one();
+            if !self.gathered.notify_one() {
+                self.worker.wake();
+            }
         }
     }
 
     /// Sets when the committer's thread has work, even if the queue is empty.
     pub(crate) fn set_wake_at(&self, wake_at: Option<Instant>) {
         let before = std::mem::replace(&mut self.state.lock().wake_at, wake_at);
-        if wake_at.is_some_and(|at| before.is_none_or(|before| at < before)) {
-            self.work.notify_one();
+        if let Some(at) = wake_at.filter(|at| before.is_none_or(|before| *at < before)) {
+            self.gathered.notify_one();
+            self.worker.wake_by(at);
         }
     }
 
-    /// Blocks until there is work. Returns false once the queue is closed and drained.
-    pub(crate) fn wait_for_work(&self) -> bool {
+    /// Returns what the committer's thread must do next.
+    pub(crate) fn next_step(&self) -> Step {
         let mut state = self.state.lock();
-        loop {
-            match (state.closed, state.wake_at) {
-                _ if !state.waiting.is_empty() => {
-                    self.gather(&mut state);
-                    return true;
-                }
-                (Some(_), _) => return false,
-                (None, None) => self.work.wait(&mut state),
-                (None, Some(at)) => {
-                    if self.work.wait_until(&mut state, at).timed_out() {
-                        return true;
-                    }
-                }
+        match (state.closed, state.wake_at) {
+            _ if !state.waiting.is_empty() => {
+                self.gather(&mut state);
+                Step::Serve
             }
+            (Some(_), _) => Step::Finish,
+            (None, Some(at)) if at <= Instant::now() => Step::Serve,
+            (None, Some(at)) => {
+                self.worker.wake_by(at);
+                Step::Rest
+            }
+            (None, None) => Step::Rest,
         }
     }
 
@@ -163,7 +177,9 @@ impl Queue {
     /// meanwhile, and each flush that is saved leaves them more time.
     fn gather(&self, state: &mut MutexGuard<'_, State>) {
         state.wanted = state.callers / 4;
-        if state.waiting.len() < state.wanted && self.work.wait_for(state, GATHER_MAX).timed_out() {
+        if state.waiting.len() < state.wanted
+            && self.gathered.wait_for(state, GATHER_MAX).timed_out()
+        {
             state.callers = state.callers.min(4 * state.waiting.len());
         }
         state.wanted = 0;
@@ -238,7 +254,8 @@ impl Queue {
         };
         drop(state);
         self.room.close();
-        self.work.notify_all();
+        self.gathered.notify_one();
+        self.worker.wake();
         for waiting in dropped {
             waiting.request.refuse(reason.error());
         }
@@ -256,6 +273,14 @@ impl Queue {
             Some(failed @ (Closed::AfterFailure | Closed::Damaged)) => Err(failed.error()),
             _ => Ok(()),
         }
+    }
+
+    /// Returns an error if the queue is closed for any reason.
+    pub(crate) fn check_open(&self) -> Result<()> {
+        self.state
+            .lock()
+            .closed
+            .map_or(Ok(()), |why| Err(why.error()))
     }
 
     /// Returns an error if the file is corrupt. No request is served then, not even a read.

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nexus_kernel::{Op, Result, Txn};
+use nexus_resources::disk::{Claim, Ledger};
 
 use crate::config::RedbConfig;
 use crate::error;
@@ -15,8 +16,12 @@ use crate::layers::FileRows;
 #[cfg(test)]
 mod tests;
 
-/// How long a reading of the free space is reused.
+/// How long a reading of the free space is reused while that space is ample.
 const RECHECK: Duration = Duration::from_millis(100);
+const AMPLE_BYTES: u64 = 1 << 30;
+
+/// Claims are multiples of this size, so that few commits change the total that all stores share.
+const CLAIM_STEP: u64 = 32 << 10;
 
 /// The space that a deletion must leave free. A deletion adds history and log rows, so many
 /// deletions could otherwise use up the space needed to prune that history.
@@ -35,6 +40,9 @@ pub(crate) struct DiskSpace {
     file: PathBuf,
     reserve: u64,
     free: u64,
+    ledger: Ledger,
+    /// The space for the changes that are not yet in the file.
+    claim: Claim,
     checked: Option<Instant>,
     inside: FreeInFile,
 }
@@ -49,7 +57,10 @@ struct FreeInFile {
 
 impl DiskSpace {
     pub(crate) fn new(config: &RedbConfig) -> Self {
+        let ledger = Ledger::of(&config.folder());
         Self {
+            claim: ledger.claim(0),
+            ledger,
             folder: config.folder(),
             file: config.path.clone(),
             reserve: config.free_bytes_min,
@@ -59,11 +70,11 @@ impl DiskSpace {
         }
     }
 
-    /// Measures the free space again if the last reading is old. While space is low it always
-    /// measures, so that space which has just been freed counts immediately.
+    /// Measures the free space again if the last reading is old. Unless space is ample, it
+    /// measures once for each group of commits, because other stores use and free the same space.
     pub(crate) fn refresh(&mut self, now: Instant) {
         let is_recent = self.checked.is_some_and(|then| now < then + RECHECK);
-        if is_recent && !self.is_short() {
+        if (is_recent && self.spare() >= AMPLE_BYTES) || self.checked == Some(now) {
             return;
         }
         self.checked = Some(now);
@@ -74,13 +85,21 @@ impl DiskSpace {
 
     /// Returns the number of bytes that may be written without using the reserve.
     pub(crate) fn spare(&self) -> u64 {
-        self.free.saturating_sub(self.reserve)
+        self.free
+            .saturating_sub(self.reserve)
+            .saturating_sub(self.ledger.claimed())
+    }
+
+    /// Claims the space for `bytes` of changes, whose pages may be only half full.
+    pub(crate) fn claim_for(&mut self, bytes: usize) {
+        self.claim
+            .resize((2 * bytes as u64).next_multiple_of(CLAIM_STEP));
     }
 
     /// Rejects a transaction for which there is no space. While space is low, a transaction must
     /// delete something or fit in the free space within the file.
     pub(crate) fn admit(&mut self, txn: &Txn, base: &FileRows) -> Result<()> {
-        if !self.is_short() {
+        if self.reserve == 0 || self.spare() >= AMPLE_BYTES {
             return Ok(());
         }
         let needed = txn.bytes() as u64 + txn.ops.len() as u64 * OP_FILE_BYTES;
@@ -88,16 +107,22 @@ impl DiskSpace {
         let is_deletion = |op: &&Op| matches!(op, Op::Delete(_) | Op::DeleteRange(_));
         let deletions = txn.ops.iter().filter(is_deletion).count();
         let kept = match 2 * deletions > txn.ops.len() {
-            true => KEPT_BY_COLLECTION,
-            false => KEPT_BY_DELETIONS,
+            true => KEPT_BY_COLLECTION.min(self.reserve / 8),
+            false => KEPT_BY_DELETIONS.min(self.reserve / 2),
         };
-        if left < kept.min(self.reserve) {
+        if left < kept && (deletions > 0 || self.free < kept) {
             return Err(error::full(self.free));
         }
-        if deletions == 0 && self.free.saturating_add(self.inside(base)) < self.reserve {
-            return Err(error::nearly_full(self.reserve));
+        if deletions == 0 && self.spare() < needed {
+            let usable = self.free.saturating_add(self.inside(base));
+            let wanted = self.reserve.saturating_add(self.ledger.claimed() + needed);
+            if left < kept || usable < wanted {
+                return Err(error::nearly_full(self.reserve));
+            }
+            self.inside.bytes = self.inside.bytes.saturating_sub(needed);
+        } else {
+            self.free = left;
         }
-        self.inside.bytes = self.inside.bytes.saturating_sub(needed);
         Ok(())
     }
 

@@ -7,6 +7,8 @@ mod model;
 mod power_loss;
 mod restoring;
 mod rewriting;
+mod salvage;
+mod shrinking;
 mod syncing;
 mod wal;
 

@@ -22,7 +22,7 @@ use redb::StorageBackend;
 pub(crate) use self::changes::{Prefix, Unlogged};
 pub(crate) use self::place::WalPlace;
 pub(crate) use self::record::MARK_BYTES;
-pub(crate) use self::replay::replay;
+pub(crate) use self::replay::{replay, salvage};
 use crate::checked_file::Checks;
 
 const CAPACITY_MIN: usize = 4 << 10;
@@ -89,6 +89,7 @@ impl Wal {
     /// Frees the records that a finished checkpoint includes.
     pub(crate) fn checkpointed(&mut self, facts: WalFacts) {
         self.facts = facts;
+        self.record = Vec::new();
         let is_large = self.allocated.end - self.allocated.start > facts.capacity / 8;
         if self.used() == 0 && is_large {
             // No flush is needed, because a replay accepts no record from an earlier position.

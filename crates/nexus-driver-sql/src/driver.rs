@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use crate::edits::statements;
 use crate::engine::Engine;
 use crate::error::{not_responding, of_orm};
+use crate::sqlite::{Resting, Tables};
 
 /// The duration of a lease, measured by the database's clock.
 const LEASE_MS: i64 = 6_000;
@@ -35,6 +36,8 @@ pub struct SqlRecordStore {
     /// The fencing token of the lease that this store acquired last. Each acquisition increments
     /// the token in the database.
     fence: AtomicI64,
+    /// `None` on PostgreSQL, where the lease must be renewed even while the zone is idle.
+    pub(crate) resting: Option<Resting>,
 }
 
 /// The row of `nexus_progress`.
@@ -51,6 +54,7 @@ impl SqlRecordStore {
             writer,
             engine: Box::new(engine),
             fence: AtomicI64::new(NO_FENCE),
+            resting: None,
         }
     }
 
@@ -114,6 +118,12 @@ impl SqlRecordStore {
         )
         .await?;
         Ok(())
+    }
+
+    pub(crate) async fn size_in(&self, db: &impl ConnectionTrait) -> Result<u64> {
+        let found = row(db, self.engine.dialect().size).await?;
+        let size = found.map_or(Ok(0), |row| row.try_get_by_index(0));
+        size.map(i64::cast_unsigned).map_err(of_orm)
     }
 
     pub(crate) fn fence(&self) -> i64 {
@@ -224,6 +234,11 @@ impl RecordStore for SqlRecordStore {
     }
 
     async fn claim(&self) -> Result<Claim> {
+        if self.fence() != NO_FENCE
+            && let Some(tables) = self.resting.as_ref().and_then(Resting::tables)
+        {
+            return Ok(tables.claim);
+        }
         let found = self.migrated().await?;
         self.claim_in(&self.writer, &found).await
     }
@@ -249,8 +264,35 @@ impl RecordStore for SqlRecordStore {
         self.engine.scrub(&self.writer).await
     }
 
+    async fn stored_bytes(&self) -> Result<u64> {
+        if let Some(tables) = self.resting.as_ref().and_then(Resting::tables) {
+            return Ok(tables.bytes);
+        }
+        self.size_in(&self.writer).await
+    }
+
     fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
         self.engine.derived(zone)
+    }
+
+    async fn rest(&self) {
+        let Some(resting) = self.resting.as_ref().filter(|it| it.is_connected()) else {
+            return;
+        };
+        // If the tables cannot be read, the next claim connects again and reports why.
+        let found = self.current(&self.writer).await.ok().flatten();
+        let ours = found.filter(|found| found.fence == self.fence());
+        let claim = ours.map(|found| Claim {
+            is_ours: true,
+            mark: found.mark,
+        });
+        let bytes = self.size_in(&self.writer).await.ok();
+        let tables = claim
+            .zip(bytes)
+            .map(|(claim, bytes)| Tables { claim, bytes });
+        if let Err(cause) = resting.begin(tables).await {
+            tracing::warn!(%cause, "cannot close the idle connection to the SQL tables");
+        }
     }
 
     async fn release(&self) {

@@ -15,6 +15,8 @@ pub(crate) struct Dialect {
     pub migrations: &'static [&'static str],
     /// A query that returns a row if the tables exist.
     pub has_tables: &'static str,
+    /// A query that returns the size of the tables and their indexes, in bytes.
+    pub size: &'static str,
     /// A statement that stops other nodes from migrating until the transaction ends.
     pub lock: Option<&'static str>,
     /// An expression for the database's time in milliseconds, if several nodes may share the

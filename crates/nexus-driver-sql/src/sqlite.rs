@@ -1,7 +1,11 @@
 //! The record store in a SQLite file.
 
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_resources::memory;
 use nexus_store_api::{QueryLimits, Rows};
 use sea_orm::{ConnectionTrait, DatabaseConnection, SqlxSqliteConnector};
 use sqlx::ConnectOptions;
@@ -12,7 +16,14 @@ use crate::driver::{SqlRecordStore, answered, row};
 use crate::engine::{Dialect, Engine};
 use crate::error::{cannot_open, full};
 
+mod resting;
 mod user_query;
+
+pub(crate) use resting::{Resting, Tables, keep_log_files};
+
+/// A query for the size of the pages that are in use. A file keeps its free pages, and reuses them.
+pub(crate) const SIZE: &str = "SELECT (page_count - freelist_count) * page_size \
+    FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
 
 const DIALECT: Dialect = Dialect {
     name: "sqlite",
@@ -27,12 +38,15 @@ const DIALECT: Dialect = Dialect {
         ),
     ],
     has_tables: "SELECT 1 FROM sqlite_schema WHERE name = 'nexus_progress'",
+    size: SIZE,
     lock: None,
     now_ms: None,
 };
 
 /// The size of the page cache, and the size to which the write-ahead log is truncated.
 const CACHE_BYTES: u64 = 16 << 20;
+/// The size of the page cache while the process is short of memory.
+const PRESSED_CACHE_BYTES: u64 = 256 << 10;
 const CHECKPOINT_ATTEMPTS: usize = 3;
 
 impl SqlRecordStore {
@@ -51,15 +65,33 @@ impl SqlRecordStore {
             .pragma("wal_autocheckpoint", "256")
             .pragma("temp_store", "memory")
             .disable_statement_logging();
-        let file = config.file.clone();
+        let (file, was_pressed) = (config.file.clone(), AtomicBool::new(false));
         let pool = SqlitePoolOptions::new()
             .max_connections(1)
             .test_before_acquire(false)
-            // Reconnect if the file was deleted, so that it is created again and no writes go to an
-            // unlinked file.
-            .before_acquire(move |_, _| Box::pin(std::future::ready(Ok(file.exists()))))
+            .before_acquire(move |connection, _| {
+                let (exists, is_pressed) = (file.exists(), memory::is_under_pressure());
+                let resizes = was_pressed.swap(is_pressed, Ordering::Relaxed) || is_pressed;
+                Box::pin(async move {
+                    if resizes {
+                        let bytes = if is_pressed {
+                            PRESSED_CACHE_BYTES
+                        } else {
+                            CACHE_BYTES
+                        };
+                        let pragma = format!("PRAGMA cache_size = -{}", bytes >> 10);
+                        sqlx::Executor::execute(connection, sqlx::AssertSqlSafe(pragma)).await?;
+                    }
+                    // Reconnect if the file was deleted, so that it is created again and no writes
+                    // go to an unlinked file.
+                    Ok(exists)
+                })
+            })
             .connect_lazy_with(options);
-        Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), config)
+        let resting = Resting::new(pool.clone(), config.file.clone());
+        let mut store = Self::new(SqlxSqliteConnector::from_sqlx_sqlite_pool(pool), config);
+        store.resting = Some(resting);
+        store
     }
 }
 
@@ -77,8 +109,7 @@ impl Engine for SqliteConfig {
                 .with("file", self.file.display())
                 .with("cause", why)
         })?;
-        let mut log = self.file.clone().into_os_string();
-        log.push("-wal");
+        let log = log_of(&self.file);
         // Allow for cached pages still being written to the write-ahead log, and for the whole log
         // being copied into the file.
         let to_come = std::fs::metadata(log).map_or(0, |log| log.len()) + 2 * CACHE_BYTES;
@@ -118,4 +149,11 @@ impl Engine for SqliteConfig {
     async fn query(&self, sql: &str, limits: QueryLimits) -> Result<Rows> {
         user_query::run_query(self.file.clone(), sql.to_owned(), limits).await
     }
+}
+
+/// Returns the path of a database's write-ahead log.
+fn log_of(file: &Path) -> PathBuf {
+    let mut log = file.as_os_str().to_owned();
+    log.push("-wal");
+    log.into()
 }

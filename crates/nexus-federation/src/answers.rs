@@ -72,6 +72,7 @@ outward! {
     DirEntry { path path, part stat }
     EntryPage { part entries, path unreachable }
     Usage {}
+    QuotaUse { path path }
     Duplicates { path paths }
     GrepMatch { path path }
     Metadata {}

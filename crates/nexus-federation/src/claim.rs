@@ -191,6 +191,7 @@ impl Claim {
             return Err(Error::limit(
                 "too many mounts on the path; the mounts probably form a loop",
             )
+            .with("mounts_max", MOUNT_DEPTH_MAX)
             .with("loop", true));
         }
         let home = reference.holder.as_deref().ok_or_else(mount_ended)?;

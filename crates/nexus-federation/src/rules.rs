@@ -185,6 +185,9 @@ fn reads(rules: &mut Rules) {
         };
         ListDirectory => p.enters([&mut r.path]).at(&r.at);
         MeasureUsage => p.enters([&mut r.path]).at(&r.at);
+        ListQuotas => p.searches(r.path.get_or_insert_default());
+        ListInodeQuotas => p;
+        CheckSpace => p.enters([&mut r.path]);
         FindDuplicates => p.enters([&mut r.path]);
         OpenFile => p.enters([&mut r.path]).at(&r.options.at);
         ReadFile => p.enters([&mut r.0.path]).at(&r.0.options.at);

@@ -14,6 +14,7 @@ mod rows;
 
 pub use export::{EXPORTS_MAX, ExportOptions};
 pub use import::Imported;
+pub use rows::is_well_formed_row;
 
 /// The number of rows read at a time. It is small because one row can be a megabyte long.
 const PAGE: usize = 128;

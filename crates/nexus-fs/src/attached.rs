@@ -17,13 +17,12 @@
 
 use std::sync::Arc;
 
-use nexus_api::{StoreMount, StoreSync};
+use nexus_api::StoreMount;
 use nexus_kernel::{Durability, Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Action, Target};
 use nexus_store_api::OpenExternal;
 
-use crate::checkpoint::Checkpoint;
 use crate::external::External;
 use crate::list::{PAGE, Walk};
 use crate::path;
@@ -40,11 +39,13 @@ mod names;
 mod naming;
 mod recovery;
 pub(crate) mod registry;
+mod sync;
 mod write_through;
 
 use registry::AttachedStores;
 pub use registry::NewStoreMount;
 pub(crate) use registry::without_write_through;
+pub use sync::SyncCursor;
 
 /// Returns whether a change was refused because an attached store cannot apply it in one step.
 pub(crate) fn is_unsupported_in_store(refused: &Error) -> bool {
@@ -167,66 +168,6 @@ impl Session {
         };
         registry::without_write_through(self.caller.run(step, Durability::Sync)).await?;
         Ok(mount)
-    }
-
-    /// Lists everything below a directory of an attached store, and imports the external changes.
-    ///
-    /// # Errors
-    ///
-    /// `PermissionDenied` without administrator rights, `NotFound` if the path is not in an
-    /// attached store, and any error from the store.
-    pub async fn sync_store(&self, path: &str) -> Result<StoreSync> {
-        self.sync_store_with(path, &()).await
-    }
-
-    /// Works like [`sync_store`](Self::sync_store), and calls `checkpoint` between directories.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`sync_store`](Self::sync_store), and any error from the checkpoint.
-    pub async fn sync_store_with(
-        &self,
-        path: &str,
-        checkpoint: &dyn Checkpoint<StoreSync>,
-    ) -> Result<StoreSync> {
-        self.compare_with_store(path, Some(checkpoint)).await
-    }
-
-    /// Works like [`sync_store`](Self::sync_store) for the direct entries of one directory. The
-    /// result lists its subdirectories.
-    ///
-    /// # Errors
-    ///
-    /// As [`sync_store`](Self::sync_store).
-    pub async fn sync_directory(&self, path: &str) -> Result<StoreSync> {
-        self.compare_with_store(path, None).await
-    }
-
-    /// Synchronises one directory, and everything below it if `deep` is given.
-    async fn compare_with_store(
-        &self,
-        path: &str,
-        deep: Option<&dyn Checkpoint<StoreSync>>,
-    ) -> Result<StoreSync> {
-        let stores = self.stores().await?;
-        let path = path::normalize(path)?;
-        let view = self.view(At::Latest).await?;
-        let found = self
-            .resolve_permitted(&view, Action::Write, path, false)
-            .await?;
-        let mut sync = StoreSync::default();
-        let mut dirs = stores.compare(found.ino, &mut sync).await?;
-        while let Some(dir) = dirs.pop() {
-            self.caller.check_may_continue()?;
-            if let Some(checkpoint) = deep {
-                checkpoint.reached(&sync).await?;
-                dirs.extend(stores.compare(dir, &mut sync).await?);
-            } else if let Some(inode) = view.inode(dir).await? {
-                sync.directories.push(path::join(path, &inode.record.name));
-            }
-        }
-        sync.directories.sort_unstable();
-        Ok(sync)
     }
 
     /// Copies into the zone the contents at or below `path` that only an attached store has. A copy

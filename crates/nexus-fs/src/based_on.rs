@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
+use nexus_resources::memory;
 
 use crate::etag::Etag;
 use crate::fork::{MERGE_TEXT_BYTES_MAX, Merged, as_text, merge_texts};
@@ -73,10 +74,14 @@ impl Session {
         base: Etag,
         at: At,
     ) -> Result<(Bytes, Etag)> {
-        match self.stat(path, at.clone()).await?.etag {
-            Some(current) if current == base => Ok((content.clone(), base)),
-            _ => self.merged(path, content, base, at).await,
+        let stat = self.stat(path, at.clone()).await?;
+        if stat.etag == Some(base) {
+            return Ok((content.clone(), base));
         }
+        // Two contents are read whole, and small ones are then split into lines and merged.
+        let needed = 2 * stat.size.min(crate::READ_WHOLE_BYTES_MAX)
+            + 8 * stat.size.min(MERGE_TEXT_BYTES_MAX);
+        memory::within(needed, Box::pin(self.merged(path, content, base, at))).await
     }
 
     /// Merges `content` with the changes since `base`. Returns the result and the file's etag at
@@ -106,7 +111,7 @@ impl Session {
         let [Some(before), Some(ours), Some(theirs)] = texts else {
             return Err(refused(
                 "the file has changed since it was read, and cannot be merged because it \
-                 is not text or is too large; read it again",
+                 is not text or is larger than 4 MiB; read it again",
             ));
         };
         match merge_texts(before, ours, theirs).await? {

@@ -31,7 +31,8 @@ pub struct ZoneConfig {
     pub draft_age_max: Duration,
     /// The interval between two background passes of retention.
     pub retention_every: Duration,
-    /// The pause between two steps of a background pass of retention.
+    /// The pause between two steps of a background pass of retention, unless a
+    /// [`Housekeeper`](crate::Housekeeper) paces the zone.
     pub retention_pause: Duration,
     /// The maximum number of open change feeds. One API key may use only a share of them; see
     /// [`FEEDS_SHARE`](crate::FEEDS_SHARE).

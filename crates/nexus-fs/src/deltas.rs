@@ -100,6 +100,13 @@ pub(crate) struct Removal {
     is_cut_short: bool,
 }
 
+/// Whether a removal leaves the deltas that a stream is reading.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Readers {
+    Spared,
+    Ignored,
+}
+
 /// Removes the deltas that have no references left after `decrements`, which is keyed by the rows
 /// of reference counts. Their own references are added to `decrements`, so their parents may be
 /// removed too. The caller must apply the remaining decrements in the same transaction.
@@ -110,6 +117,7 @@ pub(crate) async fn remove_unused(
     view: &View<'_>,
     decrements: &mut BTreeMap<Bytes, i64>,
     items_max: usize,
+    readers: Readers,
 ) -> Result<Removal> {
     let mut removal = Removal::default();
     let mut waiting: Vec<Bytes> = decrements
@@ -134,6 +142,9 @@ pub(crate) async fn remove_unused(
             continue;
         };
         let id = keys::parse_references(&key)?;
+        if readers == Readers::Spared && view.tree.content.pins.is_read(&id) {
+            continue;
+        }
         let delta = readable(view, &id).await?;
         if delta.is_none() {
             tracing::warn!(%id, "removing a damaged delta; the contents below it cannot be found, and stay in the store");
@@ -164,24 +175,33 @@ pub(crate) fn is_count(key: &[u8]) -> bool {
 /// Removes all deltas whose reference count is zero, and those that only they refer to.
 pub(crate) async fn release_all(zone: &Shared) -> Result<()> {
     let view = zone.view(At::Latest).await?;
-    let items_max = zone.metastore.limits().txn_items_max / RELEASE_SHARE;
     let mut again = true;
     while std::mem::take(&mut again) {
         let mut range = keys::all_delta_references();
         while let Some((entries, next)) = page(&view, &range).await? {
             range.start = next;
             let unused = entries.into_iter().filter(|entry| is_zero(&entry.value));
-            let mut decrements = unused.map(|entry| (entry.key, 0)).collect();
-            let mut removal = remove_unused(&view, &mut decrements, items_max).await?;
-            if removal.ops.is_empty() {
-                continue;
-            }
-            let rest = decrements.into_iter().filter(|(_, by)| *by > 0);
-            removal.ops.extend(rest.map(|(key, by)| Op::Add(key, -by)));
-            // After a conflict, the deltas of this page wait for the next collection.
-            let committed = zone.commit_rows(removal.guards, removal.ops, Durability::Sync);
-            again |= committed.await?.is_some() && removal.is_cut_short;
+            let unused = unused.map(|entry| entry.key).collect();
+            again |= release(zone, unused, Readers::Ignored).await?;
         }
     }
     Ok(())
+}
+
+/// Removes unreferenced deltas, by the row keys of their counts, in one transaction. Returns whether
+/// another transaction could remove more.
+pub(crate) async fn release(zone: &Shared, counts: Vec<Bytes>, readers: Readers) -> Result<bool> {
+    let view = zone.view(At::Latest).await?;
+    let items_max = zone.metastore.limits().txn_items_max / RELEASE_SHARE;
+    let mut decrements = counts.into_iter().map(|key| (key, 0)).collect();
+    let mut removal = remove_unused(&view, &mut decrements, items_max, readers).await?;
+    if removal.ops.is_empty() {
+        return Ok(false);
+    }
+    let rest = decrements.into_iter().filter(|(_, by)| *by > 0);
+    removal.ops.extend(rest.map(|(key, by)| Op::Add(key, -by)));
+    let _lowered = zone.content.candidates.lowered_by(&removal.ops);
+    // After a conflict, these deltas wait for the next collection.
+    let committed = zone.commit_rows(removal.guards, removal.ops, Durability::Sync);
+    Ok(committed.await?.is_some() && removal.is_cut_short)
 }

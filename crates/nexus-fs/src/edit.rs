@@ -194,7 +194,7 @@ fn check(text: &str, edits: &[Edit], fuzzy_threshold: f64) -> Result<()> {
     check_size(text.len())
 }
 
-fn check_size(bytes: usize) -> Result<()> {
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
     if bytes <= TEXT_BYTES_MAX {
         return Ok(());
     }

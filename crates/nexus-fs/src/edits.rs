@@ -1,16 +1,21 @@
 //! Edits a text file in place: reads it, applies the search and replace of the `edit` module, and
 //! writes the result if the file is unchanged.
 
+use futures::TryFutureExt;
 use nexus_kernel::{Durability, Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
+use nexus_resources::cpu::offload;
+use nexus_resources::memory::Reservation;
 
 use crate::compute::compute;
 use crate::edit::{self, Edit, EditMatch};
 use crate::encoding::Encoding;
 use crate::etag::Etag;
 use crate::lineage::{Origin, Source, SourceKind};
+use crate::read::was_replaced;
+use crate::resources::{LARGE_TEXT_BYTES, load_to_compare};
 use crate::session::Session;
-use crate::types::{Precondition, Stat, WriteOptions};
+use crate::types::{At, FileBytes, Precondition, Stat, WriteOptions};
 use crate::writes::{Extra, REWRITES_MAX, busy};
 
 /// Options for editing a file.
@@ -70,10 +75,16 @@ impl Session {
     /// mark. Returns `LimitExceeded` if there are too many edits or the text is too large.
     /// Otherwise fails as [`write`](Self::write) does.
     pub async fn edit(&self, path: &str, edits: &[Edit], options: EditOptions) -> Result<Edited> {
+        let mut alone = None;
         for _ in 0..REWRITES_MAX {
             match self.try_edit(path, edits, &options).await {
+                Err(error) if was_replaced(&error) => {}
+                // Edits that have collided take turns, instead of all repeating their work each time.
                 Err(error) if options.if_match.is_none() && error.kind() == Kind::Conflict => {
-                    tokio::task::yield_now().await;
+                    match alone {
+                        None => alone = Some(self.zone.rewriting.lock(path).await),
+                        Some(_) => tokio::task::yield_now().await,
+                    }
                 }
                 result => return result,
             }
@@ -81,8 +92,22 @@ impl Session {
         Err(busy(path))
     }
 
+    async fn read_to_edit(&self, path: &str, at: At) -> Result<(FileBytes, Reservation)> {
+        let (stat, inode) = self.file(path, at).await?;
+        edit::check_size(stat.size as usize).map_err(|error| error.with("path", path))?;
+        // The edited text is assumed to be like the present one.
+        let load = || {
+            self.zone
+                .content
+                .bytes(&inode.record, 0..stat.size)
+                .map_ok(|text| [text.clone(), text])
+        };
+        let ([bytes, _], reserved) = load_to_compare(2 * stat.size, load).await?;
+        Ok((FileBytes { stat, bytes }, reserved))
+    }
+
     async fn try_edit(&self, path: &str, edits: &[Edit], options: &EditOptions) -> Result<Edited> {
-        let file = self.read_base(|at| self.read(path, at)).await??;
+        let (file, _reserved) = self.read_base(|at| self.read_to_edit(path, at)).await??;
         if let (Some(expected), Some(current)) = (options.if_match, file.stat.etag)
             && expected != current
         {
@@ -137,9 +162,16 @@ impl Session {
             },
         };
         let extra = Extra::derived_from(source);
-        let changed = self
-            .write_with(path, encoding.encode(new), write, extra)
-            .await?;
+        let (files, path) = (self.clone(), path.to_owned());
+        let written = Box::pin(async move {
+            files
+                .write_with(&path, encoding.encode(new), write, extra)
+                .await
+        });
+        let changed = match edited.stat.size > LARGE_TEXT_BYTES {
+            true => offload(written).await?,
+            false => written.await?,
+        };
         edited.revision = Some(changed.revision);
         edited.stat = changed.into_stat();
         Ok(edited)

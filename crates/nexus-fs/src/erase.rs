@@ -83,6 +83,10 @@ impl Session {
                     .await
                 {
                     Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
+                    // Retention has just removed a revision at which the bounds were checked.
+                    Err(error) if error.fact("oldest_readable").is_some() && attempt < TORN_MAX => {
+                        continue;
+                    }
                     erasure => erasure?,
                 };
                 if let Some(committed) = tx.commit(Durability::Sync).await? {
@@ -217,7 +221,7 @@ impl Session {
     }
 
     /// Deletes the erased contents from the object store. A content that a writer is using stays
-    /// until the next `gc`.
+    /// until the next garbage collection.
     async fn drop_contents(&self, stored: &HashSet<(Etag, u32)>) -> Result<()> {
         if stored.is_empty() {
             return Ok(());
@@ -270,7 +274,7 @@ impl Erasure {
             return Ok((states, earlier));
         }
         // Read the live row before the history, so that a change in between fails this row's guard.
-        let live = tx.erase(ino).await?;
+        let live = finding::unless_collected(tx.erase(ino).await)?;
         for row in all(tx.view(), keys::inode_history_of(ino)).await? {
             let ended: Ended = records::decode(row.value.bytes)?;
             let held = (

@@ -95,10 +95,18 @@ impl Session {
             diff.binary = Some(BinaryDiff::default());
             return Ok(diff);
         }
-        let contents = [
-            self.content_of(old_side).await?,
-            self.content_of(new_side).await?,
-        ];
+        let size = old_side
+            .iter()
+            .chain(&new_side)
+            .map(|side| side.stat.size)
+            .sum();
+        let load = || async {
+            Ok([
+                self.content_of(old_side.as_ref()).await?,
+                self.content_of(new_side.as_ref()).await?,
+            ])
+        };
+        let (contents, _reserved) = crate::resources::load_to_compare(size, load).await?;
         let names = [label(&old, &diff.old), label(&new, &diff.new)];
         compute(move || {
             diff.tell(&contents, &names, mode);
@@ -129,11 +137,9 @@ impl Session {
         }
     }
 
-    async fn content_of(&self, side: Option<Side>) -> Result<Bytes> {
+    async fn content_of(&self, side: Option<&Side>) -> Result<Bytes> {
         match side {
-            Some(Side { stat, record }) => {
-                self.zone.tree.content.bytes(&record, 0..stat.size).await
-            }
+            Some(Side { stat, record }) => self.zone.tree.content.bytes(record, 0..stat.size).await,
             None => Ok(Bytes::new()),
         }
     }

@@ -302,7 +302,7 @@ impl Handle {
         self.file.stat(&self.session.zone).await
     }
 
-    /// Returns the largest size that the zone's quota currently allows for this file, or `None` if
+    /// Returns the largest size that the quotas currently allow for this file, or `None` if
     /// there is no byte quota. The space is not reserved.
     ///
     /// # Errors
@@ -310,11 +310,10 @@ impl Handle {
     /// Any error from the metastore.
     pub async fn size_max(&self) -> Result<Option<u64>> {
         let zone = &self.session.zone;
-        let Some(room) = zone.meter.as_ref().and_then(|meter| meter.room()) else {
-            return Ok(None);
-        };
-        let stored = self.file.refresh(zone).await?.record.size;
-        Ok(Some(stored.saturating_add(room)))
+        match zone.has_quotas() {
+            true => Ok(zone.room_for(self.ino().0).await?.size_max()),
+            false => Ok(None),
+        }
     }
 
     /// Reads up to `length` bytes at `offset`. The result is shorter at the end of the file.

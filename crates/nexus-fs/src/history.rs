@@ -121,12 +121,8 @@ impl Session {
             )
             .with("size", stat.size));
         }
-        let bytes = self
-            .zone
-            .tree
-            .content
-            .bytes(&state.record, 0..stat.size)
-            .await?;
+        let reserved = crate::resources::reserve_to_read(stat.size).await?;
+        let bytes = reserved.attach(self.zone.content.bytes(&state.record, 0..stat.size).await?);
         Ok(FileBytes { stat, bytes })
     }
 

@@ -74,6 +74,7 @@ mod file_locks;
 mod fork;
 mod handles;
 mod history;
+mod housekeeping;
 mod idempotency;
 mod lineage;
 mod list;
@@ -92,7 +93,9 @@ mod privacy;
 mod progress_records;
 mod projection;
 mod purge;
+mod quotas;
 mod read;
+mod resources;
 mod retained;
 mod retention;
 mod rewrite;
@@ -118,8 +121,10 @@ use nexus_tree::{
 
 pub use nexus_tree::time;
 
+#[doc(hidden)]
+pub use archive::is_well_formed_row;
 pub use archive::{EXPORTS_MAX, ExportOptions, Imported};
-pub use attached::NewStoreMount;
+pub use attached::{NewStoreMount, SyncCursor};
 pub use based_on::{BASE_CHANGES_MAX, MergedWrite};
 pub use checkpoint::Checkpoint;
 pub use config::ZoneConfig;
@@ -144,6 +149,7 @@ pub use fork::{
 };
 pub use handles::{Handle, LeasedDirectory, OpenMode, PastFile, PastZone, Reach, Recall};
 pub use history::{VERSIONS_LIMIT_MAX, VersionAt};
+pub use housekeeping::{Housekeeper, Housekeeping, HousekeepingConfig};
 pub use lineage::{
     LINEAGE_DEPTH_MAX, LINEAGE_LIMIT_MAX, Lineage, LineageDirection, LineageEntry, LineageFile,
     LineageQuery, LineageSource, SOURCE_BYTES_MAX, SourceKind,
@@ -159,9 +165,10 @@ pub use log::{
 };
 pub use maintenance::{Duplicates, GcProgress, GcReport, VerifyProgress};
 pub use mount_points::MountPoint;
+pub use nexus_api::{QuotaKind, QuotaUse};
 pub use nexus_tree::intercept::{Intent, Interceptor};
 pub use nexus_tree::mounts::MountPoints;
-pub use nexus_tree::quota::Meter;
+pub use nexus_tree::quota::{DerivedData, Measure, Meter};
 pub use nexus_tree::receipts::RECEIPTS_LAST;
 pub use path::{DEPTH_MAX, NAME_BYTES_MAX, PATH_BYTES_MAX, is_within, normalize};
 pub use pattern::PathPattern;
@@ -169,11 +176,12 @@ pub use progress_records::{ProgressEdits, ProgressRecords};
 #[doc(hidden)]
 pub use progress_records::{ProgressEdits as JournalEdits, ProgressRecords as Journal};
 pub use projection::{Barriers, NameChange, NameChanges, NamedFile};
+pub use quotas::QUOTAS_MAX;
 pub use read::READ_WHOLE_BYTES_MAX;
 pub use retained::RetainedContents;
 pub use retention::{
     CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,
-    RetentionLimits, RetentionPolicy,
+    RetentionLimits, RetentionPolicy, Thinning,
 };
 pub use search::{
     CONTEXT_LINES_MAX, GlobQuery, GrepMatch, GrepQuery, MATCH_TEXT_BYTES_MAX, NOT_SEARCHED,

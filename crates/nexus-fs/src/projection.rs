@@ -24,6 +24,7 @@ use crate::types::{At, Ino};
 
 mod names;
 mod paths;
+mod rebuild;
 mod rows;
 mod services;
 mod touched;
@@ -72,6 +73,19 @@ impl RecordSource for Projection {
             witness: self.witness(newest).await?,
         };
         Ok(Update { edits, mark })
+    }
+
+    async fn rebuild_step(
+        &self,
+        mark: Mark,
+        from: Option<&str>,
+        paths_max: usize,
+    ) -> Result<(Update, Option<String>)> {
+        let newest = self.tree.revision().await?;
+        let (edits, next) = self.step(mark.revision, newest, from, paths_max).await?;
+        let witness = self.witness(newest).await?;
+        let mark = Mark { witness, ..mark };
+        Ok((Update { edits, mark }, next))
     }
 }
 
@@ -124,20 +138,30 @@ impl Projection {
         let zone = self.clone();
         Box::pin(try_stream! {
             yield Edit::Clear(OPERATIONS);
-            // Retention keeps the record at the oldest readable revision, so include it.
-            let mut after = Revision(zone.tree.oldest_readable().0.saturating_sub(1));
+            let mut after = zone.before_log();
             while after < newest {
                 let (records, until) = zone.log(after, newest).await?;
                 after = until;
                 yield rows::operations(records);
             }
-            let services: Vec<_> = zone.services.iter().map(|of| services::all(&zone.tree, of)).collect();
-            let rest = zone.snapshots().chain(stream::iter(services).flatten());
+            let rest = zone.snapshots_and_services();
             let mut rest = rest.chain(paths::all(Arc::clone(&zone.tree), newest));
             while let Some(edit) = rest.try_next().await? {
                 yield edit;
             }
         })
+    }
+
+    /// Returns the revision after which the log begins. Retention keeps the record at the oldest
+    /// readable revision.
+    fn before_log(&self) -> Revision {
+        Revision(self.tree.oldest_readable().0.saturating_sub(1))
+    }
+
+    fn snapshots_and_services(&self) -> Edits {
+        let services = self.services.iter().map(|of| services::all(&self.tree, of));
+        let services = stream::iter(Vec::from_iter(services)).flatten();
+        self.snapshots().chain(services).boxed()
     }
 
     /// Returns the next log records, and the revision up to which they are complete.

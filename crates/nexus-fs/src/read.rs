@@ -9,6 +9,7 @@ use nexus_service_api::Action;
 use crate::cache::CachedInode;
 use crate::records::unreadable;
 use crate::resolve::{ResolvedPath, not_found, resolve};
+use crate::resources::reserve_to_read;
 use crate::session::Session;
 use crate::steps::{TORN_MAX, is_a_directory};
 use crate::types::{At, Content, FileBytes, FileKind, Ino, Stat};
@@ -129,14 +130,9 @@ impl Session {
     async fn read_once(&self, path: &str, at: At, range: Option<Range<u64>>) -> Result<FileBytes> {
         let (stat, inode) = self.file(path, at).await?;
         let range = cut(range, stat.size, path)?;
-        if range.end - range.start > READ_WHOLE_BYTES_MAX {
-            return Err(Error::limit(
-                "cannot read more than 64 MiB at once; stream the file or read it in ranges",
-            )
-            .with("path", path)
-            .with("size", stat.size));
-        }
-        let bytes = self.zone.tree.content.bytes(&inode.record, range).await?;
+        check_whole(range.end - range.start, &stat, path)?;
+        let reserved = reserve_to_read(range.end - range.start).await?;
+        let bytes = reserved.attach(self.zone.tree.content.bytes(&inode.record, range).await?);
         Ok(FileBytes { stat, bytes })
     }
 
@@ -226,6 +222,18 @@ pub(crate) fn cut(range: Option<Range<u64>>, size: u64, path: &str) -> Result<Ra
 
 /// Returns whether a read failed because an attached store's object changed externally after it was
 /// listed. A retry queries the store again.
-fn was_replaced(failed: &Error) -> bool {
+pub(crate) fn was_replaced(failed: &Error) -> bool {
     failed.kind() == Kind::NotFound && failed.fact("store").is_some()
+}
+
+/// Checks that `length` bytes of a file may be read into one buffer.
+pub(crate) fn check_whole(length: u64, stat: &Stat, path: &str) -> Result<()> {
+    if length <= READ_WHOLE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(
+        Error::limit("cannot read more than 64 MiB at once; stream the file or read it in ranges")
+            .with("path", path)
+            .with("size", stat.size),
+    )
 }

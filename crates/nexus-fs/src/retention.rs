@@ -3,10 +3,10 @@
 //! A [`RetentionPolicy`] applies to the paths that match its pattern. The most specific policy
 //! wins, and a path without a policy keeps all its history. Retention deletes only superseded
 //! states of a file, either because they ended more than `max_age` ago or because their version is
-//! not among the newest `max_versions`. It never deletes the current state, or a state that a
-//! snapshot or fork needs.
+//! not among the newest `max_versions`, or because no rule of its [`Thinning`] keeps them. It never
+//! deletes the current state, or a state that a snapshot or fork needs.
 //!
-//! The *floor* is the oldest readable revision. Every policy's age limit allows the history before
+//! The *floor* is the oldest readable revision. Every policy allows the history before
 //! it to be deleted, and only pinned states remain there. Names, directories and the operation log
 //! are deleted only below the floor. Above the floor a policy leaves gaps, in which a file's states
 //! are deleted while its directory and name remain. A marker row replaces the states of each gap,
@@ -50,12 +50,13 @@ mod places;
 mod plan;
 mod rows;
 mod step;
+mod thinning;
 
 pub(crate) use contents::Released;
 pub(crate) use places::PathResolver;
 
 pub(crate) use collector::{CollectionMode, run, run_once};
-pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy};
+pub use nexus_api::{CompactReport, RetentionLimits, RetentionPolicy, Thinning};
 pub(crate) use nexus_tree::floor::collected;
 
 /// The maximum number of retention policies in a zone.
@@ -78,6 +79,9 @@ pub(crate) struct PolicyRecord {
     actor: String,
     #[prost(sfixed64, tag = "4")]
     time: i64,
+    /// Versions that do not know this field keep more history, never less.
+    #[prost(message, optional, tag = "5")]
+    keep: Option<thinning::ThinningRecord>,
 }
 
 #[compile_once]
@@ -101,10 +105,28 @@ impl Session {
         pattern: &str,
         limits: RetentionLimits,
     ) -> Result<RetentionPolicy> {
+        self.set_thinning_retention(pattern, limits, Thinning::default())
+            .await
+    }
+
+    /// Like [`set_retention`](Self::set_retention), and also thins out the history that is within
+    /// the limits.
+    ///
+    /// # Errors
+    ///
+    /// As [`set_retention`](Self::set_retention), and `InvalidArgument` for a rule that is out of
+    /// range.
+    pub async fn set_thinning_retention(
+        &self,
+        pattern: &str,
+        limits: RetentionLimits,
+        keep: Thinning,
+    ) -> Result<RetentionPolicy> {
         self.caller.administer().await?;
         let pattern = &*self.with_all_below(pattern).await;
         check_pattern(pattern)?;
         check_limits(limits)?;
+        thinning::check(keep)?;
         let known = self.zone.policies().await?;
         if known.len() >= RETENTION_POLICIES_MAX
             && known.iter().all(|policy| policy.pattern != pattern)
@@ -117,6 +139,7 @@ impl Session {
         let policy = RetentionPolicy {
             pattern: pattern.to_owned(),
             limits,
+            keep,
             actor: self.caller.actor(),
             time: self.zone.now(),
         };
@@ -230,7 +253,7 @@ pub(crate) fn check_row(pattern: &[u8], value: &Bytes) -> Result<(), &'static st
     let record = PolicyRecord::decode(value.clone());
     let record = record.map_err(|_| "a record that cannot be read")?;
     let policy = record.into_policy(pattern.to_owned());
-    let checked = check_limits(policy.limits);
+    let checked = check_limits(policy.limits).and(thinning::check(policy.keep));
     checked.map_err(|_| "invalid retention limits")
 }
 
@@ -261,6 +284,7 @@ impl From<&RetentionPolicy> for PolicyRecord {
             max_versions: limits.max_versions,
             actor: policy.actor.clone(),
             time: policy.time.0,
+            keep: (!policy.keep.is_empty()).then(|| policy.keep.into()),
         }
     }
 }
@@ -273,6 +297,7 @@ impl PolicyRecord {
                 max_age: self.max_age_ms.map(Duration::from_millis),
                 max_versions: self.max_versions,
             },
+            keep: self.keep.unwrap_or_default().into(),
             actor: self.actor,
             time: Timestamp(self.time),
         }

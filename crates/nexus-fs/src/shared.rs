@@ -10,13 +10,15 @@ use crate::config::ZoneConfig;
 use crate::feed::tail::Tail;
 use crate::file_locks::table::FileLocks;
 use crate::handles::open_inodes::OpenInodes;
+use crate::housekeeping::state::State as HousekeepingState;
 use crate::locks::memory::LocksInMemory;
 use crate::path_locks::PathLocks;
+use crate::quotas::locks::QuotaLocks;
 use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
 use crate::tree::Tree;
 use crate::undo::held::HeldTrees;
-use crate::uploads::locks::UploadLocks;
+use crate::uploads::memory::UploadsInMemory;
 
 /// A zone's tree, its configuration, and the in-memory state of each feature.
 #[derive(nexus_macros::SendSync)]
@@ -30,14 +32,17 @@ pub(crate) struct Shared {
     /// The `flock` and `fcntl` locks taken through mounts.
     pub file_locks: FileLocks,
     pub retention: RetentionInMemory,
+    pub quota_locks: QuotaLocks,
     /// Limits the number of concurrent exports.
     pub exports: Arc<Semaphore>,
     /// Reports which unreferenced blobs a backup still needs.
     pub retained: OnceLock<Arc<dyn RetainedContents>>,
+    /// Held while blobs are being deleted.
+    pub deleting: Arc<tokio::sync::Mutex<()>>,
+    pub housekeeping: OnceLock<Arc<HousekeepingState>>,
     /// Deleted trees that must not be purged yet.
     pub held_trees: HeldTrees,
-    /// Gives one request at a time access to each upload.
-    pub uploads: UploadLocks,
+    pub uploads: UploadsInMemory,
     /// The newest commits, shared by the change feeds.
     pub tail: Tail,
     /// The attached stores, if they are enabled.

@@ -15,7 +15,7 @@ use futures::{FutureExt, StreamExt, stream};
 use nexus_api::time::nanos;
 use nexus_kernel::{ByteStream, Durability, Error, Op, Result, Timestamp};
 use nexus_macros::compile_once;
-use nexus_service_api::{Context, Expect, Setting, Settings};
+use nexus_service_api::{Expect, Setting, Settings};
 use serde::{Deserialize, Serialize};
 
 use crate::content::CONTENT_BYTES_MAX;
@@ -24,12 +24,14 @@ use crate::path;
 use crate::records::unreadable;
 use crate::session::Session;
 use crate::settings::ZoneSettings;
-use crate::shared::Shared;
 use crate::types::{Changed, WriteOptions};
 
-pub(crate) mod locks;
+mod listing;
+mod locks;
+pub(crate) mod memory;
 mod parts;
 
+pub(crate) use listing::remove_expired;
 use locks::UploadGuard;
 use parts::{PART_BYTES, Parts};
 
@@ -37,7 +39,7 @@ use parts::{PART_BYTES, Parts};
 pub const UPLOADS_MAX: usize = 100;
 /// The maximum total size of one API key's unfinished uploads, in bytes.
 pub const UPLOADS_BYTES_MAX: u64 = 4 * CONTENT_BYTES_MAX;
-/// An upload expires if nothing is added to it for this long.
+/// By default, an upload expires if nothing is added to it for this long.
 pub const UPLOAD_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long a completed upload is remembered, for a client that missed the response.
 const WRITTEN_AGE_MAX: Duration = Duration::from_secs(60 * 60);
@@ -45,8 +47,6 @@ const WRITTEN_AGE_MAX: Duration = Duration::from_secs(60 * 60);
 const ABOUT_BYTES_MAX: usize = 16 << 10;
 /// The prefix of the zone settings that hold uploads, which are named by key id and upload number.
 const FOLDER: &str = "uploads/";
-/// The number of uploads read at a time.
-const PAGE: usize = 500;
 
 /// Exclusive access to a resumable upload. Another request for the same upload interrupts an
 /// [`add`](Self::add) that is in progress.
@@ -74,6 +74,9 @@ struct UploadRecord {
     /// The expiry time, in nanoseconds since the Unix epoch.
     expires: i64,
     about: String,
+    /// The destination and the actor, which serve only to describe the upload in a list.
+    path: Option<String>,
+    owner: Option<String>,
 }
 
 #[compile_once]
@@ -92,8 +95,11 @@ impl Session {
         size: u64,
         about: String,
     ) -> Result<Upload> {
-        self.check_write(path::normalize(path)?, options).await?;
-        self.begin_relayed_upload(size, about).await
+        let path = path::normalize(path)?;
+        self.check_write(path, options).await?;
+        check_sizes(size, &about)?;
+        self.check_space(path, size).await?;
+        self.create_upload(path, size, about).await
     }
 
     /// Begins an upload that is only collected here, and is then [relayed](Upload::relay) to
@@ -102,28 +108,29 @@ impl Session {
     /// # Errors
     ///
     /// `LimitExceeded` as for [`begin_upload`](Self::begin_upload).
-    pub async fn begin_relayed_upload(&self, size: u64, about: String) -> Result<Upload> {
-        if size > CONTENT_BYTES_MAX {
-            return Err(
-                Error::limit("a file cannot be larger than 64 GiB; split it").with("size", size),
-            );
-        }
-        if about.len() > ABOUT_BYTES_MAX {
-            return Err(Error::limit(
-                "the metadata of an upload cannot be larger than 16 KiB; shorten it",
-            ));
-        }
+    pub async fn begin_relayed_upload(
+        &self,
+        path: &str,
+        size: u64,
+        about: String,
+    ) -> Result<Upload> {
+        check_sizes(size, &about)?;
         if let Some(meter) = &self.zone.meter {
             meter.check_size(size)?;
         }
+        self.zone.quotas.storage.check(size).await?;
+        self.create_upload(path, size, about).await
+    }
+
+    async fn create_upload(&self, path: &str, size: u64, about: String) -> Result<Upload> {
         let folder = self.uploads();
-        let _alone = self.zone.uploads.take(&folder).await;
+        let _alone = self.zone.uploads.locks.take(&folder).await;
         self.make_room_for_upload(&folder, size).await?;
         let id = self.zone.inos.next(&*self.zone.metastore).await?;
         let name = format!("{folder}{id}");
         let mut upload = Upload {
             session: self.clone(),
-            turn: self.zone.uploads.take(&name).await,
+            turn: self.zone.uploads.locks.take(&name).await,
             name,
             id,
             kept: UploadRecord {
@@ -132,9 +139,11 @@ impl Session {
                 written: false,
                 expires: 0,
                 about,
+                path: Some(path.to_owned()),
+                owner: Some(self.caller.actor()),
             },
         };
-        upload.keep_for(UPLOAD_AGE_MAX).await?;
+        upload.save().await?;
         Ok(upload)
     }
 
@@ -192,6 +201,27 @@ impl Session {
     }
 }
 
+fn check_sizes(size: u64, about: &str) -> Result<()> {
+    if size > CONTENT_BYTES_MAX {
+        return Err(
+            Error::limit("a file cannot be larger than 64 GiB; split it").with("size", size),
+        );
+    }
+    if about.len() > ABOUT_BYTES_MAX {
+        return Err(Error::limit(
+            "the metadata of an upload cannot be larger than 16 KiB; shorten it",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the key id and the upload id in the name of an upload's setting.
+fn parse_name(name: &str) -> Result<(&str, u64)> {
+    let parts = name.strip_prefix(FOLDER).and_then(|it| it.rsplit_once('/'));
+    let parsed = parts.and_then(|(key, id)| Some((key, id.parse().ok()?)));
+    parsed.ok_or_else(|| unreadable("number of an upload"))
+}
+
 impl UploadRecord {
     fn read(setting: &Setting) -> Result<Self> {
         serde_json::from_slice(&setting.value).map_err(|_| unreadable("upload"))
@@ -206,16 +236,15 @@ impl UploadRecord {
 impl Upload {
     /// Locks and loads an upload, or returns `None` if there is none with that name.
     async fn open(session: &Session, name: String) -> Result<Option<Self>> {
-        let turn = session.zone.uploads.take(&name).await;
+        let turn = session.zone.uploads.locks.take(&name).await;
         let settings = ZoneSettings(Arc::clone(&session.zone.tree));
         let Some(setting) = settings.get(&name).await? else {
             return Ok(None);
         };
-        let id = name.rsplit('/').next().and_then(|id| id.parse().ok());
         Ok(Some(Self {
             session: session.clone(),
             kept: UploadRecord::read(&setting)?,
-            id: id.ok_or_else(|| unreadable("number of an upload"))?,
+            id: parse_name(&name)?.1,
             name,
             turn,
         }))
@@ -309,6 +338,13 @@ impl Upload {
             let Some(content) = upload.take_in(body, on_failure).await? else {
                 return Ok((upload, None));
             };
+            // The parts are about to be removed, so they must not count in addition to the file.
+            let _credit = upload
+                .session
+                .zone
+                .quotas
+                .storage
+                .credit(upload.kept.received);
             let written = write(content).await?;
             upload.note_written().await;
             Ok((upload, Some(written)))
@@ -365,7 +401,7 @@ impl Upload {
         }
         self.store(part.freeze()).await?;
         if self.kept.received > before {
-            self.keep_for(UPLOAD_AGE_MAX).await?;
+            self.save().await?;
         }
         ended.map(|()| None)
     }
@@ -405,7 +441,7 @@ impl Upload {
                 let full = part.split_to(PART_BYTES).freeze();
                 self.store(full).await?;
                 if on_failure == OnFailure::Keep {
-                    self.keep_for(UPLOAD_AGE_MAX).await?;
+                    self.save().await?;
                 }
             }
         }
@@ -427,7 +463,7 @@ impl Upload {
         Ok(BytesMut::from(&stored[..length.min(stored.len())]))
     }
 
-    /// Stores a part. The new offset lasts only once [`keep_for`](Self::keep_for) records it.
+    /// Stores a part. The new offset lasts only once [`save`](Self::save) records it.
     async fn store(&mut self, part: Bytes) -> Result<()> {
         let start = self.part_start();
         let received = start + part.len() as u64;
@@ -442,7 +478,7 @@ impl Upload {
         self.kept.received = self.kept.size;
         self.kept.written = true;
         let noted = async {
-            self.keep_for(WRITTEN_AGE_MAX).await?;
+            self.save().await?;
             self.parts().remove().await
         };
         if let Err(error) = noted.await {
@@ -460,7 +496,18 @@ impl Upload {
         }
     }
 
-    async fn keep_for(&mut self, age_max: Duration) -> Result<()> {
+    /// Stores the upload's state, and postpones its expiry.
+    async fn save(&mut self) -> Result<()> {
+        let age_max = match self.kept.written {
+            true => WRITTEN_AGE_MAX,
+            false => *self
+                .session
+                .zone
+                .uploads
+                .age_max
+                .get()
+                .unwrap_or(&UPLOAD_AGE_MAX),
+        };
         self.kept.expires = self.session.now().plus_nanos(nanos(age_max)).0;
         let value = serde_json::to_vec(&self.kept).expect("plain data");
         // Bypass `ZoneSettings::put`, which may use the space reserved for a full disk.
@@ -478,30 +525,6 @@ impl Upload {
         self.parts().remove().await?;
         let settings = ZoneSettings(Arc::clone(&self.session.zone.tree));
         settings.put(&self.name, None, Expect::Any).await.map(drop)
-    }
-}
-
-/// Removes the uploads that have expired.
-pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
-    let session = Session::new(zone, Context::system());
-    let settings = ZoneSettings(Arc::clone(&zone.tree));
-    let mut after = None;
-    loop {
-        let page = settings.list(FOLDER, after.as_deref(), PAGE).await?;
-        let Some(last) = page.last() else {
-            return Ok(());
-        };
-        after = Some(last.name.clone());
-        for setting in page {
-            if !UploadRecord::read(&setting)?.is_expired(session.now()) {
-                continue;
-            }
-            // Check again under the lock: another request may have extended or removed the upload.
-            match Upload::open(&session, setting.name).await? {
-                Some(upload) if upload.kept.is_expired(session.now()) => upload.remove().await?,
-                _ => {}
-            }
-        }
     }
 }
 

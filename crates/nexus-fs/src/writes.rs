@@ -21,6 +21,13 @@ use crate::types::{
 /// The maximum number of attempts of a read-modify-write that races with other writers.
 pub(crate) const REWRITES_MAX: usize = 64;
 
+pub(crate) fn check_file_size(size: u64) -> Result<()> {
+    if size <= CONTENT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
+}
+
 /// Additional data that is committed with a write.
 #[derive(Default)]
 pub(crate) struct Extra {
@@ -122,6 +129,7 @@ impl Session {
         path::normalize(path)?;
         if !self.zone.content.is_inline(content.len()) {
             self.check_write(path, &options).await?;
+            self.check_space(path, content.len() as u64).await?;
         }
         let content = self.zone.content.store(content, options.durability).await?;
         self.write_stored(path, content, options, extra).await
@@ -141,6 +149,7 @@ impl Session {
     ) -> Result<Changed> {
         path::normalize(path)?;
         self.check_write(path, &options).await?;
+        let body = self.within_quotas(path, body).await?;
         let content = self.zone.content.store_stream(body, options.durability);
         self.write_stored(path, content.await?, options, Extra::default())
             .await
@@ -235,9 +244,7 @@ impl Session {
         others: Option<SetAttributes>,
         durability: Durability,
     ) -> Result<Changed> {
-        if size > CONTENT_BYTES_MAX {
-            return Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size));
-        }
+        check_file_size(size)?;
         let options = WriteOptions {
             precondition: Precondition::Exists,
             durability,
@@ -491,5 +498,7 @@ impl BatchStep {
 
 /// Returns the error for a write that lost the race on every attempt.
 pub(crate) fn busy(path: &str) -> Error {
-    Error::conflict("too many concurrent writes to this file; try again").with("path", path)
+    Error::conflict("too many concurrent writes to this file; try again")
+        .with("attempts", REWRITES_MAX)
+        .with("path", path)
 }

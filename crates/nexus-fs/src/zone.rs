@@ -3,11 +3,13 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_api::Quota;
 use nexus_kernel::{Error, Guard, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
+use nexus_resources::memory::shrinking;
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
 use nexus_tree::intercept::Interceptor;
@@ -29,6 +31,7 @@ use crate::locks::memory::LocksInMemory;
 use crate::path_locks::PathLocks;
 use crate::progress_records::ProgressRecords;
 use crate::projection::Projection;
+use crate::quotas::locks::QuotaLocks;
 use crate::retained::RetainedContents;
 use crate::retention::memory::RetentionInMemory;
 use crate::session::Session;
@@ -36,7 +39,7 @@ use crate::settings::ZoneSettings;
 use crate::shared::Shared;
 use crate::tree::{Stores, Tree};
 use crate::undo::held::HeldTrees;
-use crate::uploads::locks::UploadLocks;
+use crate::uploads::memory::UploadsInMemory;
 
 /// The counters and gauges of a zone, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
@@ -110,6 +113,8 @@ impl Zone {
         let shared = open_shared(stores, authorizer, config, quota).await?;
         shared.look_for_run_forks().await?;
         handles::remove_orphans(&shared.tree).await?;
+        crate::quotas::load(&shared.tree).await?;
+        let storage = tokio::spawn(Arc::clone(&shared.tree).count_storage_in_background());
         let purge = tokio::spawn(crate::purge::run(Arc::clone(&shared)));
         let retention = tokio::spawn(crate::retention::run(Arc::clone(&shared)));
         let aging = tokio::spawn(crate::handles::write_back_by_age(Arc::clone(&shared)));
@@ -119,7 +124,7 @@ impl Zone {
         Ok(Self {
             shared,
             background: Some(Arc::new(Background(vec![
-                purge, aging, sweep, retention, tail, deltas,
+                purge, aging, sweep, retention, tail, deltas, storage,
             ]))),
         })
     }
@@ -173,6 +178,12 @@ impl Zone {
         Box::pin(crate::retention::run_once(&self.shared))
             .await
             .map(|()| true)
+    }
+
+    /// Sets how long an upload may receive nothing before it expires, instead of
+    /// [`UPLOAD_AGE_MAX`](crate::UPLOAD_AGE_MAX). Only the first call has an effect.
+    pub fn expire_uploads_after(&self, age_max: Duration) {
+        self.shared.uploads.age_max.get_or_init(|| age_max);
     }
 
     /// Returns a handle on the zone for the caller that `context` describes.
@@ -265,6 +276,11 @@ impl Zone {
     ///
     /// Any error from the stores.
     pub async fn close(&self) -> Result<()> {
+        // A deletion must not outlast the pins of this instance of the zone.
+        drop(self.shared.deleting.lock().await);
+        if let Some(housekeeping) = self.housekeeping() {
+            housekeeping.close().await;
+        }
         self.shared.content.sync().await?;
         self.shared.metastore.sync().await.map(drop)
     }
@@ -286,16 +302,19 @@ async fn open_shared(
         retention: RetentionInMemory::new(
             tree.moments.newest().unwrap_or_else(|| config.clock.now()),
         ),
-        tree: Arc::new(tree),
+        tree: shrinking(tree),
         config,
         handles,
         rewriting: PathLocks::default(),
         locks: LocksInMemory::default(),
         file_locks: FileLocks::default(),
+        quota_locks: QuotaLocks::default(),
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         retained: OnceLock::new(),
+        deleting: Arc::default(),
+        housekeeping: OnceLock::new(),
         held_trees: HeldTrees::default(),
-        uploads: UploadLocks::default(),
+        uploads: UploadsInMemory::default(),
         tail: Tail::default(),
         attached: OnceLock::new(),
     }))

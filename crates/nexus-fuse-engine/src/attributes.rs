@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{FileAttr, FileHandle, FileType, INodeNo, TimeOrNow};
 use nexus_kernel::Timestamp;
-use nexus_types::{FileKind, Ino, SetAttributes, Stat};
+use nexus_types::{FileKind, Ino, QuotaKind, QuotaUse, SetAttributes, Stat};
 
 use crate::bridge::FuseResult;
 use crate::mounted::Core;
@@ -14,6 +14,8 @@ const BLOCK_BYTES: u32 = 4096;
 const STAT_BLOCK_BYTES: u64 = 512;
 /// The block count that `df` shows when there is no disk to query, as for contents in memory.
 const BLOCKS_UNKNOWN: u64 = 1 << 28;
+/// How long `statfs` waits for the quotas, so that `df` does not hang on an unreachable node.
+const QUOTAS_WITHIN: Duration = Duration::from_secs(6);
 
 const SET_USER_ID: u32 = 0o4000;
 const SET_GROUP_ID: u32 = 0o2000;
@@ -34,10 +36,14 @@ pub(crate) struct Changes {
 }
 
 /// The result of `statfs`, in blocks of [`BLOCK_BYTES`].
+#[derive(Default)]
 pub(crate) struct Space {
     pub blocks: u64,
     pub free: u64,
     pub available: u64,
+    /// The maximum number of files, or 0 if there is none.
+    pub files: u64,
+    pub files_free: u64,
     pub block_bytes: u32,
     pub name_bytes_max: u32,
 }
@@ -91,7 +97,33 @@ impl Core {
         Ok(())
     }
 
-    pub(crate) fn space(&self) -> FuseResult<Space> {
+    /// Returns the size of the quota that leaves the least room at an inode, or else of the disk.
+    pub(crate) async fn space(&self, ino: INodeNo) -> FuseResult<Space> {
+        let quotas = tokio::time::timeout(QUOTAS_WITHIN, self.volume.quotas(Ino(ino.0)));
+        let mut quotas = match quotas.await {
+            Ok(Ok(quotas)) => quotas,
+            failure => {
+                tracing::debug!(?failure, "`statfs` cannot show the quotas");
+                Vec::new()
+            }
+        };
+        quotas.sort_by_key(QuotaUse::available);
+        let mut space = self.disk_space()?;
+        if let Some(files) = quotas.iter().find(|it| it.kind == QuotaKind::Files) {
+            (space.files, space.files_free) = (files.limit, files.available());
+        }
+        if let Some(bytes) = quotas.iter().find(|it| it.kind != QuotaKind::Files) {
+            space.blocks = bytes.limit.div_ceil(BLOCK_BYTES.into());
+            space.free = bytes.available() / u64::from(BLOCK_BYTES);
+            space.available = match self.options.space_of {
+                Some(_) => space.free.min(space.available),
+                None => space.free,
+            };
+        }
+        Ok(space)
+    }
+
+    fn disk_space(&self) -> FuseResult<Space> {
         let name_bytes_max = nexus_types::NAME_BYTES_MAX as u32;
         let Some(folder) = &self.options.space_of else {
             return Ok(Space {
@@ -100,6 +132,7 @@ impl Core {
                 available: BLOCKS_UNKNOWN,
                 block_bytes: BLOCK_BYTES,
                 name_bytes_max,
+                ..Space::default()
             });
         };
         let disk = rustix::fs::statvfs(folder)
@@ -111,6 +144,7 @@ impl Core {
             available: scaled(disk.f_bavail),
             block_bytes: BLOCK_BYTES,
             name_bytes_max,
+            ..Space::default()
         })
     }
 }

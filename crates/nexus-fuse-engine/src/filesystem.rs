@@ -471,20 +471,21 @@ impl Filesystem for ZoneFilesystem {
         self.bridge.serve("fsyncdir", reply, work, done);
     }
 
-    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        match self.core.space() {
-            Ok(space) => reply.statfs(
+    fn statfs(&self, _: &Request, ino: INodeNo, reply: ReplyStatfs) {
+        let core = self.core();
+        let work = async move { core.space(ino).await };
+        self.bridge.serve("statfs", reply, work, |reply, space| {
+            reply.statfs(
                 space.blocks,
                 space.free,
                 space.available,
-                0,
-                0,
+                space.files,
+                space.files_free,
                 space.block_bytes,
                 space.name_bytes_max,
                 space.block_bytes,
-            ),
-            Err(refusal) => reply.error(refusal.number("statfs")),
-        }
+            );
+        });
     }
 
     fn setxattr(

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileKind, Ino, KeyPresence, NewInode, OpenMode, PastContent, Record, Replace,
-    SetAttributes, Stat, Version,
+    At, DirEntry, FileKind, Ino, KeyPresence, NewInode, OpenMode, PastContent, QuotaUse, Record,
+    Replace, SetAttributes, Stat, Version,
 };
 
 use crate::volume::{Caller, Name, ReadOnlyFile, Volume, VolumeFile, read_only};
@@ -341,6 +341,13 @@ impl Volume for WithPast {
                 }
                 self.states.shown(state, past.parent_of(ino).await?)
             }
+        }
+    }
+
+    async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
+        match Node::of(ino) {
+            Node::Present => self.present.quotas(ino).await,
+            _ => self.present.quotas(Ino::ROOT).await,
         }
     }
 

@@ -15,8 +15,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileLock, Ino, KeyPresence, NewInode, OpenMode, Record, Replace, SetAttributes,
-    Stat, Version,
+    At, DirEntry, FileLock, Ino, KeyPresence, NewInode, OpenMode, QuotaUse, Record, Replace,
+    SetAttributes, Stat, Version,
 };
 
 mod past;
@@ -91,6 +91,11 @@ pub trait Volume: Send + Sync + 'static {
 
     /// Returns the directory that contains an inode's first name. The root is its own parent.
     async fn parent_of(&self, ino: Ino) -> Result<Ino>;
+
+    /// Returns the quotas that apply to an inode, which `df` shows.
+    async fn quotas(&self, _ino: Ino) -> Result<Vec<QuotaUse>> {
+        Ok(Vec::new())
+    }
 
     /// Returns a custom metadata value.
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes>;

@@ -14,8 +14,8 @@ use futures::stream::BoxStream;
 use nexus_kernel::{Error, Result, Revision, Timestamp};
 use nexus_types::time::nanos;
 use nexus_types::{
-    At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, Record, Replace, SetAttributes, Stat,
-    Version,
+    At, DirEntry, Ino, KeyPresence, NewInode, OpenMode, QuotaUse, Record, Replace, SetAttributes,
+    Stat, Version,
 };
 
 use crate::volume::{Caller, Name, Volume, VolumeFile};
@@ -229,6 +229,11 @@ impl Volume for WithZones {
         let it = self.inode(ino).await?;
         let parent = it.volume.parent_of(it.ino).await?;
         self.table.shown(it.zone.as_deref(), parent)
+    }
+
+    async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
+        let it = self.directory(ino).await?;
+        it.volume.quotas(it.ino).await
     }
 
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use nexus_fs::{
     At, DirEntry, FeedQuery, FileLock, Handle, Ino, KeyPresence, Locker, LogQuery, NewInode,
-    OpenMode, Record, Replace, Session, SetAttributes, Stat, Version,
+    OpenMode, QuotaUse, Record, Replace, Session, SetAttributes, Stat, Version,
 };
 use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
 use nexus_kernel::{Durability, Error, Result, Revision, Timestamp};
@@ -144,6 +144,10 @@ impl Volume for LocalVolume {
         self.session.parent_of(ino).await
     }
 
+    async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
+        self.session.quotas_of_inode(ino).await
+    }
+
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {
         self.session.metadata_value(ino, key).await
     }
@@ -180,6 +184,7 @@ impl Volume for LocalVolume {
             locker: Arc::clone(&self.locker),
             written: AtomicBool::new(false),
             cut: truncate,
+            size_max: AtomicU64::new(0),
         }))
     }
 
@@ -227,9 +232,35 @@ struct LocalFile {
     /// close: a shell closes a duplicate of the descriptor before it writes, and readers must not
     /// see an empty file then.
     cut: bool,
+    /// The largest size that the quotas allowed when they were last consulted.
+    size_max: AtomicU64,
 }
 
 impl LocalFile {
+    /// Checks that the file may reach `length` bytes past `offset` or past its end. The commit checks
+    /// this too, but few programs check the result of `close`.
+    async fn check_quotas(&self, offset: Option<u64>, length: usize) -> Result<()> {
+        let known = self.size_max.load(Ordering::Relaxed);
+        let start = match offset {
+            _ if known == u64::MAX => return Ok(()),
+            Some(offset) => offset,
+            None => self.handle.stat().await?.size,
+        };
+        let end = start.saturating_add(length as u64);
+        if end <= known {
+            return Ok(());
+        }
+        let most = self.handle.size_max().await?.unwrap_or(u64::MAX);
+        if end > most {
+            let error = Error::limit(
+                "the write would exceed a quota; free space, or ask an administrator to raise the quota",
+            );
+            return Err(error.with("needed_size", end).with("quota_size_max", most));
+        }
+        self.size_max.store(most, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// Marks the file as unflushed both before and after a write. A concurrent flush may miss the
     /// write, and the write may be cancelled after it has taken effect.
     async fn noted<T>(&self, write: impl Future<Output = Result<T>>) -> Result<()> {
@@ -267,6 +298,7 @@ impl VolumeFile for LocalFile {
     }
 
     async fn write(&self, offset: Option<u64>, bytes: Bytes) -> Result<()> {
+        self.check_quotas(offset, bytes.len()).await?;
         match offset {
             Some(offset) => self.noted(self.handle.write(offset, bytes)).await,
             None => self.noted(self.handle.append(bytes)).await,
@@ -274,6 +306,7 @@ impl VolumeFile for LocalFile {
     }
 
     async fn truncate(&self, size: u64) -> Result<()> {
+        self.check_quotas(Some(size), 0).await?;
         self.noted(self.handle.truncate(size)).await
     }
 

@@ -250,11 +250,13 @@ impl Backups for NodeBackups {
         let destination = self.destination(ask.destination.as_deref()).await?;
         let manifest = destination.repository.find(ask.id).await?;
         let backup = manifest.zone(&ask.name)?;
+        zones.note_backup(destination.repository.info(&manifest).id);
         let import = ask!(ImportZone {
             name: ask.name,
             replace: ask.replace,
             description: backup.zone.description.clone(),
             quota: backup.zone.quota,
+            storage_quota: backup.zone.storage_quota,
         });
         let scratch = self.scratch().await?;
         let (archive, source) = scratch.archive(&destination, backup).await?;

@@ -24,6 +24,8 @@ pub struct Environment {
     pub zone: ZoneConfig,
     /// Whether new contents are compressed.
     pub compresses: bool,
+    /// How long an upload may receive nothing before it expires.
+    pub uploads_expire_after: std::time::Duration,
     /// The source of ids and secrets.
     pub entropy: Arc<dyn Entropy>,
     /// The keys that encrypt credentials.

@@ -22,6 +22,7 @@ use nexus_services::zones::ListedZone;
 use tokio_util::sync::CancellationToken;
 
 use crate::attached_stores::AttachedStores;
+use crate::derived_storage::{count_search, count_tables};
 use crate::environment::{CACHE_SHARE, Environment};
 use crate::metrics::{AutomationCounts, DriverGauges};
 use crate::storage::OpenStores;
@@ -70,6 +71,7 @@ impl OpenZone {
             true => Zone::open_metered(stores.stores.clone(), policy, config, quota).await?,
             false => Zone::open_to_read(stores.stores.clone(), policy, config).await?,
         };
+        zone.expire_uploads_after(environment.uploads_expire_after);
         if environment.compresses && is_writable {
             zone.compress_contents();
         }
@@ -116,9 +118,21 @@ impl OpenZone {
             stores,
             folder,
         };
+        open.set_housekeeper(environment).await?;
         open.knowledge = open.open_knowledge(environment).await?.map(Arc::new);
         Box::pin(open.open_automation(environment)).await?;
         Ok(open)
+    }
+
+    async fn set_housekeeper(&mut self, environment: &Environment) -> Result<()> {
+        let (Some(keeper), false) = (&environment.services.housekeeper, self.stores.is_read_only)
+        else {
+            return Ok(());
+        };
+        self.stores.managed.insert(0, keeper.clone());
+        self.zone
+            .set_housekeeper(Arc::clone(keeper), &self.parts.zone)
+            .await
     }
 
     /// Opens search, unless it is disabled or the zone is read-only.
@@ -137,6 +151,7 @@ impl OpenZone {
         };
         let store = storage.drivers.derived_store(folder, in_database);
         let (index, reserve) = (folder.join("search"), storage.disk_reserve_bytes);
+        count_search(zone, store.as_ref(), index.clone());
         Ok(Some(match storage.is_durable {
             true => Knowledge::on_disk(zone, means, store, index, reserve),
             false => Knowledge::new(zone, means, store),
@@ -192,6 +207,7 @@ impl OpenZone {
             }
         }
         if let Some(store) = self.stores.records.take() {
+            count_tables(&self.zone, &store);
             let source = self.zone.record_source(&[sharing::TABLE]);
             if let Some(shared) = &environment.storage.records
                 && self.parts.zone == ROOT_ZONE

@@ -200,6 +200,7 @@ async fn relist(
         let listed = list.relist(&zone.name, |listed| {
             listed.description.clone_from(&zone.description);
             (listed.quota, listed.bucket) = (zone.quota, storage.bucket_url());
+            listed.storage_quota = zone.storage_quota;
             if let Some(id) = &zone.id_in_bucket {
                 listed.id.clone_from(id);
             }

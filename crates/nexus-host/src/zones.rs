@@ -10,7 +10,9 @@ use nexus_api::RestoreReport;
 use nexus_fs::{Stores, Zone};
 use nexus_kernel::{ByteStream, Error, Kind, Result, Timestamp};
 use nexus_placement::RootFacts;
-use nexus_platform::folders::{ZONES, make_folder, missing, remove_folder, zone_folder};
+use nexus_platform::folders::{
+    ZONES, disk_space, make_folder, missing, remove_folder, zone_folder,
+};
 use nexus_platform::managed::Monitor;
 use nexus_server::{App, Services, ZoneHost};
 use nexus_service_api::Clock;
@@ -24,6 +26,9 @@ use crate::environment::Environment;
 use crate::import::import_stream;
 use crate::open_zone::OpenZone;
 use crate::storage::open_bare;
+
+/// The disk space that a new zone needs above the reserve.
+const NEW_ZONE_BYTES: u64 = 4 << 20;
 
 #[derive(nexus_macros::SendSync)]
 pub(crate) struct ZoneStores {
@@ -101,6 +106,23 @@ impl ZoneStores {
 impl ZoneHost for ZoneStores {
     fn bucket(&self) -> Option<String> {
         self.environment.storage.bucket_url()
+    }
+
+    fn check_room(&self) -> Result<()> {
+        let storage = &self.environment.storage;
+        // In a cluster, the zone may be stored on other nodes.
+        let data = storage.data.as_ref().filter(|_| !self.is_replicated());
+        let space =
+            data.and_then(|data| disk_space(&data.join(ZONES)).or_else(|| disk_space(data)));
+        let needed = storage.disk_reserve_bytes.saturating_add(NEW_ZONE_BYTES);
+        match space {
+            Some((free, _)) if free < needed => Err(Error::limit(
+                "the disk is nearly full, and has no room for a new zone; free some space",
+            )
+            .with("bytes free", free)
+            .with("bytes needed", needed)),
+            _ => Ok(()),
+        }
     }
 
     async fn lay_out(&self, zone: &ListedZone) -> Result<()> {
@@ -195,6 +217,26 @@ impl ZoneHost for ZoneStores {
         let report = open.close_after(report).await;
         self.release(staged).await;
         report
+    }
+
+    async fn can_resume_import(&self, staged: &ListedZone) -> Result<bool> {
+        let storage = &self.environment.storage;
+        let is_local = storage
+            .shared
+            .as_ref()
+            .is_none_or(|it| it.imports_locally());
+        if is_local
+            && !storage
+                .folder_of(Some(staged))
+                .is_some_and(|it| it.is_dir())
+        {
+            return Ok(false);
+        }
+        let open = storage.stage(staged).await?;
+        let begun = open.stores.metastore.restoring().await;
+        let begun = open.close_after(begun).await;
+        self.release(staged).await;
+        Ok(begun?.is_some())
     }
 
     async fn replicate(&self, staged: &ListedZone) -> Result<()> {

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use blake3::{Hash, Hasher};
 use nexus_kernel::Result;
+use nexus_resources::memory::{Shrink, every_other};
 use quick_cache::Weighter;
 use roaring::RoaringBitmap;
 
@@ -16,6 +17,12 @@ pub(crate) const FEW: u64 = 64;
 /// A cache of selections, which any number of indexes can share. Segments never change, so no entry
 /// becomes stale.
 pub struct Cache(quick_cache::sync::Cache<Hash, Arc<Selection>, BySize>);
+
+impl Shrink for Cache {
+    fn shrink(&self) {
+        self.0.retain(every_other());
+    }
+}
 
 impl Cache {
     /// Creates a cache of about this size.

@@ -118,24 +118,34 @@ impl Storage {
     /// Fails with `LimitExceeded` if the index should not grow. That is well before the disk reaches
     /// the reserve, at which users' writes are refused.
     pub fn check_room(&self) -> Result<()> {
-        self.check_limits(self.memory_bytes, self.reserve_bytes.saturating_mul(2))
+        let margin = self.reserve_bytes.max(MERGED_BYTES_MAX);
+        self.check_limits(self.memory_bytes, self.reserve_bytes.saturating_add(margin))
     }
 
     /// Like [`check_room`](Self::check_room), with wider limits, for changes that may free space.
     pub fn check_last_room(&self) -> Result<()> {
         self.check_limits(
             self.memory_bytes.saturating_add(SMALL_BYTES_MAX),
-            self.reserve_bytes / 2,
+            self.reserve_bytes / 4 * 3,
         )
     }
 
-    fn check_limits(&self, memory_bytes: u64, reserve_bytes: u64) -> Result<()> {
+    fn has_free(&self, bytes: u64) -> bool {
         let disk = self
             .folder
             .as_deref()
             .and_then(|it| rustix::fs::statvfs(it.parent()?).ok());
-        let is_full = self.in_memory.load(Ordering::Relaxed) > memory_bytes
-            || disk.is_some_and(|it| it.f_bavail.saturating_mul(it.f_frsize) < reserve_bytes);
+        disk.is_none_or(|it| it.f_bavail.saturating_mul(it.f_frsize) >= bytes)
+    }
+
+    /// Returns whether a merge that is only an optimisation may write `bytes`.
+    fn has_room_to_merge(&self, bytes: u64) -> bool {
+        bytes < MAPPED_BYTES_MIN || self.has_free(self.reserve_bytes.saturating_add(bytes))
+    }
+
+    fn check_limits(&self, memory_bytes: u64, reserve_bytes: u64) -> Result<()> {
+        let is_full =
+            self.in_memory.load(Ordering::Relaxed) > memory_bytes || !self.has_free(reserve_bytes);
         match self.folder {
             _ if !is_full => Ok(()),
             Some(_) => Err(Error::limit(
@@ -173,13 +183,17 @@ impl Storage {
             end += 1;
             let bytes = parts[start..end].iter().map(size).sum::<u64>();
             if (end - start) as u64 == MERGE_FACTOR || bytes >= MERGED_BYTES_MAX / 2 {
+                if !self.has_room_to_merge(bytes) {
+                    break;
+                }
                 let merged = self.merge(&Vec::from_iter(parts.drain(start..end)))?;
                 parts.insert(parts.partition_point(|it| size(it) < size(&merged)), merged);
                 (start, end) = (0, 0);
             }
         }
         self.rewrite(&Rows::of(parts), &|it| {
-            Ok(2 * it.rows().len() < u64::from(it.segment.rows()))
+            Ok(2 * it.rows().len() < u64::from(it.segment.rows())
+                && self.has_room_to_merge(size(it)))
         })
     }
 

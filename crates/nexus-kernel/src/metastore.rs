@@ -96,6 +96,19 @@ pub trait Metastore: Send + Sync + 'static {
         ])
     }
 
+    /// Returns about how many bytes [`compact`](Self::compact) would free, or 0 if that is not worth
+    /// the work. The call is cheap on average, so the answer may lag behind recent deletions.
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        Ok(0)
+    }
+
+    /// Returns the space of deleted rows to the operating system, while reads and commits continue.
+    /// Returns the number of bytes freed. Dropping the future abandons the work. A store that
+    /// manages its space by itself does nothing.
+    async fn compact(&self) -> Result<u64> {
+        Ok(0)
+    }
+
     /// Returns a snapshot of the newest state, which stays readable while it is held. Fails with
     /// `LimitExceeded` if [`Limits::snapshots_max`] snapshots are already held.
     async fn snapshot(&self) -> Result<Arc<dyn MetastoreSnapshot>>;

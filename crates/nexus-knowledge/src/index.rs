@@ -194,13 +194,14 @@ impl Index {
 
     pub(crate) fn spawn_on(self: &Arc<Self>, tasks: &mut JoinSet<()>) {
         self.update(|state| state.began = Some(Instant::now()));
-        tasks.spawn(Arc::clone(self).follow());
-        tasks.spawn(Arc::clone(self).keep_saving());
-        tasks.spawn(Arc::clone(self).keep_sweeping());
-        tasks.spawn(Arc::clone(self).keep_reading(workers::Lane::Plain));
-        tasks.spawn(Arc::clone(self).keep_reading(workers::Lane::Documents));
+        let tenant = self.files.tenant();
+        tasks.spawn(tenant.scope(Arc::clone(self).follow()));
+        tasks.spawn(tenant.scope(Arc::clone(self).keep_saving()));
+        tasks.spawn(tenant.scope(Arc::clone(self).keep_sweeping()));
+        tasks.spawn(tenant.scope(Arc::clone(self).keep_reading(workers::Lane::Plain)));
+        tasks.spawn(tenant.scope(Arc::clone(self).keep_reading(workers::Lane::Documents)));
         if let Some(model) = self.dependencies.meanings.clone() {
-            tasks.spawn(Arc::clone(self).keep_embedding(model));
+            tasks.spawn(tenant.scope(Arc::clone(self).keep_embedding(model)));
         }
     }
 

@@ -13,6 +13,7 @@ use nexus_fs::{Session, Zone};
 use nexus_index::{Cache, Storage};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
+use nexus_resources::memory::shrinking;
 use nexus_service_api::{Entropy, LanguageModel, ServiceRows};
 use nexus_store_api::DerivedStore;
 use parking_lot::Mutex;
@@ -40,7 +41,8 @@ mod trajectories;
 
 pub use lazy_embedder::LazyEmbedder;
 pub use parser::{
-    PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, parse_standard_input, run_parser,
+    PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, parse_standard_input,
+    run_parser,
 };
 pub use reranking::LazyReranker;
 
@@ -88,8 +90,8 @@ impl Dependencies {
             parser: Arc::new(Parser::new(parser)),
             reranker: None,
             memory_bytes,
-            cache: Arc::new(Cache::new(memory_bytes / 32)),
-            vectors: Arc::new(VectorCache::new(memory_bytes / 32)),
+            cache: shrinking(Cache::new(memory_bytes / 32)),
+            vectors: shrinking(VectorCache::new(memory_bytes / 32)),
             entropy,
         }
     }
@@ -228,9 +230,9 @@ fn check_fraction(name: &'static str, given: Option<f64>) -> Result<()> {
     }
 }
 
-/// Runs CPU-intensive work on the blocking thread pool.
+/// Runs heavy work. A panic becomes an error after which the work is not tried again.
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = nexus_resources::cpu::compute(work).await;
     done.map_err(|why| {
         Error::invalid("an internal task failed, which is a bug; please report it")
             .with("cause", why)

@@ -12,28 +12,37 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_documents::{Format, TEXT_BYTES_MAX, Tesseract};
 use nexus_kernel::{Error, Result};
+use nexus_resources::{Capacity, FairSemaphore, memory};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
-use tokio::sync::Semaphore;
 
 /// The first argument of the parser process. The second argument is the name of a format.
 pub const PARSE_COMMAND: &str = "parse-document";
 /// The memory limit that the parser process must set for itself.
 pub const PARSER_BYTES_MAX: u64 = 1 << 30;
+/// The environment variable in which a node with a small memory budget passes a lower limit.
+pub const PARSER_BYTES_VARIABLE: &str = "NEXUS_PARSER_BYTES";
 /// The time after which the parser process is killed.
 pub const PARSER_TIME_MAX: Duration = Duration::from_secs(60);
 /// The parser's exit status when its output is an error message rather than the document's text.
 const REFUSED: u8 = 3;
 /// In place of a format, asks the parser process whether tesseract runs in its confinement.
 const CHECK_OCR: &str = "check-ocr";
-const AT_ONCE: usize = 2;
+const AT_ONCE: Capacity = Capacity::slots(2, 1);
 
 /// A document's text, or the reason why it cannot be extracted.
 pub(crate) type Parsed = Result<String, String>;
 
+/// Returns the memory limit of one parser process.
+fn bytes_max() -> u64 {
+    memory::budget().map_or(PARSER_BYTES_MAX, |budget| {
+        (budget / 4).clamp(PARSER_BYTES_MAX / 4, PARSER_BYTES_MAX)
+    })
+}
+
 pub(crate) struct Parser {
     program: PathBuf,
-    turns: Semaphore,
+    turns: FairSemaphore,
     tesseract: OnceLock<Option<Tesseract>>,
 }
 
@@ -41,7 +50,7 @@ impl Parser {
     pub(crate) fn new(program: PathBuf) -> Self {
         Self {
             program,
-            turns: Semaphore::new(AT_ONCE),
+            turns: FairSemaphore::new(AT_ONCE),
             tesseract: OnceLock::new(),
         }
     }
@@ -81,6 +90,7 @@ impl Parser {
         // By default, the allocator reserves the whole memory limit at once, which leaves no room
         // for the stack of a thread or a child process.
         command.env("MIMALLOC_ARENA_RESERVE", "64MiB");
+        command.env(PARSER_BYTES_VARIABLE, bytes_max().to_string());
         if let Some(ocr) = tesseract {
             command.args([&ocr.program, &ocr.data]).arg(&ocr.languages);
         }
@@ -90,7 +100,7 @@ impl Parser {
     /// Parses a document. An outer error means that the parser failed, and is not a verdict on the
     /// document.
     pub(crate) async fn parse(&self, format: Format, bytes: Bytes) -> Result<Parsed> {
-        let _turn = self.turns.acquire().await;
+        let _turn = self.turns.acquire(1).await;
         let cannot_run = |cause: io::Error| {
             Error::unsupported(
                 "cannot run the document parser; `nexus-node` must be next to this program or \
@@ -131,9 +141,10 @@ impl Parser {
             Some(0) => Ok(Ok(said)),
             Some(code) if code == i32::from(REFUSED) => Ok(Err(said)),
             _ => Err(Error::limit(
-                "the parser crashed, because the document needs more than 1 GiB of memory or \
+                "the parser crashed, because the document needs too much memory or \
                  is damaged; split it or save it again",
             )
+            .with("bytes_max", bytes_max())
             .with("parser", status)),
         }
     }

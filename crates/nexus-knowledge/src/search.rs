@@ -68,13 +68,8 @@ impl Knowledge {
                 "this node has no model to rerank with; configure one with the setting `search.reranker`",
             ));
         }
-        let (mut wanted, query, mut missing) = self
-            .wanted(
-                &ask.query,
-                ask.mode,
-                reranker.map_or(limit, |_| limit.max(RERANKED)),
-            )
-            .await?;
+        let ranked = reranker.map_or(limit, |_| limit.max(RERANKED));
+        let (mut wanted, query, mut missing) = self.wanted(&ask.query, ask.mode, ranked).await?;
         wanted.one_per_file = ask.one_per_file;
         let mut view = self
             .index

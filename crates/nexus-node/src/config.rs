@@ -21,6 +21,7 @@ pub use raw::{RawConfig, Sources};
 pub(crate) use values::some_time;
 
 mod buffers;
+mod housekeeping;
 mod key_source;
 mod member;
 mod observing;
@@ -108,6 +109,9 @@ pub struct Config {
     pub disk_reserve_bytes: u64,
     /// The memory limits of the caches.
     pub memory: MemoryConfig,
+    /// The memory budget of the process in bytes, or `None` for the system's limit. The first node that
+    /// starts in a process sets it.
+    pub memory_bytes_max: Option<u64>,
     /// The settings for storing file contents.
     pub content: ContentConfig,
     /// Whether new contents are compressed. `None` means only on a single node.
@@ -122,6 +126,9 @@ pub struct Config {
     pub rate: Option<Rate>,
     /// The interval between retention passes, which remove old history.
     pub retention_every: Duration,
+    pub(crate) housekeeping: nexus_fs::HousekeepingConfig,
+    /// How long an upload may receive nothing before it expires.
+    pub(crate) uploads_expire_after: Duration,
     /// The FUSE mount of the zone, if there is one.
     pub mount: Option<MountConfig>,
     /// Whether file locks that programs take on a mount apply across all mounts of the zone.
@@ -294,6 +301,7 @@ impl Config {
             provider: provider(raw)?,
             disk_reserve_bytes: raw.read(&set::DISK_RESERVE, values::bytes)?,
             memory: memory(raw)?,
+            memory_bytes_max: raw.read(&set::MEMORY_MAX, values::budget)?,
             buffers: BufferConfig::read(raw)?,
             compresses: raw.read(&set::CONTENT_COMPRESSION, values::compression)?,
             content: ContentConfig {
@@ -307,6 +315,8 @@ impl Config {
             feeds_max: raw.read(&set::FEEDS_MAX, values::some)?,
             rate: rate(raw)?,
             retention_every: raw.read(&set::RETENTION_EVERY, values::interval)?,
+            uploads_expire_after: raw.read(&set::UPLOADS_EXPIRE_AFTER, values::interval)?,
+            housekeeping: housekeeping::read(raw)?,
             mount: mount(raw)?,
             mount_shares_locks: raw.read(&set::MOUNT_LOCKS, either("zone", "mount"))?,
             log: LogConfig {

@@ -49,6 +49,11 @@ mod redb;
 mod redis;
 #[cfg(feature = "driver-s3")]
 mod s3;
+#[cfg_attr(
+    not(all(feature = "driver-redb", feature = "driver-local")),
+    path = "drivers/no_salvage.rs"
+)]
+pub(crate) mod salvage;
 #[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
 pub(crate) mod traces;
 pub(crate) mod zones;

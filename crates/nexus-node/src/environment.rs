@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use nexus_fs::ZoneConfig;
+use nexus_fs::{Housekeeper, ZoneConfig};
 use nexus_host::{BackupSettings, Environment, OwnBucket, Storage};
 use nexus_kernel::Result;
 use nexus_platform::process::host_name;
+use nexus_resources::memory;
 use nexus_server::Services;
 use nexus_service_api::{Entropy, SystemEntropy};
 
@@ -13,14 +14,20 @@ use crate::config::Config;
 use crate::{drivers, system_files};
 
 /// Builds the environment. This reads the configured secrets and installs the allocator for
-/// buffers, but opens no store.
+/// buffers and the memory budget, but opens no store.
 pub(crate) fn environment(config: &Config) -> Result<Environment> {
     drivers::buffers::install(config.buffers)?;
+    config
+        .memory_bytes_max
+        .or_else(memory::limit)
+        .map(memory::install)
+        .transpose()?;
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     let knowledge = drivers::knowledge::means(config, Arc::clone(&entropy))?;
     let mut automation = drivers::automation::means(config, &entropy)?;
     automation.model.clone_from(&knowledge.model);
     let mut services = Services::default();
+    services.housekeeper = Some(Housekeeper::new(config.housekeeping)?);
     services.public_url.clone_from(&config.public_url);
     services.origins.clone_from(&config.origins);
     services.watching.slow = config.observing.slow;
@@ -32,6 +39,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
     Ok(Environment {
         zone: zone_config(config),
         compresses: config.compresses.unwrap_or(false),
+        uploads_expire_after: config.uploads_expire_after,
         masters: masters.transpose()?.unwrap_or_default(),
         provider: provider.transpose()?,
         rate: config.rate,

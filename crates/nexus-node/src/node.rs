@@ -16,7 +16,7 @@ use nexus_service_api::{
     Context, CreatedKey, Entropy, KeyService, NewKey, PrincipalKind, Rights, SystemEntropy,
 };
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, ClusterCommand, on_database};
@@ -49,6 +49,7 @@ pub struct RunningNode {
 
 /// A zone that is mounted through FUSE and not served on the network.
 pub struct MountedZone {
+    housekeeping: JoinSet<()>,
     mount: Mount,
     zones: OpenNode,
 }
@@ -113,7 +114,15 @@ impl Node {
             false => None,
         };
         let mount = mount_root(&zones, config, mount, served).await?;
-        Ok(MountedZone { mount, zones })
+        let housekeeping = zones.zone().housekeeping().into_iter();
+        let housekeeping = housekeeping
+            .map(|it| async move { it.run().await })
+            .collect();
+        Ok(MountedZone {
+            housekeeping,
+            mount,
+            zones,
+        })
     }
 
     /// Checks that this build supports `config` and can read its secrets, without opening any
@@ -303,7 +312,8 @@ impl MountedZone {
     ///
     /// Returns any error from unmounting or from the stores.
     #[compile_once]
-    pub async fn close(self) -> Result<()> {
+    pub async fn close(mut self) -> Result<()> {
+        self.housekeeping.shutdown().await;
         let unmounted = self.mount.unmount(true).await;
         let closed = self.zones.close().await;
         unmounted.and(closed)

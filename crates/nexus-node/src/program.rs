@@ -20,6 +20,7 @@ pub use cli::{command_line, setting_flags};
 mod cli;
 mod importing;
 mod parsing;
+mod repairing;
 mod restoring;
 mod welcome;
 
@@ -56,6 +57,11 @@ fn run(cli: Cli) -> Result<()> {
         Some(Command::Restore(command)) => {
             let config = logged(&raw)?;
             runtime()?.block_on(restoring::run(&config, command))
+        }
+        Some(Command::Repair(command)) => {
+            let config = logged(&raw)?;
+            raise_file_limit();
+            runtime()?.block_on(repairing::run(&config, command))
         }
         Some(Command::CopyBlobs) => copy_blobs(&raw),
         Some(Command::Mount(command)) => mount(&raw, command.directory),

@@ -213,6 +213,7 @@ impl Coordinator {
             let is_same = |old: &ListedZone| {
                 (&old.name, &old.description, old.quota, old.unfinished)
                     == (&zone.name, &zone.description, zone.quota, zone.unfinished)
+                    && old.storage_quota == zone.storage_quota
             };
             let at = match table.get(id) {
                 Some(old) if is_same(&old.zone) => continue,

@@ -117,6 +117,9 @@ pub struct Usage {
     pub files: u64,
     /// Their size.
     pub bytes: u64,
+    /// The bytes that count against its storage quota, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<u64>,
     /// The number of requests since the previous report.
     pub requests: u64,
     /// Whether it has state that a change of leader would end, such as open files.

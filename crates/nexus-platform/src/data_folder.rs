@@ -17,6 +17,7 @@ use nexus_kernel::{Error, Result};
 use crate::folders::write_durably;
 
 pub mod member;
+pub mod repairing;
 pub mod restoring;
 #[cfg(test)]
 mod tests;
@@ -219,7 +220,7 @@ fn read_format(path: &Path) -> Result<Option<u32>> {
     let text = std::str::from_utf8(&bytes).ok();
     let number = text.and_then(|text| text.trim_end().strip_prefix(FORMAT_LEAD)?.parse().ok());
     number.map(Some).ok_or_else(|| {
-        Error::corrupt("cannot parse the data folder's FORMAT file; restore it from a copy")
+        Error::corrupt("cannot parse the data folder's FORMAT file; restore it from a copy, or run `nexus-node repair`")
             .with("folder", path.display())
     })
 }

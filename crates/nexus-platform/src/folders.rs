@@ -19,8 +19,8 @@ pub fn zone_folder(data: &Path, id: &str) -> PathBuf {
 /// Returns the error for a listed zone whose folder does not exist.
 pub fn missing(id: &str) -> Error {
     Error::unavailable(
-        "the zone's folder is missing from `zones` in the data folder; restore the folder or \
-         destroy the zone",
+        "the zone's folder is missing from `zones` in the data folder; restore the folder, \
+         destroy the zone, or run `nexus-node repair`",
     )
     .with("folder", id)
 }

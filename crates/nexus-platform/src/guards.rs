@@ -99,6 +99,20 @@ impl Metastore for Guarded {
         self.store.observe(observer).await
     }
 
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        match self.guard {
+            Guard::ReadOnly => Ok(0),
+            Guard::Fenced(_) => self.store.reclaimable_bytes().await,
+        }
+    }
+
+    async fn compact(&self) -> Result<u64> {
+        match self.guard {
+            Guard::ReadOnly => Ok(0),
+            Guard::Fenced(_) => self.store.compact().await,
+        }
+    }
+
     async fn scrub(&self) -> Result<Vec<String>> {
         match self.guard {
             Guard::ReadOnly => Ok(vec!["a read-only metastore may keep deleted data".into()]),

@@ -24,6 +24,7 @@ mod locks;
 mod management;
 mod memories;
 mod people;
+mod quotas;
 mod records;
 mod sharing;
 mod skills;
@@ -360,6 +361,7 @@ lists! {
     StoreMount = ListStoresResponse { stores };
     Job = ListJobsResponse { jobs };
     Group = ListGroupsResponse { groups };
+    QuotaUse = ListQuotasResponse { quotas };
     ZoneInfo = ListZonesResponse { zones };
     ZoneMount = ListMountsResponse { mounts };
     ZoneShare = ListZoneSharesResponse { shares };

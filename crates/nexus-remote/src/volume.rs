@@ -10,8 +10,8 @@ use nexus_client::{Client, Inodes, LogQuery, Opened};
 use nexus_fuse_engine::{Caller, MountedVolume, Name, PastVolume, Volume, VolumeFile};
 use nexus_kernel::{Error, Kind, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, Record, Replace,
-    SetAttributes, Stat, Version,
+    At, DirEntry, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, NewKind, OpenMode, QuotaUse, Record,
+    Replace, SetAttributes, Stat, Version,
 };
 
 use crate::convert;
@@ -371,6 +371,10 @@ impl Volume for RemoteVolume {
         let at = latest();
         let parent = self.ask(|| self.inodes.parent_of(ino.0, &at));
         parent.await.map(Ino)
+    }
+
+    async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
+        self.inodes.quotas(ino.0).await
     }
 
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {

@@ -16,8 +16,8 @@ use futures::stream::BoxStream;
 use nexus_fuse_engine::{Caller, MountedVolume, Name, Volume, VolumeFile};
 use nexus_kernel::{Kind, Outcome, Result, Revision, Timestamp};
 use nexus_types::{
-    At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, Record, Replace,
-    SetAttributes, Stat, Version,
+    At, DirEntry, FileKind, Ino, KeyPresence, NAME_BYTES_MAX, NewInode, OpenMode, QuotaUse, Record,
+    Replace, SetAttributes, Stat, Version,
 };
 
 use crate::volume::{RemoteVolume, missing};
@@ -298,6 +298,11 @@ impl Volume for WriteBehindVolume {
         }
         self.behind.settle(ino).await;
         self.remote.parent_of(ino).await
+    }
+
+    async fn quotas(&self, ino: Ino) -> Result<Vec<QuotaUse>> {
+        self.behind.wait_for(ino).await;
+        self.remote.quotas(ino).await
     }
 
     async fn metadata_value(&self, ino: Ino, key: &str) -> Result<Bytes> {

@@ -59,12 +59,18 @@ pub(crate) async fn require_key<F: Future<Output = Response>>(
     } else {
         context(shared, &parts).await
     };
+    let tenant = context
+        .as_ref()
+        .map(|it| shared.app.zone.tenant(&it.principal))
+        .unwrap_or_default();
     if let Err(error) = context.and_then(|context| attach(shared, &mut parts, context)) {
         return Protocol::of(parts.uri.path()).refuse(error);
     }
     let request = Request::from_parts(parts, body);
     let recheck = Recheck::of(shared, &request);
-    let answer = crate::request_headers::check(request, next).await;
+    let answer = tenant
+        .scope(crate::request_headers::check(request, next))
+        .await;
     match recheck {
         Some(recheck) => answer.map(|body| recheck.during(body)),
         None => answer,

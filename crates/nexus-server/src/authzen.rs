@@ -5,7 +5,7 @@
 //! specification requires.
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::routing::{get, post};
 use nexus_api::{LookUpRelations, ROOT_ZONE, ask};
 use nexus_app::page_limit;
@@ -30,7 +30,7 @@ const RESOURCES: &str = "/access/v1/search/resource";
 const CONTEXT_BYTES_MAX: usize = 16 << 10;
 const EVALUATIONS_MAX: usize = 1_000;
 
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new()
         .route(AUTHZEN_CONFIGURATION, get(configuration))
         .route(EVALUATION, post(evaluation))
@@ -118,7 +118,7 @@ impl AccessRequest {
     }
 }
 
-async fn configuration(State(shared): State<Shared>) -> Answer<Json<Value>> {
+async fn configuration(Extension(shared): Extension<Shared>) -> Answer<Json<Value>> {
     let url = shared.services.public_url.clone();
     let mut url = url.ok_or_else(|| {
         Error::not_found("the node does not know its public URL; set `public_url`")

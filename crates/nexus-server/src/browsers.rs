@@ -2,7 +2,7 @@
 //! `HttpOnly` cookie, which scripts cannot read.
 
 use axum::Router;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::{Extension, FromRequest, Request};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, SET_COOKIE};
@@ -18,7 +18,7 @@ use crate::shared::Shared;
 
 const ABOUT: &str = "/auth/session";
 
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new()
         .route(LOGIN, post(login))
         .route(OIDC, get(to_provider))
@@ -27,7 +27,7 @@ pub(crate) fn router() -> Router<Shared> {
         .route("/auth/logout", post(logout))
 }
 
-async fn login(State(shared): State<Shared>, request: Request) -> Answer<Response> {
+async fn login(Extension(shared): Extension<Shared>, request: Request) -> Answer<Response> {
     // A form on another site cannot send this content type, so it cannot log the browser in as
     // another user.
     let kind = request.headers().get(CONTENT_TYPE);
@@ -37,13 +37,13 @@ async fn login(State(shared): State<Shared>, request: Request) -> Answer<Respons
         )
         .into());
     }
-    let Json(sign_in) = Json::from_request(request, &shared).await?;
+    let Json(sign_in) = Json::from_request(request, &()).await?;
     let key = shared.services.people()?.sign_in(sign_in).await?;
     let login_response = login_response(&key.info.id, &key.info.zone, &key.secret);
     Ok(([set_cookie(&shared, SESSION, &key.secret)], login_response).into_response())
 }
 
-async fn to_provider(State(shared): State<Shared>) -> Answer<Response> {
+async fn to_provider(Extension(shared): Extension<Shared>) -> Answer<Response> {
     let (address, kept) = shared.services.people()?.send_to_provider().await?;
     let attempt = set_cookie(&shared, ATTEMPT, &kept);
     Ok(([attempt], Redirect::to(&address)).into_response())
@@ -58,7 +58,7 @@ struct Returned {
 }
 
 async fn from_provider(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Query(back): Query<Returned>,
     headers: HeaderMap,
 ) -> Answer<Response> {
@@ -89,7 +89,7 @@ async fn about(Zone(zone): Zone, headers: HeaderMap) -> Answer<Response> {
 }
 
 async fn logout(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Zone(zone): Zone,
     headers: HeaderMap,
 ) -> Answer<Response> {

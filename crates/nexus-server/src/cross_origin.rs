@@ -4,9 +4,7 @@
 //! Credentialed requests are not allowed. Such a page must supply its own key or ticket, and can
 //! never act with the cookie of the person who views it.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::header::{
@@ -16,10 +14,12 @@ use http::header::{
 };
 use http::{HeaderValue, Method, StatusCode};
 
+use crate::shared::Shared;
+
 /// Middleware that responds to preflight requests and adds the CORS headers. Not every `OPTIONS`
 /// request is a preflight, because tus also uses that method.
 pub(crate) async fn allow(
-    State(origins): State<Arc<[String]>>,
+    Extension(shared): Extension<Shared>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -29,6 +29,7 @@ pub(crate) async fn allow(
         ACCESS_CONTROL_REQUEST_HEADERS,
     ];
     let [origin, method, headers] = names.map(|name| request.headers().get(name).cloned());
+    let origins = &shared.services.origins;
     let origin = origin.filter(|origin| origins.iter().any(|allowed| origin == allowed));
     let method = method.filter(|_| request.method() == Method::OPTIONS);
     let mut response = match method.filter(|_| origin.is_some()) {

@@ -10,10 +10,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::BoxError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use axum::{BoxError, Router};
 use bytes::{Bytes, BytesMut};
 use futures::future::{BoxFuture, ok};
 use futures::{FutureExt, StreamExt, stream};
@@ -31,7 +31,6 @@ use crate::protocol::{ERROR_HEADER, Protocol};
 use crate::read_barrier::{as_member, has_failed_as, reject_unhandled};
 use crate::request_body::complete_or_failing;
 use crate::request_class::RequestClass;
-use crate::router::routes;
 use crate::serve::builder;
 use crate::shared::Shared;
 use crate::tls::Stream;
@@ -47,7 +46,6 @@ const KEPT_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct Reader {
     pub(crate) root: Shared,
-    router: Router,
 }
 
 impl Reader {
@@ -59,10 +57,7 @@ impl Reader {
 
     pub(crate) fn of(root: Shared) -> Self {
         root.start_closing_idle_zones();
-        Self {
-            router: routes(root.clone()),
-            root,
-        }
+        Self { root }
     }
 
     /// Serves a read, or returns the request so that it can be forwarded to the leader.
@@ -77,7 +72,7 @@ impl Reader {
             Err(body) => return Err(Box::new(Request::from_parts(head, body))),
         };
         let request = Request::from_parts(head.clone(), body.clone().into());
-        let Ok(answer) = dispatch(self.root, self.router, request, Some(RequestClass::Read)).await;
+        let Ok(answer) = dispatch(self.root, request, Some(RequestClass::Read)).await;
         // A rate-limited key must not get a second attempt at the leader.
         if answer.headers().contains_key(ERROR_HEADER)
             && !has_failed_as(&answer, Kind::LimitExceeded)

@@ -1,22 +1,20 @@
-//! Routes each request to the router of its zone.
+//! Routes each request to its zone.
 //!
 //! The zone is normally the zone of the request's key. For a key of the root zone, a token or no
 //! credential, it is the zone named by the URL (`/zone:NAME/api/...`) or by a header. This module
-//! only selects the zone; the zone's router checks the credential. A request for an unknown zone
+//! only selects the zone; the router checks the credential. A request for an unknown zone
 //! goes to the root zone, which rejects it.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use http_body_util::BodyExt;
 use nexus_api::{ROOT_ZONE, split_zone};
-use nexus_app::{ConsistencyLevel, OpenZone, ServedZone, zone_of_key};
+use nexus_app::{ConsistencyLevel, OpenZone, zone_of_key};
 use nexus_kernel::{Error, Result};
-use tower::ServiceExt;
 
 use crate::auth::ZONE_HEADERS;
 use crate::credential;
@@ -24,19 +22,18 @@ use crate::health::is_probe;
 use crate::protocol::Protocol;
 use crate::read_barrier::{as_member, check_response, reject_unhandled};
 use crate::request_class::{RequestClass, consistency_of};
-use crate::router::routes;
+use crate::router::route;
 use crate::shared::{Common, Shared};
 
 /// Routes a request to its zone. `class` is the request's class, if the caller has already computed
 /// it.
 pub(crate) async fn dispatch(
     root: Shared,
-    router: Router,
     request: Request,
     class: Option<RequestClass>,
 ) -> Result<Response, Infallible> {
     let protocol = Protocol::of(request.uri().path());
-    let answer = enter(&root, router, request, protocol, class)
+    let answer = enter(&root, request, protocol, class)
         .await
         .unwrap_or_else(|error| protocol.refuse(error));
     Ok(match root.services.gate {
@@ -47,7 +44,6 @@ pub(crate) async fn dispatch(
 
 async fn enter(
     root: &Shared,
-    router: Router,
     mut request: Request,
     protocol: Protocol,
     class: Option<RequestClass>,
@@ -77,19 +73,18 @@ async fn enter(
     };
     Ok(match open {
         Some(open) => serve_in_other(&root.common, open, request, consistency).await,
-        None => serve_in(root, router, request, consistency).await,
+        None => serve_in(root, request, consistency).await,
     })
 }
 
 /// Serves a request that has passed the zone's read barrier, if the zone has one.
 pub(crate) async fn serve_in(
-    zone: &ServedZone,
-    router: Router,
+    zone: &Shared,
     request: Request,
     consistency: Option<ConsistencyLevel>,
 ) -> Response {
     let protocol = Protocol::of(request.uri().path());
-    let Ok(answer) = router.oneshot(request).await;
+    let answer = route(zone.clone(), request).await;
     match (consistency, &zone.services.gate) {
         (Some(consistency), Some(barrier)) => {
             check_response(consistency, &**barrier, protocol, answer).await
@@ -110,10 +105,8 @@ pub(crate) async fn serve_in_other(
         open.in_use(Duration::ZERO),
         Protocol::of(request.uri().path()),
     );
-    let router = open
-        .attachment(|| routes(common.with(open.zone.clone())))
-        .clone();
-    let answer = serve_in(&open.zone, router, request, consistency).await;
+    let zone = open.attachment(|| common.with(open.zone.clone()));
+    let answer = serve_in(zone, request, consistency).await;
     match consistency {
         Some(_) => keep_open_for(&open, protocol, answer),
         None => answer,

@@ -7,7 +7,6 @@ use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
-use axum::Router;
 use futures::stream::BoxStream;
 use http::HeaderValue;
 use nexus_app::member::{MemberParts, MemberZones};
@@ -21,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 use crate::following::Reader;
 use crate::health::MemberHealth;
 use crate::pausing::Announcer;
-use crate::router::routes;
 use crate::shared::{Common, Shared};
 use crate::tls::Stream;
 
@@ -68,7 +66,7 @@ pub struct Gateway {
     limits: Limits,
     common: Common,
     /// The root zone, while this member leads it.
-    root: RwLock<Option<(Shared, Router)>>,
+    root: RwLock<Option<Shared>>,
     peers: peers::Peers,
     announcer: Option<Arc<Announcer>>,
     /// Ends all connections.
@@ -114,7 +112,7 @@ impl Gateway {
     /// Begins to serve the root zone.
     pub fn begin_term(&self, app: App, services: Services) {
         let root = self.common.with(ServedZone::new(app, services));
-        *self.root.write() = Some((root.clone(), routes(root.clone())));
+        *self.root.write() = Some(root.clone());
         self.member.begin_term(root.zone.clone());
         root.start(root.app.closing.clone());
     }
@@ -134,7 +132,7 @@ impl Gauges for AllGauges {
         let Some(gateway) = self.0.upgrade() else {
             return Vec::new();
         };
-        let root = gateway.root.read().clone().map(|(root, _)| root);
+        let root = gateway.root.read().clone();
         let root = root.or_else(|| Some(gateway.readers.reader(false)?.root));
         let mut all: Vec<_> = root
             .iter()

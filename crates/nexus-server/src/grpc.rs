@@ -3,7 +3,7 @@
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::response::Response as AnyResponse;
 use axum::routing::any;
 use futures::FutureExt;
@@ -53,7 +53,7 @@ type Answers<T> = BoxStream<'static, Result<T, Status>>;
 macro_rules! methods {
     ($router:expr; $($name:literal: $kind:ident, $codec:expr, $bytes_max:expr, $handler:path;)*) => {
         $router$(.route(concat!("/nexus.v1.", $name), any(
-            |State(shared): State<Shared>, request: http::Request<Body>| async move {
+            |Extension(shared): Extension<Shared>, request: http::Request<Body>| async move {
                 let service = tower::service_fn(|message| $handler(shared.clone(), message).map(reply));
                 let mut server = server(&shared, $codec, $bytes_max);
                 let response = server.$kind(service, request).boxed();
@@ -63,7 +63,7 @@ macro_rules! methods {
     };
 }
 
-pub(crate) fn router(table: &'static [Served]) -> Router<Shared> {
+pub(crate) fn router(table: &'static [Served]) -> Router {
     let router = methods! { operations::router(table);
         "Files/Read": server_streaming, ProstCodec::default(), usize::MAX, content::read;
         "Files/Write": client_streaming, ProstCodec::default(), usize::MAX, content::write;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -45,7 +45,7 @@ pub(crate) async fn of_member(
     }
 }
 
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new()
         .route("/health", get(health))
         .route("/ready", get(ready))
@@ -64,7 +64,7 @@ async fn health() -> Json<serde_json::Value> {
 }
 
 /// Reports whether the stores respond.
-async fn ready(State(shared): State<Shared>) -> Response {
+async fn ready(Extension(shared): Extension<Shared>) -> Response {
     let zone = shared.client(Context::system());
     let check = async {
         if let Some(barrier) = &shared.services.gate {
@@ -95,7 +95,7 @@ fn readiness(checked: Result<Revision>) -> Response {
     }
 }
 
-async fn metrics(State(shared): State<Shared>) -> Response {
+async fn metrics(Extension(shared): Extension<Shared>) -> Response {
     scraped(&shared.common.metrics)
 }
 

@@ -40,9 +40,7 @@ impl InProcess {
         shared.start_sweeping_handles(stopped.clone());
         let as_caller = middleware::from_fn_with_state((shared.clone(), context), admit);
         Self {
-            router: grpc::router(catalog())
-                .layer(as_caller)
-                .with_state(shared.clone()),
+            router: grpc::router(catalog()).layer(as_caller).with_state(()),
             shared,
             _stops_when_dropped: stopped.clone().drop_guard(),
             stopped,
@@ -84,6 +82,7 @@ async fn admit(
         Err(error) => return Protocol::Grpc.refuse(error),
     };
     let (mut parts, body) = request.into_parts();
+    parts.extensions.insert(shared.clone());
     match with_headers(&shared, &parts, context).and_then(|it| attach(&shared, &mut parts, it)) {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(error) => Protocol::Grpc.refuse(error),

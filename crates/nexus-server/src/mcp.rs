@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::Request;
+use axum::extract::{Extension, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use http::StatusCode;
@@ -28,23 +28,32 @@ const INVALID_REQUEST: i32 = -32600;
 /// The maximum length of the text of a rejection.
 const REASON_BYTES_MAX: usize = 4_096;
 
-pub(crate) fn router(shared: &Shared) -> Router<Shared> {
-    let operations: Arc<dyn Operations> = Arc::new(Catalog(shared.clone()));
-    Profile::ALL.iter().fold(Router::new(), |router, profile| {
-        let (zone, closing) = (Arc::clone(&shared.dispatcher), shared.app.closing.clone());
-        let service = Endpoint::with_dispatcher(zone, *profile, Some(operations.clone()), closing);
-        let shared = shared.clone();
-        let handler = move |request| answer(service.clone(), shared.clone(), request);
+pub(crate) fn router() -> Router {
+    let profiles = Profile::ALL.iter().enumerate();
+    profiles.fold(Router::new(), |router, (index, profile)| {
+        let handler = move |Extension(shared), request| answer(index, shared, request);
         let router = match profile {
-            Profile::Files => router.route(MCP, any(handler.clone())),
+            Profile::Files => router.route(MCP, any(handler)),
             _ => router,
         };
         router.route(&format!("{MCP}/{}", profile.name()), any(handler))
     })
 }
 
-async fn answer(service: Endpoint, shared: Shared, request: Request) -> Response {
-    let (parts, body) = request.into_parts();
+fn endpoint(shared: &Shared, profile: Profile) -> Endpoint {
+    // `shared` owns the endpoint, so the catalog needs its own state to avoid a reference cycle.
+    let operations: Arc<dyn Operations> =
+        Arc::new(Catalog(shared.common.with(shared.zone.clone())));
+    let (zone, closing) = (Arc::clone(&shared.dispatcher), shared.app.closing.clone());
+    Endpoint::with_dispatcher(zone, profile, Some(operations), closing)
+}
+
+/// Serves a request for the profile at `index` in [`Profile::ALL`].
+async fn answer(index: usize, shared: Shared, request: Request) -> Response {
+    let service = shared.mcp[index].get_or_init(|| endpoint(&shared, Profile::ALL[index]));
+    let (mut parts, body) = request.into_parts();
+    // A session may keep the parts, which must not keep the zone alive.
+    parts.extensions.remove::<Shared>();
     let sent = match whole(&parts.headers, body, &shared).await {
         Ok(sent) => surrogates::replaced(sent),
         Err(error) => {

@@ -101,7 +101,8 @@ fn refuse_unsupported(request: &Request) -> Result<()> {
              use resumable uploads at /api/v2/uploads",
         );
     }
-    let is_upload = method == Method::POST && request.uri().path().starts_with("/api/v2/uploads/");
+    let upload = request.uri().path().strip_prefix("/api/v2/uploads/");
+    let is_upload = method == Method::POST && upload.is_some_and(|id| !id.contains('/'));
     match headers.get(METHOD_OVERRIDE) {
         Some(meant) if !is_upload && !meant.is_empty() && meant != method.as_str() => refused(
             METHOD_OVERRIDE,

@@ -13,7 +13,6 @@ use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::shared::Shared;
 use nexus_app::encoded::catalog;
 
 mod archive;
@@ -53,13 +52,13 @@ pub(crate) use uploads::{METHOD_OVERRIDE, TUS_RESUMABLE, VERSION as TUS_SPOKEN};
 struct Description;
 
 /// Returns the routes that need a key.
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     operations::add(routes().split_for_parts().0, catalog())
 }
 
 /// Returns the route of the OpenAPI document, which needs no key. The first request builds the
 /// document.
-pub(crate) fn described() -> Router<Shared> {
+pub(crate) fn described() -> Router {
     static JSON: LazyLock<Bytes> = LazyLock::new(document);
     let describe = || async { ([(CONTENT_TYPE, "application/json")], JSON.clone()) };
     Router::new().route("/api/v2/openapi.json", get(describe))
@@ -82,7 +81,7 @@ fn document() -> Bytes {
     api.to_string().into()
 }
 
-fn routes() -> OpenApiRouter<Shared> {
+fn routes() -> OpenApiRouter {
     OpenApiRouter::new()
         .routes(routes!(
             content::read,
@@ -99,7 +98,7 @@ fn routes() -> OpenApiRouter<Shared> {
         .merge(uploads())
 }
 
-fn uploads() -> OpenApiRouter<Shared> {
+fn uploads() -> OpenApiRouter {
     OpenApiRouter::new()
         .routes(routes!(uploads::options, uploads::create))
         .routes(routes!(

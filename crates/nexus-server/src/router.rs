@@ -1,11 +1,11 @@
 //! Combines the routes and middleware of all protocols into one router.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request};
 use axum::handler::Handler;
-use axum::middleware::{Next, from_fn_with_state};
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use futures::{FutureExt, TryFutureExt};
 use http::header::{ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_TYPE};
@@ -28,46 +28,57 @@ use nexus_app::encoded::catalog;
 /// The router handles HTTP/1.1 and HTTP/2 requests. [`serve`](crate::serve) runs it on a listener,
 /// with limits on connections.
 pub fn router(app: App) -> Router {
-    routes(Shared::new(app, Services::default()))
+    let shared = Shared::new(app, Services::default());
+    ROUTES.clone().layer(Extension(shared))
 }
 
-pub(crate) fn routes(shared: Shared) -> Router {
-    // Built once, because a node may have a thousand zones.
-    static REST: LazyLock<Router<Shared>> = LazyLock::new(rest::router);
+/// All zones share one router, because it takes half a megabyte. Each request carries the state of
+/// its zone as an extension.
+static ROUTES: LazyLock<Router> = LazyLock::new(routes);
+
+/// Passes a request to its handler in a zone.
+pub(crate) async fn route(zone: Shared, mut request: Request) -> Response {
+    static CROSS_ORIGIN: LazyLock<Router> =
+        LazyLock::new(|| ROUTES.clone().layer(from_fn(cross_origin::allow)));
+    let router = match zone.services.origins.is_empty() {
+        true => ROUTES.clone(),
+        false => CROSS_ORIGIN.clone(),
+    };
+    request.extensions_mut().insert(zone);
+    let Ok(response) = router.oneshot(request).await;
+    response
+}
+
+fn routes() -> Router {
     // `merge` inserts each route of its argument again, so the large router comes first.
-    let compressed = REST
-        .clone()
+    let compressed = rest::router()
         .merge(rpc::router())
-        .layer(from_fn_with_state(shared.clone(), with_key::<true>));
-    let uncompressed = mcp::router(&shared)
+        .layer(from_fn(with_key::<true>));
+    let uncompressed = mcp::router()
         .merge(authzen::router())
         .merge(browsers::router())
         .merge(rest::links::router())
         .merge(rest::triggers::router())
         .merge(grpc::router(catalog()))
-        .layer(from_fn_with_state(shared.clone(), with_key::<false>));
-    let observed = from_fn_with_state(shared.clone(), without_key);
+        .layer(from_fn(with_key::<false>));
+    let observed = from_fn(without_key);
     let public = health::router()
         .merge(rest::described())
         .merge(rpc::described())
         .layer(observed.clone());
-    let all = compressed
+    compressed
         .merge(uncompressed)
         .merge(public)
         .fallback(unknown.layer(observed.clone()))
-        .method_not_allowed_fallback(wrong_method.layer(observed));
-    let origins: Arc<[String]> = shared.services.origins.as_slice().into();
-    match origins.is_empty() {
-        true => all,
-        false => all.layer(from_fn_with_state(origins, cross_origin::allow)),
-    }
-    .with_state(shared)
+        .method_not_allowed_fallback(wrong_method.layer(observed))
+        // This turns the handlers into services now, instead of for each request.
+        .with_state(())
 }
 
 /// The middleware of a route that needs a key. Its steps are plain calls within one axum layer,
 /// because each layer costs a request several allocations.
 async fn with_key<const COMPRESSES: bool>(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     request: Request,
     mut next: Next,
 ) -> Response {
@@ -85,7 +96,11 @@ async fn with_key<const COMPRESSES: bool>(
     .await
 }
 
-async fn without_key(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+async fn without_key(
+    Extension(shared): Extension<Shared>,
+    request: Request,
+    next: Next,
+) -> Response {
     observe(&shared, request, |request| next.run(request)).await
 }
 

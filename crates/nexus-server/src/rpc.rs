@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -21,14 +21,14 @@ use crate::rest::{Name, Zone, not_modified, refuse_conditions, refuse_query, who
 use crate::shared::Shared;
 
 /// Returns the routes that need a key.
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new()
         .route("/api/nfs/{method}", post(handle))
         .route("/api/auth/whoami", get(whoami))
 }
 
 /// Returns the route that lists the methods, which needs no key.
-pub(crate) fn described() -> Router<Shared> {
+pub(crate) fn described() -> Router {
     let status = || async { Json(nexus_jsonrpc::status()) };
     Router::new().route("/api/nfs/status", get(status))
 }
@@ -57,7 +57,7 @@ async fn whoami(Zone(zone): Zone) -> Json<serde_json::Value> {
 /// errors.
 async fn handle(
     Name(method): Name,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Zone(zone): Zone,
     request: Request,
 ) -> Response {

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::{BoxError, Router};
+use axum::BoxError;
 use futures::StreamExt;
 use futures::future::{Either, ok};
 use futures::stream::{self, BoxStream};
@@ -22,7 +22,6 @@ use crate::front::dispatch;
 use crate::handshake_timeout::HandshakeTimeout;
 use crate::protocol::Protocol;
 use crate::request_body::complete_or_failing;
-use crate::router::routes;
 use crate::shared::Shared;
 use crate::tls;
 use crate::{App, Services};
@@ -92,7 +91,6 @@ async fn serve_all(
     let permits = Arc::new(Semaphore::new(app.limits.connections_max));
     let shared = Shared::new(app, services);
     let port = Arc::new(Port {
-        router: routes(shared.clone()),
         root: shared.clone(),
         builder: builder(silence_max),
     });
@@ -132,7 +130,6 @@ async fn serve_all(
 /// The state shared by all connections.
 struct Port {
     root: Shared,
-    router: Router,
     builder: Builder<TokioExecutor>,
 }
 
@@ -152,17 +149,12 @@ impl Port {
             },
             IncomingConnection::Relayed(stream) => (stream, false),
         };
-        let (root, router) = (self.root.clone(), self.router.clone());
+        let root = self.root.clone();
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {
             true => Either::Left(ok(
                 Protocol::of(request.uri().path()).refuse(tls::required())
             )),
-            false => Either::Right(dispatch(
-                root.clone(),
-                router.clone(),
-                complete_or_failing(request),
-                None,
-            )),
+            false => Either::Right(dispatch(root.clone(), complete_or_failing(request), None)),
         });
         let stream = TokioIo::new(HandshakeTimeout::new(stream, app.limits.silence_max));
         let service = TowerToHyperService::new(service);

@@ -1,14 +1,15 @@
 //! The state that the HTTP handlers of one zone share.
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use http::Extensions;
 use nexus_app::{App, Gauges, Limits, ServedZone, Services};
 use nexus_dispatch::{Dispatcher, Idempotency, ZoneClient};
 use nexus_kernel::{Error, Result};
+use nexus_mcp::{Endpoint, Profile};
+use nexus_resources::memory::Pool;
 use nexus_service_api::Context;
-use tokio::sync::Semaphore;
 
 use crate::metrics::Metrics;
 use crate::shared_memory::Regions;
@@ -21,7 +22,8 @@ pub(crate) struct Via(pub(crate) Vec<u64>);
 #[derive(Clone, Copy)]
 pub(crate) struct FromMember;
 
-/// A zone, together with the server state that all zones share.
+/// A zone, together with the server state that all zones share. Handlers receive it as a request
+/// extension.
 #[derive(Clone)]
 pub(crate) struct Shared(Arc<Inner>);
 
@@ -30,14 +32,16 @@ pub(crate) struct Inner {
     pub(crate) zone: ServedZone,
     pub(crate) dispatcher: Arc<dyn Dispatcher>,
     pub(crate) common: Common,
+    /// The MCP endpoint of each profile, from its first request on.
+    pub(crate) mcp: [OnceLock<Endpoint>; Profile::ALL.len()],
 }
 
 /// The metrics and the limits on memory, which all zones of a node share.
 #[derive(Clone)]
 pub(crate) struct Common {
     pub(crate) metrics: Arc<Metrics>,
-    /// The memory budget for buffered request bodies, with one permit per byte.
-    pub(crate) buffers: Arc<Semaphore>,
+    /// The memory budget for buffered request bodies.
+    pub(crate) buffers: Pool,
     pub(crate) regions: Arc<Regions>,
 }
 
@@ -45,7 +49,7 @@ impl Common {
     pub(crate) fn new(gauges: Arc<dyn Gauges>, limits: Limits) -> Self {
         Self {
             metrics: Arc::new(Metrics::new(gauges)),
-            buffers: Arc::new(Semaphore::new(limits.buffered_bytes_max)),
+            buffers: Pool::for_bodies(limits.buffered_bytes_max as u64),
             regions: Arc::default(),
         }
     }
@@ -55,6 +59,7 @@ impl Common {
         Shared(Arc::new(Inner {
             dispatcher: zone.dispatcher(),
             common: self.clone(),
+            mcp: Default::default(),
             zone,
         }))
     }
@@ -65,6 +70,13 @@ impl Shared {
     pub(crate) fn new(app: App, services: Services) -> Self {
         let zone = ServedZone::new(app, services);
         Common::new(zone.gauges(), zone.app.limits).with(zone)
+    }
+
+    /// Returns the zone of a request.
+    pub(crate) fn of(request: &Extensions) -> &Self {
+        request
+            .get()
+            .expect("a request gets its zone before it is routed")
     }
 
     /// Returns a client for the zone, with the rights of `context`.

@@ -22,8 +22,10 @@ mod managed;
 mod pace;
 mod progress;
 mod projector;
+mod rebuilding;
 
 pub use progress::RecordsFigures;
+pub use rebuilding::Rebuilding;
 
 /// The maximum number of rows in a query result.
 pub const SQL_ROWS_MAX: usize = 100_000;
@@ -64,6 +66,7 @@ impl Records {
             source,
             store,
             progress: Arc::new(Progress::default()),
+            writing: Arc::default(),
         };
         let mut task = JoinSet::new();
         task.spawn(projector.clone().run());
@@ -175,6 +178,21 @@ impl Records {
         administer(&*self.authorizer, who).await?;
         self.projector.progress.ask_for_rebuild()?;
         self.status(who).await
+    }
+
+    /// Begins or resumes a rebuild that can stop between its steps. No permission is checked.
+    #[must_use]
+    pub fn rebuilding(&self) -> Rebuilding {
+        Rebuilding::new(self.projector.clone())
+    }
+
+    /// Checks that this node may rebuild the tables.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` while another node writes the tables.
+    pub fn check_is_writer(&self) -> Result<()> {
+        self.projector.progress.check_is_writer()
     }
 
     /// Rebuilds the tables after an erasure, and [scrubs](RecordStore::scrub) the database.

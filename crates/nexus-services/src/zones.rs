@@ -32,6 +32,9 @@ pub struct ListedZone {
     pub description: String,
     /// The zone's limits.
     pub quota: Quota,
+    /// The maximum number of bytes that the zone stores.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_quota: Option<u64>,
     /// The creation time, in nanoseconds since the Unix epoch.
     pub created: i64,
     /// Whether the zone has been destroyed and is waiting to be erased.
@@ -151,6 +154,7 @@ impl ZoneList {
         let zone = ListedZone {
             description: ask.description.unwrap_or_default(),
             quota: changed(Quota::default(), ask.quota),
+            storage_quota: ask.storage_quota.filter(|most| *most > 0),
             unfinished,
             ..self.new_entry(name, bucket)
         };
@@ -172,6 +176,7 @@ impl ZoneList {
             bucket,
             description: String::new(),
             quota: Quota::default(),
+            storage_quota: None,
             created: self.root.clock.now().0,
             destroyed: false,
             unfinished: false,
@@ -185,6 +190,10 @@ impl ZoneList {
             let mut zone = Arc::unwrap_or_clone(self.find(&ask.name)?);
             zone.description = ask.description.unwrap_or(zone.description);
             zone.quota = changed(zone.quota, ask.quota);
+            zone.storage_quota = ask
+                .storage_quota
+                .or(zone.storage_quota)
+                .filter(|most| *most > 0);
             Ok(zone)
         });
         updated.await
@@ -220,8 +229,7 @@ impl ZoneList {
 fn check_name(name: &str) -> Result<()> {
     match name {
         ROOT_ZONE => Err(Error::invalid(
-            "the root zone always exists and cannot be created, destroyed or given a \
-             quota; name another zone",
+            "the root zone always exists and cannot be created or destroyed; name another zone",
         )),
         "default" => Err(Error::invalid(
             "the zone name `default` is reserved, because JSON-RPC clients use it for \

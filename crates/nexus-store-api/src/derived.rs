@@ -62,6 +62,12 @@ pub trait DerivedStore: Send + Sync + 'static {
         None
     }
 
+    /// Returns the space that the entries take, in bytes, which counts against the zone's storage
+    /// quota. By default nothing is counted.
+    async fn stored_bytes(&self) -> Result<u64> {
+        Ok(0)
+    }
+
     /// Returns up to `limit` hashes of contents that have entries, in order, starting after
     /// `after`. The result is empty after the last one.
     async fn contents(&self, after: &str, limit: usize) -> Result<Vec<String>>;

@@ -71,12 +71,22 @@ pub trait RecordStore: Send + Sync + 'static {
         )])
     }
 
+    /// Returns the space that the tables take, in bytes, which counts against the zone's storage
+    /// quota. By default nothing is counted.
+    async fn stored_bytes(&self) -> Result<u64> {
+        Ok(0)
+    }
+
     /// Returns the store for derived data in the same database, if it has one. `zone` is the
     /// [`Mark::zone`] of the zone that will use it.
     fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
         let _ = zone;
         None
     }
+
+    /// Frees the connections and memory that only updates need, because none is expected soon. The
+    /// lease is kept, and every method still works.
+    async fn rest(&self) {}
 
     /// Releases the lease. If the database is unreachable, the lease expires instead.
     async fn release(&self);
@@ -100,6 +110,21 @@ pub trait RecordSource: Send + Sync + 'static {
     /// Returns the update that advances tables that [follow](Fit::Follows) the zone. Without a
     /// mark, returns an update that rebuilds them.
     async fn update(&self, after: Option<Mark>) -> Result<Update>;
+
+    /// Returns one step of a rebuild in place, for tables at `mark` that [follow](Fit::Follows) the
+    /// zone, and the cursor of the next step unless this is the last. `from` is `None` for the first
+    /// step. A step replaces the rows of at most `paths_max` paths, and may be repeated.
+    ///
+    /// By default, the whole rebuild is one step.
+    async fn rebuild_step(
+        &self,
+        mark: Mark,
+        from: Option<&str>,
+        paths_max: usize,
+    ) -> Result<(Update, Option<String>)> {
+        let _ = (mark, from, paths_max);
+        Ok((self.update(None).await?, None))
+    }
 }
 
 /// The result of an attempt to acquire the lease.

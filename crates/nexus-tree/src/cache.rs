@@ -12,6 +12,7 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
 
 use nexus_kernel::Revision;
+use nexus_resources::memory::every_other;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use quick_cache::{Equivalent, Weighter};
@@ -103,6 +104,12 @@ impl MetaCache {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             hasher: RandomState::new(),
         }
+    }
+
+    pub(crate) fn shrink(&self) {
+        self.dentries.retain(every_other());
+        self.inodes.retain(every_other());
+        self.times.retain(every_other());
     }
 
     pub fn dentry(&self, parent: u64, name: &str) -> Option<CachedDentry> {

@@ -198,6 +198,7 @@ impl Caller {
     /// Fails if the request's deadline has passed or its credential is no longer valid.
     pub fn check_may_continue(&self) -> Result<()> {
         self.check_in_force()?;
+        nexus_resources::cpu::check_wanted()?;
         if self.context.deadline.is_none() {
             return Ok(());
         }

@@ -18,6 +18,7 @@ use nexus_kernel::{
     Blob, Durability, Error, FlushBarrier, Kind, Metastore, ObjectKey, ObjectStore, PutMode,
     PutOptions, Result,
 };
+use nexus_resources::memory::every_other;
 pub use nexus_types::CONTENT_BYTES_MAX;
 use parking_lot::Mutex;
 use quick_cache::Weighter;
@@ -31,6 +32,7 @@ use crate::keys;
 mod attached;
 mod background;
 mod barrier;
+mod candidates;
 mod change;
 mod chunk_reader;
 mod chunker;
@@ -65,6 +67,8 @@ pub const WHOLE_BYTES_MAX: usize = 1 << 20;
 pub const BLOB_PREFIX: &str = "b/";
 /// The cache of deltas is this many times smaller than the cache of blobs.
 const DELTA_CACHE_SHARE: u64 = 8;
+/// Verifying a blob of more bytes is heavy work.
+const VERIFIED_IN_PLACE_MAX: usize = 256 << 10;
 
 #[derive(Clone)]
 struct ByBytes;
@@ -99,6 +103,7 @@ pub struct ContentStore {
     consolidations: background::Consolidations,
     compression: compression::Compression,
     pub pins: pins::Pins,
+    pub candidates: candidates::Candidates,
     /// The oldest readable revision.
     floor: Floor,
     algorithm: HashAlgorithm,
@@ -118,6 +123,7 @@ impl ContentStore {
     ) -> Self {
         let bytes = config.cache_bytes;
         let entries = usize::try_from(bytes >> 14).unwrap_or(usize::MAX).max(64);
+        let pins = pins::Pins::default();
         Self {
             relaxed: Arc::new(RelaxedPuts::new(Arc::clone(&objects))),
             objects,
@@ -128,7 +134,8 @@ impl ContentStore {
             outlines: outline::RecentOutlines::default(),
             consolidations: background::Consolidations::default(),
             compression: compression::Compression::default(),
-            pins: pins::Pins::default(),
+            candidates: candidates::Candidates::new(Arc::clone(&pins.abandoned)),
+            pins,
             floor,
             algorithm: config.hash,
             inline_bytes_max: config.inline_bytes_max,
@@ -216,7 +223,9 @@ impl ContentStore {
                 self.floor
                     .check_in_use(&*self.metastore, &keys::references(etag))
                     .await?;
-                let missing = lost("stored content is missing; restore it from a backup");
+                let missing = lost(
+                    "stored content is missing; restore it from a backup or run `nexus-node repair`",
+                );
                 return Err(missing.because(error));
             }
             opened => opened?,
@@ -224,13 +233,25 @@ impl ContentStore {
         let size = usize::try_from(blob.meta.size).unwrap_or(usize::MAX);
         if size > ChunkSizes::DEFAULT.bytes_max.max(self.sizes.bytes_max) {
             return Err(lost(
-                "stored content has the wrong size; restore it from a backup",
+                "stored content has the wrong size; restore it from a backup or run `nexus-node repair`",
             ));
         }
         let stored = collect(blob.body, size).await?;
-        nexus_compression::content_of(stored, |bytes| has_etag(bytes, etag)).ok_or_else(|| {
-            lost("stored content is damaged; restore it from a backup or roll the file back")
+        let expected = *etag;
+        let verify =
+            move || nexus_compression::content_of(stored, |bytes| has_etag(bytes, &expected));
+        let content = match size <= VERIFIED_IN_PLACE_MAX {
+            true => verify(),
+            false => crate::compute::compute(verify).await?,
+        };
+        content.ok_or_else(|| {
+            lost("stored content is damaged; restore it from a backup, roll the file back, or run `nexus-node repair`")
         })
+    }
+
+    pub(crate) fn shrink(&self) {
+        self.cache.retain(every_other());
+        self.deltas.retain(every_other());
     }
 
     /// Evicts a blob from the in-memory cache.
@@ -250,6 +271,7 @@ impl ContentStore {
             },
             durability,
         };
+        self.candidates.add(keys::references(etag));
         self.objects.put(&blob_key(etag), body, options).await?;
         if repairs {
             self.damaged.lock().remove(etag);

@@ -152,6 +152,17 @@ pub fn everything() -> KeyRange {
     }
 }
 
+/// Returns whether a row is part of the history, which retention can remove.
+pub fn is_history(key: &[u8]) -> bool {
+    key.first()
+        .is_some_and(|tag| b"hezlLjuaARDFgGP".contains(tag))
+}
+
+/// Returns whether a row belongs neither to a file nor to the history.
+pub fn is_bookkeeping(key: &[u8]) -> bool {
+    key.first().is_some_and(|tag| b"srvkby".contains(tag))
+}
+
 pub fn all_inodes() -> KeyRange {
     KeyRange::prefix(&b"i"[..])
 }

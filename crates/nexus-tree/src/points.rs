@@ -119,7 +119,7 @@ impl Tree {
 
     /// Returns the last revision at or before `time`. Times increase along the log, except among
     /// concurrent changes.
-    async fn revision_at(&self, time: Timestamp) -> Result<Revision> {
+    pub async fn revision_at(&self, time: Timestamp) -> Result<Revision> {
         self.last_with(|record| record.time <= time.0).await
     }
 
@@ -131,18 +131,30 @@ impl Tree {
     }
 
     /// Finds the last record that satisfies `holds` by binary search. The predicate must also hold
-    /// for all earlier records.
+    /// for all earlier records, except among concurrent changes.
+    ///
+    /// The search sets the bits of the result from the highest down, so the records that it tries
+    /// do not depend on the length of the log. A time therefore always gives the same revision,
+    /// even among concurrent changes. Thinning retention relies on that.
     async fn last_with(&self, holds: impl Fn(&LogRecord) -> bool) -> Result<Revision> {
         let newest = self.revision().await?;
-        let (mut low, mut high) = (Revision::ZERO, newest);
-        while low < high {
-            let middle = Revision(low.0 + (high.0 - low.0) / 2);
-            match self.first_record_after(middle, newest).await? {
-                Some((revision, record)) if holds(&record) => low = revision,
-                _ => high = middle,
+        let (mut bits, mut found) = (0, Revision::ZERO);
+        for bit in (0..u64::BITS).rev() {
+            let tried = Revision(bits | 1 << bit);
+            if found < tried
+                && tried <= newest
+                && let Some((revision, record)) = self
+                    .first_record_after(Revision(tried.0 - 1), newest)
+                    .await?
+                && holds(&record)
+            {
+                found = revision;
+            }
+            if tried <= found {
+                bits = tried.0;
             }
         }
-        Ok(low)
+        Ok(found)
     }
 
     async fn first_record_after(

@@ -1,13 +1,14 @@
-//! Tracks a zone's usage and enforces its quota.
+//! Tracks a zone's usage and enforces its quotas: on files and bytes, for the zone and for single
+//! directories, and on all that the zone stores.
 //!
 //! The inode rows are counted when the zone is opened. After that, a commit reserves what it adds
 //! before it is sent, and releases what it removes after it is applied, so concurrent commits
 //! cannot exceed a limit.
 
-use std::ops::{Add, Sub};
+use std::ops::{Add, AddAssign, Sub};
 use std::sync::Arc;
 
-use nexus_api::Quota;
+use nexus_api::{Quota, QuotaKind, QuotaUse};
 use nexus_kernel::{Error, Freshness, Metastore, Result, Scan};
 use nexus_service_api::helpers::Scanner;
 use parking_lot::Mutex;
@@ -15,6 +16,24 @@ use parking_lot::Mutex;
 use crate::forks::WHITEOUT;
 use crate::keys;
 use crate::records::{self, InodeRecord, place};
+
+mod directories;
+pub mod room;
+mod storage;
+mod stores;
+
+pub(crate) use directories::Marks;
+pub use storage::{
+    DerivedData, Measure, StorageHold, StorageLimits, StorageMeter, without_storage_limit,
+};
+pub(crate) use stores::{MeteredObjects, MeteredRows};
+
+/// The quotas that can be added to an open zone.
+#[derive(Default)]
+pub struct Quotas {
+    pub storage: Arc<StorageMeter>,
+    pub(crate) directories: directories::DirectoryQuotas,
+}
 
 /// A number of files and bytes, or a change in them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,16 +46,34 @@ impl Load {
     /// Returns the usage of one inode. Entries that exist only in an attached store count as zero,
     /// so that browsing the store never exceeds the quota.
     pub(crate) fn of(record: Option<&InodeRecord>) -> Self {
-        let is_elsewhere = |record: &InodeRecord| {
-            record.place == place::EXTERNAL || record.is_dir() && record.external.is_some()
-        };
         match record {
-            Some(record) if !is_elsewhere(record) => Self {
+            Some(record) if !Self::is_elsewhere(record) => Self {
                 files: 1,
                 bytes: record.size.cast_signed(),
             },
             _ => Self::default(),
         }
+    }
+
+    pub(crate) fn is_elsewhere(record: &InodeRecord) -> bool {
+        record.place == place::EXTERNAL || record.is_dir() && record.external.is_some()
+    }
+
+    async fn of_zone(metastore: &dyn Metastore) -> Result<Self> {
+        // The root directory does not count.
+        let mut held = Self {
+            files: -1,
+            bytes: 0,
+        };
+        let scan = Scan::forward(keys::all_inodes(), 1_000);
+        let mut inodes = Scanner::new(metastore, scan, Freshness::Linearizable);
+        while let Some(entry) = inodes.next_row().await? {
+            if entry.value.bytes != WHITEOUT {
+                held += Self::of(Some(&records::decode(entry.value.bytes)?));
+            }
+            tokio::task::consume_budget().await;
+        }
+        Ok(held)
     }
 
     pub(crate) fn is_fewer_files(self) -> bool {
@@ -62,6 +99,12 @@ impl Add for Load {
     }
 }
 
+impl AddAssign for Load {
+    fn add_assign(&mut self, other: Self) {
+        *self = *self + other;
+    }
+}
+
 impl Sub for Load {
     type Output = Self;
 
@@ -73,56 +116,76 @@ impl Sub for Load {
     }
 }
 
-/// Tracks a zone's usage against its quota.
-pub struct Meter(Mutex<(Quota, Load)>);
+/// Tracks the files and bytes of a zone or a directory against its quota.
+pub struct Meter {
+    state: Mutex<(Quota, Load)>,
+    /// Whether this is the quota in the list of zones.
+    is_imposed: bool,
+}
 
 #[nexus_macros::declare_send]
 impl Meter {
     /// Counts the usage of a zone. The zone must not change during the call.
     pub async fn count(metastore: &dyn Metastore, quota: Quota) -> Result<Self> {
-        // The root directory does not count.
-        let mut held = Load {
-            files: -1,
-            bytes: 0,
-        };
-        let scan = Scan::forward(keys::all_inodes(), 1_000);
-        let mut inodes = Scanner::new(metastore, scan, Freshness::Linearizable);
-        while let Some(entry) = inodes.next_row().await? {
-            if entry.value.bytes != WHITEOUT {
-                held = held + Load::of(Some(&records::decode(entry.value.bytes)?));
-            }
+        Ok(Self {
+            state: Mutex::new((quota, Load::of_zone(metastore).await?)),
+            is_imposed: true,
+        })
+    }
+
+    fn of_directory(quota: Quota, held: Load) -> Self {
+        Self {
+            state: Mutex::new((quota, held)),
+            is_imposed: false,
         }
-        Ok(Self(Mutex::new((quota, held))))
+    }
+
+    fn has_limits(&self) -> bool {
+        self.quotas().next().is_some()
+    }
+
+    fn quotas(&self) -> impl Iterator<Item = QuotaUse> {
+        let (quota, held) = *self.state.lock();
+        self.uses(quota, held)
+    }
+
+    fn uses(&self, quota: Quota, held: Load) -> impl Iterator<Item = QuotaUse> {
+        let both = [
+            (QuotaKind::Files, quota.files, held.files),
+            (QuotaKind::Bytes, quota.bytes, held.bytes),
+        ];
+        both.into_iter().filter_map(|(kind, limit, used)| {
+            Some(QuotaUse {
+                path: String::new(),
+                kind,
+                limit: limit?,
+                used: used.max(0).cast_unsigned(),
+                imposed: self.is_imposed,
+            })
+        })
     }
 
     /// Sets the quota, which applies from the next commit. The front ends enforce its rate limit.
     pub fn set_quota(&self, quota: Quota) {
-        self.0.lock().0 = quota;
+        self.state.lock().0 = quota;
     }
 
     /// Returns the number of files and bytes that count against the quota.
     pub fn used(&self) -> (u64, u64) {
-        let held = self.0.lock().1.growth();
+        let held = self.state.lock().1.growth();
         (held.files.cast_unsigned(), held.bytes.cast_unsigned())
     }
 
     /// Returns the number of bytes that are still available, if there is a byte limit.
     pub fn room(&self) -> Option<u64> {
-        let (quota, held) = &*self.0.lock();
+        let (quota, held) = &*self.state.lock();
         let used = held.growth().bytes.cast_unsigned();
         quota.bytes.map(|most| most.saturating_sub(used))
     }
 
-    /// Returns whether the quota leaves room for this many more files and bytes.
-    pub fn has_room_for(&self, files: u64, bytes: u64) -> bool {
-        let (used, quota) = (self.used(), self.0.lock().0);
-        let fits = |most: Option<u64>, needed: u64| most.is_none_or(|most| needed <= most);
-        fits(quota.files, used.0 + files) && fits(quota.bytes, used.1 + bytes)
-    }
-
     /// Rejects a file that is larger than the whole quota, before it is uploaded.
     pub fn check_size(&self, bytes: u64) -> Result<()> {
-        match self.0.lock().0.bytes.filter(|most| bytes > *most) {
+        match self.state.lock().0.bytes.filter(|most| bytes > *most) {
             Some(most) => Err(Error::limit(
                 "the file is larger than the zone's quota; ask the node's administrator \
                  to raise the quota",
@@ -135,43 +198,54 @@ impl Meter {
     /// Reserves quota for a commit that changes the stored usage by `stored`. A limit rejects the
     /// commit only if `judged` also increases that quantity.
     pub(crate) fn reserve(self: &Arc<Self>, stored: Load, judged: Load) -> Result<Reservation> {
-        let (quota, held) = &mut *self.0.lock();
-        for (name, most, used, stored, judged) in [
-            (
-                "quota_files",
-                quota.files,
-                held.files,
-                stored.files,
-                judged.files,
-            ),
-            (
-                "quota_bytes",
-                quota.bytes,
-                held.bytes,
-                stored.bytes,
-                judged.bytes,
-            ),
-        ] {
-            if let Some(most) = most
-                && stored.min(judged) > 0
-                && (used + stored).cast_unsigned() > most
-            {
-                return Err(Error::limit(
-                    "the change would exceed the zone's quota; remove files, or ask the \
-                     node's administrator to raise the quota",
-                )
-                .with(name, most)
-                .with("used", used)
-                .with("needed", stored));
+        let (quota, held) = &mut *self.state.lock();
+        for quota in self.uses(*quota, *held) {
+            let (needed, judged) = match quota.kind {
+                QuotaKind::Files => (stored.files, judged.files),
+                _ => (stored.bytes, judged.bytes),
+            };
+            if needed.min(judged) > 0 && needed.cast_unsigned() > quota.available() {
+                return Err(refusal(&quota, needed.cast_unsigned()));
             }
         }
-        *held = *held + stored.growth();
+        *held += stored.growth();
         Ok(Reservation {
             meter: Arc::clone(self),
             change: stored,
             back: stored.growth(),
         })
     }
+}
+
+fn refusal(quota: &QuotaUse, needed: u64) -> Error {
+    let fact = match quota.kind {
+        QuotaKind::Files => "quota_files",
+        QuotaKind::Bytes => "quota_bytes",
+        QuotaKind::Storage => return storage_refusal(quota.limit, quota.used, needed),
+    };
+    let error = Error::limit(if quota.imposed {
+        "the change would exceed the zone's quota; remove files, or ask the node's administrator \
+         to raise the quota"
+    } else {
+        "the change would exceed the quota of a directory, which `nexus quotas list PATH` shows; \
+         remove files there, or ask an administrator to raise the quota"
+    });
+    error
+        .with(fact, quota.limit)
+        .with("used", quota.used)
+        .with("needed", needed)
+}
+
+fn storage_refusal(limit: u64, used: u64, needed: u64) -> Error {
+    Error::limit(
+        "the change would exceed the zone's storage quota, which also counts history; `nexus \
+         usage` shows an administrator what would free space",
+    )
+    // Mounts recognise a quota by this fact.
+    .with("quota_bytes", limit)
+    .with("quota_storage", true)
+    .with("used", used)
+    .with("needed", needed)
 }
 
 /// The quota reserved for a commit. It is released on drop unless an outcome was recorded.
@@ -194,7 +268,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let held = &mut self.meter.0.lock().1;
+        let held = &mut self.meter.state.lock().1;
         *held = *held - self.back;
     }
 }

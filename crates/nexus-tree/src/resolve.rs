@@ -162,6 +162,7 @@ impl ResolvedPath<'_> {
 
 fn circle(path: &str) -> Error {
     Error::limit("too many symbolic links; the path probably contains a loop")
+        .with("links_max", LINKS_MAX)
         .with("loop", true)
         .with("path", path)
 }

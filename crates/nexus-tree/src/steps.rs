@@ -247,7 +247,9 @@ async fn apply_all(
             _ => error.with("step", position),
         })?);
         warnings.push(std::mem::take(&mut tx.warnings));
+        tx.check_rows_so_far()?;
     }
+    tx.check_inline_bytes()?;
     Ok(warnings)
 }
 

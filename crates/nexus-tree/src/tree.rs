@@ -25,7 +25,7 @@ use crate::intercept::Interceptor;
 use crate::keys;
 use crate::moments::Moments;
 use crate::mounts::MountPoints;
-use crate::quota::Meter;
+use crate::quota::{Meter, MeteredObjects, MeteredRows, Quotas};
 use crate::records::{self, InodeRecord};
 use crate::subtree_leases::SubtreeLeases;
 use crate::types::{FileKind, Ino};
@@ -76,8 +76,9 @@ pub struct Tree {
     /// Signals that a tree was detached and needs to be purged.
     pub detached: Notify,
     pub counters: Counters,
-    /// The usage meter, if the zone can have a quota.
+    /// The usage meter, if a quota can be imposed on the zone.
     pub meter: Option<Arc<Meter>>,
+    pub quotas: Quotas,
 }
 
 #[derive(Default)]
@@ -133,6 +134,11 @@ impl Tree {
         hooks: Arc<dyn CommitCallbacks>,
         mut config: TreeConfig,
     ) -> Result<Self> {
+        let quotas = Quotas::default();
+        let stores = Stores {
+            metastore: Arc::new(MeteredRows(stores.metastore, Arc::clone(&quotas.storage))),
+            objects: Arc::new(MeteredObjects(stores.objects, Arc::clone(&quotas.storage))),
+        };
         let metastore = Arc::clone(&stores.metastore);
         config.content.hash = format(&*metastore, &config).await?;
         let topology = metastore
@@ -167,6 +173,7 @@ impl Tree {
             detached: Notify::new(),
             counters: Counters::default(),
             meter: None,
+            quotas,
             metastore,
         };
         tree.metastore.set_barrier(tree.content.barrier());
@@ -295,7 +302,7 @@ pub fn format_with_deltas(hash: HashAlgorithm) -> Op {
 }
 
 /// Returns the operation that upgrades a zone to the format that compressed blobs require.
-pub(crate) fn format_with_compression(hash: HashAlgorithm) -> Op {
+pub fn format_with_compression(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_COMPRESSION, hash)
 }
 
@@ -354,5 +361,12 @@ fn empty_zone(config: &TreeConfig) -> Txn {
             Op::Put(keys::inode(Ino::ROOT.0), records::encode(&root)),
         ],
         durability: Durability::Sync,
+    }
+}
+
+impl nexus_resources::memory::Shrink for Tree {
+    fn shrink(&self) {
+        self.cache.shrink();
+        self.content.shrink();
     }
 }

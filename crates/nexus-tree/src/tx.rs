@@ -42,6 +42,7 @@ mod lineage;
 mod log_record;
 mod mounts;
 mod preload;
+mod quotas;
 mod replacing;
 
 pub use commit::Committed;

@@ -103,6 +103,11 @@ impl<'a> View<'a> {
         if let Some(external) = self.tree.external_of(parent) {
             external.freshen(parent, name).await?;
         }
+        self.stored_dentry(parent, name).await
+    }
+
+    /// Returns the latest dentry of a name without consulting an attached store, which may commit.
+    pub(crate) async fn stored_dentry(&self, parent: u64, name: &str) -> Result<CachedDentry> {
         let cache = &self.tree.cache;
         if !self.fresh
             && let Some(hit) = cache.dentry(parent, name)
@@ -273,21 +278,46 @@ impl<'a> View<'a> {
             external.reaches(dir, from, false).await?;
         }
         loop {
-            let page = self.scan(keys::dentries(dir, after), limit).await?;
-            let entries = page.entries.into_iter();
-            let children = entries.map(|entry| child(&entry.key, entry.value.bytes));
-            let children: Vec<Child> = children.collect::<Result<_>>()?;
-            let last = children.last().map(|child| child.name.clone());
+            let (children, resume) = self.child_rows(dir, after, limit).await?;
             let Some(external) = self.tree.external_of(dir) else {
-                return Ok((children, last.filter(|_| page.more)));
+                return Ok((children, resume));
             };
+            let last = children.last().map(|child| child.name.clone());
             // A full page says nothing about the names after it.
-            let full = page.more || children.len() == limit;
+            let full = resume.is_some() || children.len() == limit;
             let upto = last.as_deref().filter(|_| full);
             if external.reaches(dir, upto, true).await? {
                 return Ok((children, last.filter(|_| full)));
             }
         }
+    }
+
+    /// Lists the latest names without consulting an attached store, which may commit.
+    pub(crate) async fn stored_children(
+        &self,
+        dir: u64,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Child>, Option<String>)> {
+        match is_forked(dir) {
+            true => self.children(dir, after, limit).await,
+            false => self.child_rows(dir, after, limit).await,
+        }
+    }
+
+    async fn child_rows(
+        &self,
+        dir: u64,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<Child>, Option<String>)> {
+        let page = self.scan(keys::dentries(dir, after), limit).await?;
+        let entries = page.entries.into_iter();
+        let children = entries.map(|entry| child(&entry.key, entry.value.bytes));
+        let children: Vec<Child> = children.collect::<Result<_>>()?;
+        let last = children.last().filter(|_| page.more);
+        let last = last.map(|child| child.name.clone());
+        Ok((children, last))
     }
 
     /// Lists the names at `at` by merging a page of current dentries with a page of superseded

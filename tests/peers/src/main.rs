@@ -12,16 +12,11 @@
 
 mod enclosure;
 mod grpc;
-mod http;
 mod install;
 mod load;
 mod mount;
-mod noise;
 mod options;
-mod process;
 mod proxy;
-mod report;
-mod rounds;
 mod rows;
 mod servers;
 mod site;
@@ -31,6 +26,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use nexus_peers::{http, noise, process, report, rounds};
 
 use crate::enclosure::Stage;
 use crate::options::Options;

@@ -29,7 +29,7 @@ impl Mount {
         let root = home.path().join("mount");
         fs::create_dir(&root)?;
         command.env("HOME", home.path()).current_dir(home.path());
-        let process = Process::start(site, name, command.arg(&root))?;
+        let process = Process::start(&site.logs(), name, command.arg(&root))?;
         let mut mount = Self {
             process,
             root,

@@ -2,19 +2,17 @@
 
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::site::Site;
-
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a program and returns its standard output. Fails if the program fails.
-pub(crate) fn output(command: &mut Command) -> Result<String> {
+pub fn output(command: &mut Command) -> Result<String> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line = Vec::from_iter(words.map(|word| word.to_string_lossy())).join(" ");
     let ended = command.output();
@@ -28,12 +26,12 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     clippy::disallowed_methods,
     reason = "delays and polling intervals have a fixed duration"
 )]
-pub(crate) fn pause(time: Duration) {
+pub fn pause(time: Duration) {
     std::thread::sleep(time);
 }
 
 /// A program that runs in the background. Dropping the value kills it and its children.
-pub(crate) struct Process {
+pub struct Process {
     name: String,
     child: Child,
     log: PathBuf,
@@ -41,8 +39,8 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a program. Its output replaces the log of the last process with this name.
-    pub(crate) fn start(site: &Site, name: &str, command: &mut Command) -> Result<Self> {
-        let log = site.logs().join(format!("{name}.log"));
+    pub fn start(logs: &Path, name: &str, command: &mut Command) -> Result<Self> {
+        let log = logs.join(format!("{name}.log"));
         let file = File::create(&log);
         let file = file.with_context(|| format!("could not create {}", log.display()))?;
         command.stdout(file.try_clone()?).stderr(file);
@@ -54,13 +52,17 @@ impl Process {
         })
     }
 
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Returns what the process has printed so far.
-    pub(crate) fn printed(&self) -> String {
+    pub fn printed(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
     /// Repeats `check` until it succeeds. Fails if the process exits first, or after a minute.
-    pub(crate) fn wait_until<T>(&mut self, mut check: impl FnMut(&Self) -> Result<T>) -> Result<T> {
+    pub fn wait_until<T>(&mut self, mut check: impl FnMut(&Self) -> Result<T>) -> Result<T> {
         let start = Instant::now();
         loop {
             let error = match check(self) {
@@ -78,7 +80,7 @@ impl Process {
     }
 
     /// Waits until the process exits by itself, and fails unless it succeeds.
-    pub(crate) fn wait_for_exit(&mut self) -> Result<()> {
+    pub fn wait_for_exit(&mut self) -> Result<()> {
         let start = Instant::now();
         while start.elapsed() < TIMEOUT {
             match self.child.try_wait()? {

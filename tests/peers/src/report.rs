@@ -1,13 +1,13 @@
 //! Collects the results and prints them as a table.
 
-pub(crate) const MIB: usize = 1 << 20;
+pub const MIB: usize = 1 << 20;
 
 #[derive(Default)]
-pub(crate) struct Report(Vec<String>);
+pub struct Report(Vec<String>);
 
 /// The unit of a figure.
 #[derive(Clone, Copy)]
-pub(crate) enum Unit {
+pub enum Unit {
     Seconds,
     PerSecond,
     BytesPerSecond,
@@ -15,14 +15,14 @@ pub(crate) enum Unit {
 
 impl Report {
     /// Adds a result with its baseline, and prints it immediately to show progress.
-    pub(crate) fn row(&mut self, what: &str, figure: &str, baseline: &str, ratio: &str) {
+    pub fn row(&mut self, what: &str, figure: &str, baseline: &str, ratio: &str) {
         eprintln!("{what}: {figure} ({baseline})");
         let row = format!("| {what} | {figure} | {baseline} | {ratio} |\n");
         self.0.push(row);
     }
 
     /// Adds a row that compares Nexus with a peer. A ratio above 1 means that Nexus is faster.
-    pub(crate) fn versus(&mut self, what: &str, unit: Unit, ours: f64, peer: &str, theirs: f64) {
+    pub fn versus(&mut self, what: &str, unit: Unit, ours: f64, peer: &str, theirs: f64) {
         let ratio = match unit {
             Unit::Seconds => theirs / ours,
             Unit::PerSecond | Unit::BytesPerSecond => ours / theirs,
@@ -32,14 +32,14 @@ impl Report {
         self.row(what, &unit.show(ours), &baseline, &ratio);
     }
 
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let head = "| what | figure | baseline, same run | ratio |\n| --- | --- | --- | --- |\n";
         head.to_owned() + &self.0.concat()
     }
 }
 
 impl Unit {
-    pub(crate) fn show(self, value: f64) -> String {
+    pub fn show(self, value: f64) -> String {
         match (self, value) {
             (Self::Seconds, ..0.001) => format!("{:.0} us", value * 1e6),
             (Self::Seconds, ..0.1) => format!("{:.2} ms", value * 1e3),
@@ -52,7 +52,7 @@ impl Unit {
 }
 
 /// Formats a number of bytes.
-pub(crate) fn size(bytes: usize) -> String {
+pub fn size(bytes: usize) -> String {
     let (unit, name) = match bytes {
         ..MIB => (1 << 10, "KiB"),
         MIB..0x4000_0000 => (MIB, "MiB"),

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 /// Measures each subject once in every round, and returns the median of each of its figures. Each
 /// round begins with the next subject, so that none is always first.
-pub(crate) fn alternate<S: Copy, const SUBJECTS: usize, const FIGURES: usize>(
+pub fn alternate<S: Copy, const SUBJECTS: usize, const FIGURES: usize>(
     rounds: u32,
     subjects: [S; SUBJECTS],
     mut measure: impl FnMut(S) -> Result<[f64; FIGURES]>,
@@ -24,14 +24,14 @@ pub(crate) fn alternate<S: Copy, const SUBJECTS: usize, const FIGURES: usize>(
 }
 
 /// Returns the seconds that `work` takes.
-pub(crate) fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<f64> {
+pub fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<f64> {
     let start = Instant::now();
     work()?;
     Ok(start.elapsed().as_secs_f64())
 }
 
 /// Returns the median of at least one value.
-pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2].midpoint(values[(values.len() - 1) / 2])
 }

@@ -38,6 +38,8 @@ impl S3 {
         let own = [
             ("NEXUS_OBJECT_STORE", &*self.store),
             ("NEXUS_BACKUP_EVERY", "off"),
+            // These tests count what `nexus gc` removes.
+            ("NEXUS_HOUSEKEEPING_EVERY", "off"),
         ];
         [&CREDENTIALS[..], &own, more].concat()
     }
@@ -99,6 +101,41 @@ fn a_lost_machine_comes_back_from_the_scheduled_backups_in_its_bucket() {
     let node = elsewhere.start();
     assert_filled(&node.cli_with(&tenant), 2);
     assert!(node.cli_with(&tenant).run(["cat", "/new"]).stdout == large(3));
+}
+
+#[test]
+fn a_repair_replaces_the_blobs_of_damaged_packs_from_the_cache_and_from_a_backup() {
+    let (s3, home, backups) = (S3::start(), Home::new(), super::Folder::new());
+    let settings = s3.settings(&[]);
+    let node = home.start_with(&settings);
+    let (tenant, key) = (fill(&node.cli()), node.key().to_owned());
+    node.cli().ok(["backup", backups.name()]);
+    node.http().write("/gone", large(3)).ok();
+    node.http()
+        .with_key(&tenant)
+        .write("/cached", large(4))
+        .ok();
+    node.stop();
+    let backend = &s3.server.backend;
+    for key in s3.runtime.block_on(backend.keys()) {
+        if key.contains("/packs/") {
+            s3.runtime.block_on(backend.seed(&key, "damage".into()));
+        }
+    }
+    std::fs::remove_dir_all(home.data().join("bucket-cache")).unwrap();
+    std::fs::write(home.data().join("bucket-index.redb"), "damage").unwrap();
+
+    let (new, mut findings) =
+        super::repair::repaired(&home, &settings, &["--from", backups.name()]);
+    findings.retain(|finding| finding["kind"] != "note");
+    let paths = Vec::from_iter(findings.iter().map(|finding| &finding["path"]));
+    assert_eq!(paths, ["/gone"], "{findings:?}");
+    std::fs::remove_dir_all(new.data().join("bucket-cache")).unwrap();
+    new.knows_admin_key(&key);
+    let node = new.start_with(&settings);
+    assert_filled(&node.cli(), 1);
+    assert_filled(&node.cli_with(&tenant), 2);
+    assert!(node.http().with_key(&tenant).read("/cached").body == large(4));
 }
 
 #[test]

@@ -43,7 +43,7 @@ pub(super) fn may_mount() -> bool {
 }
 
 /// Returns the path by which this process reaches a path in the node's mount namespace.
-fn as_seen_by(node: &Node<'_>, path: &Path) -> PathBuf {
+pub(super) fn as_seen_by(node: &Node<'_>, path: &Path) -> PathBuf {
     format!("/proc/{}/root{}", node.process().id(), path.display()).into()
 }
 
@@ -73,7 +73,7 @@ impl Ballast {
         Self(path)
     }
 
-    fn remove(self) {
+    pub(super) fn remove(self) {
         fs::remove_file(self.0).expect("it was made");
     }
 }
@@ -158,7 +158,7 @@ fn limit_files_to(process: &Process, bytes: u64) {
 /// stops; after a restart every batch is there whole or not at all.
 #[test]
 fn a_metastore_that_cannot_grow_says_so_and_loses_nothing() {
-    // Above the segments of the object store's journal, which have their size from the start.
+    // Above the largest segment of the object store's journal.
     const FILE_BYTES_MAX: u64 = 34 << 20;
     let home = Home::new();
     let node = home.start();

@@ -56,6 +56,7 @@ pub(super) async fn by_inode(eve: &Client, ino: u64, past: &At) -> String {
             inodes.attributes(ino, at).await,
             inodes.read_directory(ino, None, 100, true, at).await,
             inodes.parent_of(ino, at).await,
+            inodes.quotas(ino).await,
             inodes.versions(ino, 10, at).await,
             inodes.metadata_keys(ino, at).await,
             inodes.metadata_value(ino, "note", at).await,

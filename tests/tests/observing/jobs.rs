@@ -11,7 +11,7 @@ use nexus_fs::{Checkpoint, GcProgress, Session, Stores, WriteOptions, Zone, Zone
 use nexus_service_api::{Context, SystemClock};
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_test_s3::Server;
-use nexus_tests::{Cluster, Home, Node, WAIT_MAX, sh};
+use nexus_tests::{Cli, Home, Node, WAIT_MAX, sh};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -20,12 +20,15 @@ use tokio::sync::{Mutex, watch};
 use super::{lines, writer};
 use crate::buckets::{CREDENTIALS, uri};
 
+mod resuming;
+
 /// An S3 server behind a proxy that can hold back requests.
 struct Bucket {
     runtime: Runtime,
-    _server: Server,
+    server: Server,
     address: SocketAddr,
-    is_open: watch::Sender<bool>,
+    /// The requests that contain this text are held back.
+    held: watch::Sender<Option<String>>,
     /// Whether a request has reached the proxy since it began holding them back.
     is_asked: watch::Sender<bool>,
 }
@@ -38,8 +41,8 @@ impl Bucket {
             .block_on(TcpListener::bind("127.0.0.1:0"))
             .expect("a port is free");
         let (address, behind) = (listener.local_addr().expect("it is bound"), server.address);
-        let (is_open, is_asked) = (watch::Sender::new(true), watch::Sender::new(false));
-        let valve = (is_open.clone(), is_asked.clone());
+        let (held, is_asked) = (watch::Sender::new(None), watch::Sender::new(false));
+        let valve = (held.clone(), is_asked.clone());
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 tokio::spawn(pass_on(client, behind, valve.clone()));
@@ -47,9 +50,9 @@ impl Bucket {
         });
         Self {
             runtime,
-            _server: server,
+            server,
             address,
-            is_open,
+            held,
             is_asked,
         }
     }
@@ -57,18 +60,25 @@ impl Bucket {
     /// A node that has it mounted on `/data`, with a file in each of three directories.
     fn mounted_in<'home>(&self, home: &'home Home) -> Node<'home> {
         let node = home.start_with(&CREDENTIALS);
-        node.cli()
-            .ok(["mount-store", &uri(self.address, "data"), "/data"]);
-        for path in ["/data/a/1", "/data/b/2", "/data/c/3"] {
-            node.cli().ok(["write", "-p", path, "text"]);
-        }
+        self.mount(&node.cli());
         node
+    }
+
+    fn mount(&self, cli: &Cli) {
+        cli.ok(["mount-store", &uri(self.address, "data"), "/data"]);
+        for path in ["/data/a/1", "/data/b/2", "/data/c/3"] {
+            cli.ok(["write", "-p", path, "text"]);
+        }
     }
 
     /// Shuts the valve, and returns when what `begin` has set going waits there.
     fn holding<T>(&self, begin: impl FnOnce() -> T) -> T {
+        self.holding_only("", begin)
+    }
+
+    fn holding_only<T>(&self, text: &str, begin: impl FnOnce() -> T) -> T {
         self.is_asked.send_replace(false);
-        self.is_open.send_replace(false);
+        self.held.send_replace(Some(text.into()));
         let begun = begin();
         let mut is_asked = self.is_asked.subscribe();
         let asked = async {
@@ -84,14 +94,14 @@ impl Bucket {
     }
 
     fn open(&self) {
-        self.is_open.send_replace(true);
+        self.held.send_replace(None);
     }
 }
 
 async fn pass_on(
     mut client: TcpStream,
     server: SocketAddr,
-    (is_open, is_asked): (watch::Sender<bool>, watch::Sender<bool>),
+    (held, is_asked): (watch::Sender<Option<String>>, watch::Sender<bool>),
 ) -> std::io::Result<()> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 
@@ -101,8 +111,15 @@ async fn pass_on(
     let requests = async {
         let mut piece = vec![0; 1 << 16];
         while let length @ 1.. = asked.read(&mut piece).await? {
-            is_asked.send_replace(true);
-            _ = is_open.subscribe().wait_for(|is| *is).await;
+            let request = String::from_utf8_lossy(&piece[..length]);
+            if held
+                .borrow()
+                .as_ref()
+                .is_some_and(|text| request.contains(text))
+            {
+                is_asked.send_replace(true);
+                _ = held.subscribe().wait_for(Option::is_none).await;
+            }
             to_server.write_all(&piece[..length]).await?;
         }
         Ok(())
@@ -116,6 +133,14 @@ async fn pass_on(
 #[track_caller]
 fn jobs(node: &Node<'_>, command: &str) -> Value {
     lines(&node.cli(), &format!("jobs {command}")).remove(0)
+}
+
+/// Returns the jobs that the node did not start by itself.
+#[track_caller]
+fn listed(cli: &Cli) -> Vec<Value> {
+    let mut jobs = lines(cli, "jobs list");
+    jobs.retain(|job| job["automatic"] == false);
+    jobs
 }
 
 fn id(job: &Value) -> String {
@@ -153,7 +178,7 @@ fn each_kind_ends_with_its_result_which_outlives_the_node() {
         !failed.status.success() && said.contains("no store is attached"),
         "{said}"
     );
-    let before = lines(&node.cli(), "jobs list");
+    let before = listed(&node.cli());
     let kinds: Vec<_> = before
         .iter()
         .map(|job| job["kind"].as_str().unwrap())
@@ -162,7 +187,7 @@ fn each_kind_ends_with_its_result_which_outlives_the_node() {
     node.kill();
 
     let node = home.start();
-    assert_eq!(lines(&node.cli(), "jobs list"), before);
+    assert_eq!(listed(&node.cli()), before);
     let refused = node.cli().fails(["jobs", "pause", &id(&before[2])]);
     assert!(refused.contains("has already ended"), "{refused}");
 }
@@ -239,7 +264,7 @@ fn the_work_of_a_request_is_a_job_while_it_runs() {
         thread::spawn(move || http.post("/api/v2/stores/sync", &json!({"path": "/data"})))
     };
     let request = bucket.holding(sync);
-    let job = jobs(&node, "list");
+    let job = listed(&node.cli()).remove(0);
     assert_eq!(
         (&job["background"], &job["started_by"]),
         (&json!(false), &json!("user:admin"))
@@ -249,10 +274,13 @@ fn the_work_of_a_request_is_a_job_while_it_runs() {
     assert_eq!(at_rest(&node, &id(&job))["state"], "paused");
     jobs(&node, &format!("resume {}", id(&job)));
     assert_eq!(request.join().unwrap().ok().json()["names"], 6);
-    assert_eq!(node.cli().ok(["jobs", "list"]), "");
+    assert!(listed(&node.cli()).is_empty());
 
     let request = bucket.holding(sync);
-    jobs(&node, &format!("cancel {}", id(&jobs(&node, "list"))));
+    jobs(
+        &node,
+        &format!("cancel {}", id(&listed(&node.cli()).remove(0))),
+    );
     let answer = request.join().unwrap();
     assert!(
         answer.status == 409 && answer.text().contains("cancelled"),
@@ -296,48 +324,6 @@ async fn a_collection_holds_nothing_at_its_checkpoints() {
 }
 
 #[test]
-fn the_next_leader_knows_the_jobs_of_the_last() {
-    let mut cluster = Cluster::of(3);
-    let leader = cluster.leader(0);
-    let follower = (leader + 1) % 3;
-    let job = lines(&cluster.cli(follower), "jobs start verify --wait");
-    cluster.take(leader).kill();
-    assert_eq!(lines(&cluster.cli(follower), "jobs list"), job);
-}
-
-#[test]
-fn a_rebuild_shows_and_says_that_it_cannot_pause() {
-    let home = Home::new();
-    // A port that was free a moment ago: the database is away, so the rebuild lasts.
-    let away = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
-    let (store, reader) = (
-        format!("postgresql://a@{away}/n"),
-        format!("postgresql://b@{away}/n"),
-    );
-    let node = home.start_with(&[
-        ("NEXUS_RECORD_STORE", &store),
-        ("NEXUS_RECORD_READER", &reader),
-    ]);
-    node.cli().ok(["records", "rebuild"]);
-    let job = jobs(&node, "list");
-    assert_eq!(
-        (&job["kind"], &job["state"]),
-        (&json!("rebuild_records"), &json!("running"))
-    );
-    for wish in ["pause", "cancel"] {
-        let refused = node.cli().fails(["jobs", wish, &id(&job)]);
-        assert!(
-            refused.contains("cannot be paused or cancelled"),
-            "{refused}"
-        );
-    }
-    assert!(node.stop().success());
-}
-
-#[test]
 fn the_last_hundred_are_kept() {
     let home = Home::new();
     let node = home.start();
@@ -351,13 +337,7 @@ fn the_last_hundred_are_kept() {
         job
     };
     let ids: Vec<_> = (0..102).map(run).collect();
-    let listed = |node: &Node<'_>| {
-        lines(&node.cli(), "jobs list")
-            .iter()
-            .rev()
-            .map(id)
-            .collect::<Vec<_>>()
-    };
+    let listed = |node: &Node<'_>| listed(&node.cli()).iter().rev().map(id).collect::<Vec<_>>();
     assert_eq!(listed(&node), ids[2..]);
     node.kill();
     assert_eq!(listed(&home.start()), ids[2..]);
@@ -397,5 +377,5 @@ fn jobs_are_for_the_administrators_of_their_zone() {
             "{wrong}"
         );
     }
-    assert_eq!(lines(&node.cli(), "jobs list").len(), 1);
+    assert_eq!(listed(&node.cli()).len(), 1);
 }

@@ -21,6 +21,7 @@ fn folder(package: &Package) -> Option<Finding> {
         "nexus-bench" => "tests/bench/Cargo.toml".to_owned(),
         "nexus-nemesis" => "tests/nemesis/Cargo.toml".to_owned(),
         "nexus-peers" => "tests/peers/Cargo.toml".to_owned(),
+        "nexus-tenants" => "tests/tenants/Cargo.toml".to_owned(),
         "nexus-features" => "tests/features/Cargo.toml".to_owned(),
         name => format!("crates/{name}/Cargo.toml"),
     };

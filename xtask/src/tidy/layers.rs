@@ -10,6 +10,7 @@ const STORE_API: &str = "nexus-store-api";
 const ARCHIVE: &str = "nexus-archive";
 const MACROS: &str = "nexus-macros";
 const BUFFERS: &str = "nexus-buffers";
+const RESOURCES: &str = "nexus-resources";
 const COMPRESSION: &str = "nexus-compression";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
@@ -43,7 +44,16 @@ const BELOW_HOST: &[&str] = &[
     "nexus-backup",
     PLACEMENT,
     "nexus-platform",
+    "nexus-repair",
     "nexus-server",
+];
+const BELOW_REPAIR: &[&str] = &[
+    KERNEL,
+    COMPRESSION,
+    FS,
+    "nexus-backup",
+    "nexus-relations",
+    "nexus-tree",
 ];
 const BELOW_APP: &[&str] = &[
     KERNEL,
@@ -103,6 +113,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
         KERNEL | MACROS | BUFFERS | COMPRESSION | TEXT | RANKING => &[],
         "nexus-nemesis" | "nexus-peers" => &[],
+        "nexus-tenants" => &["nexus-peers"],
         "nexus-run" => &[KERNEL, TEXT],
         API | ARCHIVE | DOCUMENTS | STORE_API | "nexus-relations" => &[KERNEL],
         SERVICE_API | TYPES => &[KERNEL, API],
@@ -119,7 +130,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
             "nexus-tree",
         ],
         SERVICES => &[KERNEL, API, SERVICE_API, STORE_API, "nexus-relations"],
-        "nexus-index" => &[KERNEL],
+        RESOURCES | "nexus-index" => &[KERNEL],
         KNOWLEDGE => &[
             KERNEL,
             API,
@@ -156,6 +167,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         ],
         "nexus-platform" => &[KERNEL, STORE_API],
         "nexus-host" => BELOW_HOST,
+        "nexus-repair" => BELOW_REPAIR,
         "nexus-client" => &[KERNEL, API, ARCHIVE, TYPES, "nexus-proto"],
         "nexus-remote" => &[KERNEL, SERVICE_API, TYPES, FUSE_ENGINE, "nexus-client"],
         "nexus-cli" => BELOW_CLI,
@@ -219,7 +231,7 @@ fn is_allowed(package: &str, allowed: Option<&[&str]>, dependency: &Dependency) 
     }
     let for_tests = dependency.kind == Kind::Dev && may_test_with(package, name);
     // These crates only change how code is compiled and where bytes lie, so they belong to no layer.
-    let has_no_layer = [MACROS, BUFFERS].contains(&name) && package != KERNEL;
+    let has_no_layer = [MACROS, BUFFERS, RESOURCES].contains(&name) && package != KERNEL;
     for_tests || has_no_layer || allowed.is_none_or(|allowed| allowed.contains(&name))
 }
 

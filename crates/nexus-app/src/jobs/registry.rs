@@ -3,26 +3,27 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use nexus_api::{Job, JobKind, JobState};
+use nexus_api::{Job, JobState};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Clock, Expect, Settings};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// A stored job is a setting whose name is this prefix and the job id, and whose value is JSON.
-const PREFIX: &str = "jobs/";
+use super::record::{PREFIXES, Record, cut, finish, setting_of};
+use crate::served_zone::WeakZone;
+
 const PAGE: usize = 200;
-/// The maximum numbers of unfinished and of finished background jobs.
+/// The maximum numbers of unfinished and of finished background jobs that administrators started.
 const UNENDED_MAX: usize = 32;
 const ENDED_MAX: usize = 100;
-/// Texts are truncated to this length so that a list of all jobs fits in one message.
-const TEXT_BYTES_MAX: usize = 500;
+/// The maximum number of finished automatic jobs of each task.
+const AUTOMATIC_MAX: usize = 5;
 
 /// The current value of a job. The job's task watches the state to learn of a pause or
 /// cancellation.
-pub(super) type Entry = watch::Sender<Job>;
+pub(super) type Entry = watch::Sender<Record>;
 
 /// An action that an administrator requests on a job.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,9 +33,12 @@ pub(crate) enum JobAction {
     Cancel,
 }
 
+#[derive(nexus_macros::SendSync)]
 pub(super) struct Registry {
     settings: Arc<dyn Settings>,
     clock: Arc<dyn Clock>,
+    /// The zone, once it is being served.
+    pub zone: OnceLock<WeakZone>,
     /// The jobs by id.
     entries: Mutex<HashMap<String, Entry>>,
     /// Held from a write to the settings until the in-memory entry matches it.
@@ -46,32 +50,35 @@ impl Registry {
         let registry = Self {
             settings,
             clock,
+            zone: OnceLock::new(),
             entries: Mutex::default(),
             write_lock: tokio::sync::Mutex::default(),
         };
-        let mut page = registry.settings.list(PREFIX, None, PAGE).await?;
-        while let Some(last) = page.last() {
-            for row in &page {
-                match serde_json::from_slice::<Job>(&row.value) {
-                    Ok(mut job) => {
-                        if job.state == JobState::Pausing {
-                            job.state = JobState::Paused;
-                        }
-                        registry.enter(job);
-                    }
-                    Err(error) => {
-                        let name = &row.name;
-                        tracing::warn!(%error, name, "ignoring a stored job that this version \
-                             cannot read");
-                    }
-                }
-            }
-            page = registry
-                .settings
-                .list(PREFIX, Some(&last.name), PAGE)
-                .await?;
+        for prefix in PREFIXES {
+            registry.load(prefix).await?;
         }
         Ok(registry)
+    }
+
+    async fn load(&self, prefix: &str) -> Result<()> {
+        let mut page = self.settings.list(prefix, None, PAGE).await?;
+        while let Some(last) = page.last() {
+            for row in &page {
+                let Some(mut record) = Record::decode(&row.value) else {
+                    let name = &row.name;
+                    tracing::warn!(name, "ignoring a stored job that this version cannot read");
+                    continue;
+                };
+                match record.job.state {
+                    JobState::Pausing => record.job.state = JobState::Paused,
+                    JobState::Running => record.job.resumed += 1,
+                    _ => {}
+                }
+                self.enter(record);
+            }
+            page = self.settings.list(prefix, Some(&last.name), PAGE).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -79,45 +86,45 @@ impl Registry {
     }
 
     /// Adds a job in memory only.
-    pub(super) fn enter(&self, job: Job) -> Entry {
-        let (id, entry) = (job.id.clone(), Entry::new(job));
+    pub(super) fn enter(&self, record: Record) -> Entry {
+        let (id, entry) = (record.job.id.clone(), Entry::new(record));
         self.entries.lock().insert(id, entry.clone());
         entry
     }
 
     /// Removes a job that exists only in memory, and notifies its waiters that it has ended.
     pub(super) fn leave(&self, entry: &Entry) {
-        let id = entry.borrow().id.clone();
+        let id = entry.borrow().job.id.clone();
         self.entries.lock().remove(&id);
-        entry.send_modify(|job| {
+        entry.send_modify(|Record { job, .. }| {
             if !job.state.has_ended() {
                 (job.state, job.ended) = (JobState::Cancelled, Some(self.now()));
             }
         });
     }
 
-    /// Stores a job durably, unless an unfinished background job does the same work.
-    pub(super) async fn record(&self, job: Job) -> Result<Entry> {
+    /// Stores a job durably, unless an unfinished background job does the same work. Automatic jobs
+    /// and the others never exclude each other.
+    pub(super) async fn record(&self, new: Record) -> Result<Entry> {
         let _guard = self.write_lock.lock().await;
-        let mut unended = self.list();
-        unended.retain(|other| other.background && !other.state.has_ended());
-        let work = (job.kind, &job.path, job.dry_run);
-        let same = unended
+        let peers = self.unended(|it| it.job.background && it.job.automatic == new.job.automatic);
+        if let Some(same) = peers
             .iter()
-            .find(|other| (other.kind, &other.path, other.dry_run) == work);
-        if let Some(same) = same {
+            .find(|it| it.borrow().work.is_same_work(&new.work))
+        {
+            let same = &same.borrow().job;
             let message = "an unfinished job for the same work already exists; wait for it, resume \
                  it or cancel it";
             return Err(Error::already_exists(message)
                 .with("job", &same.id)
                 .with("state", same.state.as_str()));
         }
-        if unended.len() >= UNENDED_MAX {
+        if peers.len() >= UNENDED_MAX {
             let message = "too many jobs are unfinished; wait for some to finish, or cancel them";
             return Err(Error::limit(message).with("jobs_max", UNENDED_MAX));
         }
-        self.store(&job).await?;
-        Ok(self.enter(job))
+        self.store(new.clone()).await?;
+        Ok(self.enter(new))
     }
 
     pub(super) fn find(&self, id: &str) -> Result<Entry> {
@@ -131,79 +138,100 @@ impl Registry {
     pub(super) fn list(&self) -> Vec<Job> {
         let mut jobs: Vec<Job> = {
             let entries = self.entries.lock();
-            entries
-                .values()
-                .map(|entry| entry.borrow().clone())
-                .collect()
+            entries.values().map(|it| it.borrow().job.clone()).collect()
         };
         jobs.sort_by_key(|job| Reverse(job.started));
         jobs
     }
 
-    pub(super) fn unended(&self) -> Vec<Entry> {
+    pub(super) fn unended(&self, is_wanted: impl Fn(&Record) -> bool) -> Vec<Entry> {
         let entries = self.entries.lock();
-        let unended = entries
-            .values()
-            .filter(|entry| !entry.borrow().state.has_ended());
+        let unended = entries.values().filter(|entry| {
+            let record = entry.borrow();
+            !record.job.state.has_ended() && is_wanted(&record)
+        });
         unended.cloned().collect()
     }
 
-    pub(super) async fn control(&self, id: &str, action: JobAction) -> Result<Job> {
+    pub(super) async fn control(&self, entry: &Entry, action: JobAction) -> Result<Job> {
         let _guard = self.write_lock.lock().await;
-        let entry = self.find(id)?;
-        let mut job = entry.borrow().clone();
-        let state = next_state(&job, action)?;
-        if state == job.state {
-            return Ok(job);
+        let mut record = entry.borrow().clone();
+        let state = next_state(&record, action)?;
+        if state == record.job.state {
+            return Ok(record.job);
         }
         let ended = state.has_ended().then(|| self.now());
-        (job.state, job.ended) = (state, ended);
-        if job.background {
-            self.store(&job).await?;
+        (record.job.state, record.job.ended) = (state, ended);
+        if record.job.background {
+            self.store(record.clone()).await?;
+            if state.has_ended() {
+                self.make_room_for(&record.job).await;
+            }
         }
-        entry.send_modify(|job| {
+        entry.send_modify(|Record { job, .. }| {
             // A job that runs inside a request may have finished in the meantime.
             if !job.state.has_ended() {
                 (job.state, job.ended) = (state, ended);
             }
         });
-        if job.background && state.has_ended() {
-            self.forget_beyond(ENDED_MAX).await;
-        }
-        Ok(job)
+        Ok(record.job)
     }
 
-    /// Stores the outcome of a background job.
-    pub(super) async fn end(&self, entry: &Entry, outcome: Result<()>) {
+    /// Stores the cursor and the counters of an unfinished background job.
+    pub(super) async fn save(&self, entry: &Entry) -> Result<()> {
         let _guard = self.write_lock.lock().await;
-        let mut job = entry.borrow().clone();
-        if job.state.has_ended() {
-            return;
+        let record = entry.borrow().clone();
+        match record.job.background && !record.job.state.has_ended() {
+            true => self.store(record).await,
+            false => Ok(()),
         }
-        finish(&mut job, outcome.as_ref().err(), self.now());
-        match &outcome {
-            Ok(()) => tracing::info!("job succeeded"),
-            Err(error) => tracing::warn!(?error, "job failed"),
-        }
-        if let Err(error) = self.store(&job).await {
-            tracing::warn!(
-                ?error,
-                "failed to store the outcome of a job; the job will run again when the \
-                 zone is next opened"
-            );
-        }
-        self.forget_beyond(ENDED_MAX - 1).await;
-        entry.send_replace(job);
     }
 
-    /// Removes all finished background jobs but the `kept` most recent. A failed removal is retried
-    /// when the next job ends.
-    async fn forget_beyond(&self, kept: usize) {
+    /// Refuses all further actions on a job. Returns false if it was already cancelled.
+    pub(super) async fn begin_commit(&self, entry: &Entry) -> bool {
+        let _guard = self.write_lock.lock().await;
+        entry.send_if_modified(|record| {
+            record.is_committing = !record.job.state.has_ended();
+            record.is_committing
+        })
+    }
+
+    /// Ends a background job. After an error, the job is still stored as unfinished.
+    pub(super) async fn end(&self, entry: &Entry, failure: Option<&Error>) -> Result<()> {
+        let _guard = self.write_lock.lock().await;
+        let mut record = entry.borrow().clone();
+        if record.job.state.has_ended() {
+            return Ok(());
+        }
+        finish(&mut record.job, failure, self.now());
+        match failure {
+            None => tracing::info!("job succeeded"),
+            Some(error) => tracing::warn!(?error, "job failed"),
+        }
+        let stored = self.store(record.clone()).await;
+        self.make_room_for(&record.job).await;
+        entry.send_replace(record);
+        stored
+    }
+
+    /// Removes the oldest finished jobs that `ending` displaces. A failed removal is retried when
+    /// the next job ends.
+    async fn make_room_for(&self, ending: &Job) {
         let mut ended = self.list();
-        ended.retain(|job| job.background && job.state.has_ended());
+        ended.retain(|job| {
+            let is_peer = match ending.automatic {
+                true => job.automatic && job.task == ending.task,
+                false => !job.automatic && job.background,
+            };
+            is_peer && job.state.has_ended()
+        });
         ended.sort_by_key(|job| Reverse(job.ended));
-        for job in ended.iter().skip(kept) {
-            if let Err(error) = self.settings.put(&name(job), None, Expect::Any).await {
+        let kept = match ending.automatic {
+            true => AUTOMATIC_MAX,
+            false => ENDED_MAX,
+        };
+        for job in ended.iter().skip(kept - 1) {
+            if let Err(error) = self.settings.put(&setting_of(job), None, Expect::Any).await {
                 return tracing::warn!(
                     ?error,
                     job = job.id,
@@ -214,50 +242,26 @@ impl Registry {
         }
     }
 
-    async fn store(&self, job: &Job) -> Result<()> {
-        let value = serde_json::to_vec(job).expect("a job always serialises to JSON");
-        let name = name(job);
-        self.settings
-            .put(&name, Some(value.into()), Expect::Any)
-            .await
-            .map(drop)
+    async fn store(&self, record: Record) -> Result<()> {
+        let (name, value) = (setting_of(&record.job), record.encode());
+        self.settings.put(&name, Some(value), Expect::Any).await?;
+        Ok(())
     }
 }
 
-fn name(job: &Job) -> String {
-    format!("{PREFIX}{}", job.id)
-}
-
-/// Marks a job that was not cancelled as succeeded or failed.
-pub(super) fn finish(job: &mut Job, failure: Option<&Error>, now: Timestamp) {
-    job.state = match failure {
-        Some(_) => JobState::Failed,
-        None => JobState::Succeeded,
-    };
-    job.error = failure.map(|error| cut(&error.to_string()).to_owned());
-    job.ended = Some(now);
-}
-
-/// Truncates a text to the length that a job stores.
-pub(super) fn cut(text: &str) -> &str {
-    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
-}
-
 /// Returns the state that follows an action. An action that is already in effect changes nothing.
-fn next_state(job: &Job, action: JobAction) -> Result<JobState> {
-    match (action, job.state) {
+fn next_state(record: &Record, action: JobAction) -> Result<JobState> {
+    let Job { id, state, .. } = &record.job;
+    let refuse = |why| {
+        Err(Error::conflict(why)
+            .with("job", id)
+            .with("state", state.as_str()))
+    };
+    match (action, state) {
         (JobAction::Cancel, JobState::Cancelled) => Ok(JobState::Cancelled),
-        (_, state) if state.has_ended() => Err(Error::conflict(
-            "the job has already ended; start a new one",
-        )
-        .with("job", &job.id)
-        .with("state", state.as_str())),
+        _ if state.has_ended() => refuse("the job has already ended; start a new one"),
         (JobAction::Resume, _) => Ok(JobState::Running),
-        _ if job.kind == JobKind::RebuildRecords => Err(Error::unsupported(
-            "a rebuild cannot be paused or cancelled, because SQL queries wait for it; \
-             let it finish",
-        )
-        .with("job", &job.id)),
+        _ if record.is_committing => refuse("the job is in its last step; let it finish"),
         (JobAction::Pause, JobState::Paused) => Ok(JobState::Paused),
         (JobAction::Pause, _) => Ok(JobState::Pausing),
         (JobAction::Cancel, _) => Ok(JobState::Cancelled),

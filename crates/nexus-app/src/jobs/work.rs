@@ -1,87 +1,99 @@
-//! The implementation of each kind of job, with its progress counters and the points at which it
-//! can pause.
+//! Runs a background job from its cursor to its end, across outages.
 
-use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::{Stream, TryStreamExt};
-use nexus_api::{GcReport, Job, JobKind, StoreSync, VerifyProgress};
-use nexus_fs::{Checkpoint, GcProgress, Session};
-use nexus_kernel::{Error, Result};
-use nexus_service_api::Context;
-use nexus_services::records::Records;
+use nexus_api::{JobState, StoreSync};
+use nexus_fs::{Checkpoint, Session, SyncCursor};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_services::records::{Rebuilding, Records};
+use serde_json::Value;
+use tokio::time::{Instant, timeout};
 
-use super::job_handle::JobHandle;
+use super::import::Requester;
+use super::record::cut;
+use super::{JobHandle, Task, maintenance};
 
-/// The interval at which a rebuild is polled. A rebuild that has a waiter no longer yields to
-/// writers, so the job polls it instead of waiting.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The delay before a retry. It doubles after each failure, up to the maximum.
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
+/// A job fails once it has been retried for this long without progress.
+const OUTAGE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// Runs a background job from the beginning.
-pub(super) async fn all_of(
-    job: &Job,
-    files: &Session,
-    records: Option<&Records>,
-    job_handle: &JobHandle,
-) -> Result<()> {
-    job_handle.wait_while_paused().await?;
-    job_handle.begin();
-    match job.kind {
-        JobKind::Gc => files.gc_with(job.dry_run, job_handle).await.map(drop),
-        JobKind::Verify => {
-            let mut reports = pin!(verify(files, job_handle));
-            let mut problems = 0;
-            while let Some(report) = reports.try_next().await? {
-                problems += u64::from(report.problem.is_some());
-            }
-            damage(problems).map_or(Ok(()), Err)
+/// What a job needs besides its stored record.
+#[derive(Default)]
+pub(super) struct Inputs {
+    pub records: Option<Arc<Records>>,
+    /// Makes SQL queries wait from the moment at which a rebuild was requested.
+    pub rebuilding: Option<Rebuilding>,
+    pub requester: Requester,
+}
+
+#[nexus_macros::compile_once]
+pub(super) async fn run(task: &Task, job: &JobHandle, inputs: &mut Inputs) -> Result<()> {
+    let mut outage = None;
+    loop {
+        let before = job.cursor::<Value>();
+        if job.read(|it| it.job.state != JobState::Running) {
+            (outage, inputs.rebuilding) = (None, None);
+            job.wait_while_paused().await?;
         }
-        JobKind::RebuildRecords => {
-            let records = tables(records)?;
-            records.rebuild(files.context()).await?;
-            rebuilt(records, job_handle).await
+        let Err(error) = attempt(task, job, inputs).await else {
+            return Ok(());
+        };
+        outage.take_if(|_| job.cursor() != before);
+        let (since, delay) = outage.get_or_insert((Instant::now(), RETRY_AFTER));
+        // Any change to a key ends its sessions. The next attempt finds out what rights it has now.
+        let may_pass = matches!(error.kind(), Kind::Unavailable | Kind::Unauthenticated);
+        let may_retry = job.may_resume() && inputs.requester.allows_retry();
+        if !may_pass || !may_retry || since.elapsed() > OUTAGE_MAX {
+            return Err(error);
         }
-        JobKind::SyncStore => {
-            let path = job.path.as_deref().unwrap_or_default();
-            let found = files.sync_store_with(path, job_handle).await?;
-            count_names(job_handle, &found);
-            Ok(())
+        tracing::info!(%error, "a job was interrupted; will retry");
+        job.count(&[("failures", job.counted("failures") + 1)]);
+        job.note(|it| it.job.error = Some(cut(&error.to_string()).to_owned()));
+        _ = timeout(*delay, job.reach(|state| state == JobState::Pausing)).await;
+        *delay = RETRY_AFTER_MAX.min(*delay * 2);
+    }
+}
+
+#[nexus_macros::compile_once]
+async fn attempt(task: &Task, job: &JobHandle, inputs: &mut Inputs) -> Result<()> {
+    let (rebuilding, files) = (inputs.rebuilding.take(), &job.files().await?);
+    match task {
+        Task::Gc { .. } if job.is_automatic() => maintenance::collect(job).await,
+        Task::Compact => maintenance::compact(job).await,
+        Task::Scrub => maintenance::scrub(job).await,
+        Task::Gc { dry_run } => maintenance::gc(files, *dry_run, job).await.map(drop),
+        Task::Verify => maintenance::verify_all(files, job).await,
+        Task::RebuildRecords => rebuild(tables(inputs.records.as_deref())?, rebuilding, job).await,
+        Task::SyncStore { path } => sync_store(files, path, job).await.map(drop),
+        Task::Import(import) => {
+            import
+                .run(files.context(), job, &mut inputs.requester)
+                .await
         }
     }
+}
+
+pub(crate) async fn sync_store(files: &Session, path: &str, job: &JobHandle) -> Result<StoreSync> {
+    let from = job.cursor().unwrap_or_default();
+    let found = files.sync_store_from(path, from, job).await?;
+    count_names(job, &found);
+    Ok(found)
 }
 
 #[async_trait]
-impl Checkpoint<GcProgress> for JobHandle {
-    async fn reached(&self, so_far: &GcProgress) -> Result<()> {
-        let GcReport {
-            rows,
-            versions,
-            blobs,
-            bytes,
-            ..
-        } = so_far.report;
-        self.count(&[
-            ("checked_blobs", so_far.checked_blobs),
-            ("rows", rows),
-            ("versions", versions),
-            ("blobs", blobs),
-            ("bytes", bytes),
-        ]);
-        self.wait_while_paused().await
+impl Checkpoint<SyncCursor> for JobHandle {
+    async fn reached(&self, cursor: &SyncCursor) -> Result<()> {
+        count_names(self, &cursor.found);
+        self.checkpoint(cursor).await
     }
 }
 
-#[async_trait]
-impl Checkpoint<StoreSync> for JobHandle {
-    async fn reached(&self, so_far: &StoreSync) -> Result<()> {
-        count_names(self, so_far);
-        self.wait_while_paused().await
-    }
-}
-
-fn count_names(job_handle: &JobHandle, found: &StoreSync) {
-    job_handle.count(&[
+fn count_names(job: &JobHandle, found: &StoreSync) {
+    job.count(&[
         ("names", found.names),
         ("added", found.added),
         ("changed", found.changed),
@@ -90,58 +102,26 @@ fn count_names(job_handle: &JobHandle, found: &StoreSync) {
     ]);
 }
 
-/// Verifies the zone and streams the progress reports. The stream waits while the job is paused.
-pub(crate) fn verify(
-    files: &Session,
-    job_handle: &JobHandle,
-) -> impl Stream<Item = Result<VerifyProgress>> + Send {
-    async_stream::try_stream! {
-        let (mut reports, mut problems) = (files.verify(), 0);
-        while let Some(report) = job_handle.unless_cancelled(reports.try_next()).await? {
-            if let Some(problem) = &report.problem {
-                problems += 1;
-                job_handle.found(problem);
-            }
-            job_handle.count(&[
-                ("checked_metadata_bytes", report.checked_metadata_bytes),
-                ("checked_files", report.checked_files),
-                ("checked_blobs", report.checked_blobs),
-                ("checked_bytes", report.checked_bytes),
-                ("problems", problems),
-            ]);
-            if report.done {
-                job_handle.finish(damage(problems).as_ref());
-            } else if report.checked_files > 0 {
-                // Before the first file is checked, verification holds a metastore snapshot and
-                // must not pause.
-                job_handle.wait_while_paused().await?;
-            }
-            yield report;
-        }
-    }
-}
-
-fn damage(problems: u64) -> Option<Error> {
-    (problems > 0).then(|| {
-        Error::corrupt("verification found damage; run `nexus verify` to list it")
-            .with("problems", problems)
-    })
-}
-
-/// Waits until the SQL tables are usable again, even across an outage of their database.
-pub(super) async fn rebuilt(records: &Records, job_handle: &JobHandle) -> Result<()> {
-    let before = records.figures();
+async fn rebuild(records: &Records, mut held: Option<Rebuilding>, job: &JobHandle) -> Result<()> {
     loop {
-        let status = records.status(&Context::system()).await?;
-        let now = records.figures();
-        job_handle.count(&[
-            ("edits", now.edits - before.edits),
-            ("failures", now.failures - before.failures),
-        ]);
-        if status.revision.is_some() {
+        let rebuilding = held.get_or_insert_with(|| records.rebuilding());
+        let (from, before) = (job.cursor::<String>(), records.figures().edits);
+        let next = rebuilding.step(from.as_deref()).await?;
+        let edits = job.counted("edits") + records.figures().edits - before;
+        job.count(&[("edits", edits), ("failures", job.counted("failures"))]);
+        let Some(next) = next else {
             return Ok(());
+        };
+        // Queries must not wait for a job that is paused.
+        let release = async {
+            job.reach(|state| state == JobState::Paused).await;
+            held = None;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            passed = job.checkpoint(&next) => passed?,
+            () = release => {}
         }
-        tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 

@@ -17,6 +17,7 @@ use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update};
 use nexus_proto::Wire;
 use nexus_proto::v1::{ErrorDetail, Fact};
 use nexus_service_api::Principal;
+use nexus_services::identity::Voucher;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::ListedZone;
 use prost::Message;
@@ -52,6 +53,8 @@ enum ZoneCall {
     Describe,
     /// Returns the holder of a key or token.
     Authenticate(String),
+    /// Returns the holder of a stored credential, if it is still valid.
+    Bearer(Voucher),
     AdoptRefusals(Vec<Refusal>),
     Root(RootCall),
 }
@@ -216,6 +219,10 @@ impl MemberZones {
                 let who = entered.zone.authenticate(&secret).await?;
                 Ok(to_json(&SentPrincipal::from(&who)))
             }
+            ZoneCall::Bearer(voucher) => {
+                let who = entered.zone.services.people()?.bearer(&voucher);
+                Ok(to_json(&who.as_ref().map(SentPrincipal::from)))
+            }
             ZoneCall::AdoptRefusals(all) => refusals::adopt(&entered.zone, all)
                 .await
                 .map(|()| Bytes::new()),
@@ -283,6 +290,11 @@ impl MemberZones {
 
     pub(crate) async fn call_site(self: &Arc<Self>, name: &str, message: Bytes) -> Result<Bytes> {
         self.call_zone(name, ZoneCall::Site, message).await
+    }
+
+    pub(crate) async fn bearer_in_root(self: &Arc<Self>, of: Voucher) -> Result<Option<Principal>> {
+        let answer = self.call_zone(ROOT_ZONE, ZoneCall::Bearer(of), Bytes::new());
+        Ok(from_json::<Option<_>>(&answer.await?)?.map(SentPrincipal::into_principal))
     }
 
     pub(crate) async fn describe(self: &Arc<Self>, name: &str) -> Result<ZoneInfo> {

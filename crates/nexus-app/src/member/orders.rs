@@ -58,19 +58,10 @@ impl MemberZones {
     }
 
     fn report(&self) -> Report {
-        let usage = |zone: &ServedZone| {
-            let (files, bytes) = zone
-                .app
-                .zone
-                .meter()
-                .map(nexus_fs::Meter::used)
-                .unwrap_or_default();
-            Usage {
-                files,
-                bytes,
-                requests: zone.requests.take_count(),
-                is_busy: zone.has_local_work(),
-            }
+        let usage = |zone: &ServedZone| Usage {
+            requests: zone.requests.take_count(),
+            is_busy: zone.has_local_work(),
+            ..zone.size().unwrap_or_default()
         };
         let open = self
             .open

@@ -7,6 +7,8 @@ use nexus_fs::ExportOptions;
 use nexus_kernel::Error;
 
 use super::Table;
+use super::jobs::import;
+use crate::jobs::ImportRequest;
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request| async move {
@@ -29,11 +31,7 @@ pub(super) fn serve(table: &mut Table) {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
         call.zone()?.until_closing(backups.check(request)).await
     });
-    table.serve(|call, request| async move {
-        let (backups, zones) = call.zone()?.backups(call.context()).await?;
-        let restore = backups.restore(&zones, call.context(), request);
-        call.zone()?.until_closing(restore).await
-    });
+    table.serve(|call, request| async move { import(&call, ImportRequest::Backup(request)).await });
     table.serve(|call, _: GetBackupStatus| async move {
         let (backups, _) = call.zone()?.backups(call.context()).await?;
         backups.status().await
@@ -54,17 +52,16 @@ pub(super) fn serve(table: &mut Table) {
         Ok(archive?.inspect(move |_| _ = &stays_here).boxed())
     });
     table.handle(|call, ImportArchive(request, archive)| async move {
-        let (backups, zones) = call.zone()?.backups(call.context()).await?;
-        let work = async {
-            match (request.check, request.replace) {
-                (true, true) => Err(Error::invalid(
-                    "`check` and `replace` cannot be combined, because a check replaces \
-                     nothing",
-                )),
-                (true, false) => backups.check_archive(&request.name, archive).await,
-                (false, _) => zones.import(call.context(), request, archive).await,
-            }
-        };
-        call.zone()?.until_closing(work).await
+        if !request.check {
+            return import(&call, ImportRequest::Upload(request, archive)).await;
+        }
+        let (backups, _) = call.zone()?.backups(call.context()).await?;
+        if request.replace {
+            return Err(Error::invalid(
+                "`check` and `replace` cannot be combined, because a check replaces nothing",
+            ));
+        }
+        let check = backups.check_archive(&request.name, archive);
+        call.zone()?.until_closing(check).await
     });
 }

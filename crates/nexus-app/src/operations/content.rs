@@ -9,6 +9,7 @@ use nexus_fs::At;
 use nexus_kernel::{Error, Result};
 
 use super::{Table, write_options};
+use crate::cost;
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, OpenFile { path, options }| async move {
@@ -18,8 +19,8 @@ pub(super) fn serve(table: &mut Table) {
         };
         Ok(Content {
             stat: content.stat.into(),
+            body: cost::download(content.body, content.range.end - content.range.start).await?,
             range: content.range,
-            body: content.body,
         })
     });
     table.handle(|call, ReadFile(OpenFile { path, options })| async move {
@@ -39,7 +40,7 @@ pub(super) fn serve(table: &mut Table) {
             Body::Whole(bytes) => call.files.write(&request.path, bytes, options).await?,
             Body::Streamed(body) => {
                 call.files
-                    .write_stream(&request.path, body, options)
+                    .write_stream(&request.path, cost::upload(body), options)
                     .await?
             }
         };

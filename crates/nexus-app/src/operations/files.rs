@@ -5,6 +5,7 @@ use nexus_api::{FindDuplicates, Glob, Grep, ListDirectory, MeasureUsage, StatPat
 use nexus_dispatch::Items;
 use nexus_dispatch::requests::FindMissingGlobBase;
 use nexus_fs::{At, GlobQuery, GrepQuery, ListOptions, PathPattern};
+use nexus_resources::cpu::offload_stream;
 
 use super::Table;
 use crate::paging::page_limit;
@@ -61,7 +62,9 @@ fn searches(table: &mut Table) {
             at: At::try_from(&request.at)?,
             ignore: request.ignore,
         });
-        Ok(found.map(|entry| entry.map(Into::into)).boxed())
+        Ok(offload_stream(
+            found.map(|entry| entry.map(Into::into)).boxed(),
+        ))
     });
     table.stream(|call, Items(request): Items<Grep>| async move {
         let query = convert!(GrepQuery {
@@ -78,9 +81,8 @@ fn searches(table: &mut Table) {
             true => call.files.grep_text(query),
             false => call.files.grep(query),
         };
-        Ok(found
-            .take(usize::try_from(results_max).unwrap_or(usize::MAX))
-            .boxed())
+        let found = found.take(usize::try_from(results_max).unwrap_or(usize::MAX));
+        Ok(offload_stream(found.boxed()))
     });
 }
 

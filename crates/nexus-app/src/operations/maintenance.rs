@@ -1,21 +1,22 @@
 //! Handlers for the maintenance operations of a zone: garbage collection and verification.
 
 use futures::StreamExt;
-use nexus_api::{CollectGarbage, JobKind, StartJob, Verify, ask};
+use nexus_api::{CollectGarbage, Verify};
 use nexus_dispatch::Items;
 use nexus_dispatch::requests::CheckAdministrator;
 
 use super::Table;
 use super::jobs::track;
-use crate::jobs::verify;
+use crate::jobs::Task;
+use crate::jobs::maintenance::{gc, verify};
 
 pub(super) fn serve(table: &mut Table) {
     table.handle(|call, _: CheckAdministrator| async move { call.files.check_administers().await });
     table.serve(|call, request: CollectGarbage| async move {
-        let (kind, dry_run) = (JobKind::Gc, request.dry_run);
-        let job_handle = track(&call, ask!(StartJob { kind, dry_run })).await?;
+        let dry_run = request.dry_run;
+        let job_handle = track(&call, Task::Gc { dry_run }).await?;
         let report = job_handle
-            .run(call.files.gc_with(dry_run, &job_handle))
+            .run(gc(&call.files, dry_run, &job_handle))
             .await?;
         if let Some(automation) = call.services()?.automation.as_ref().filter(|_| !dry_run) {
             automation.workflows.expire(&call.files).await?;
@@ -24,7 +25,7 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.stream(|call, Items(_): Items<Verify>| async move {
         let reports = async_stream::try_stream! {
-            let job_handle = track(&call, ask!(StartJob { kind: JobKind::Verify })).await?;
+            let job_handle = track(&call, Task::Verify).await?;
             for await report in verify(&call.files, &job_handle) {
                 yield report?;
             }

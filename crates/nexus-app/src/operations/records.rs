@@ -1,15 +1,14 @@
 //! Handlers for SQL queries, and for the status and rebuild of the SQL tables.
 
-use nexus_api::{
-    AskSql, GetRecordsStatus, GetSqlSchema, JobKind, RebuildRecords, StartJob, WaitForRecords, ask,
-};
+use nexus_api::{AskSql, GetRecordsStatus, GetSqlSchema, RebuildRecords, WaitForRecords};
 use nexus_kernel::Result;
 use nexus_services::records::Records;
+use nexus_services::task::run_to_completion;
 
-use super::jobs::track;
+use super::jobs::if_offered;
 use super::{Call, Table};
 use crate::audit::note_wait;
-use crate::jobs::tables;
+use crate::jobs::{Task, tables};
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request: AskSql| async move {
@@ -26,20 +25,16 @@ pub(super) fn serve(table: &mut Table) {
         let reached = records(&call)?.wait(call.context(), request);
         call.zone()?.until_closing(reached).await
     });
-    table.serve(|call, _: RebuildRecords| async move {
-        let records = tables(call.services()?.records.clone())?;
-        let job_handle = track(
-            &call,
-            ask!(StartJob {
-                kind: JobKind::RebuildRecords
-            }),
-        )
-        .await?;
-        let status = records.rebuild(call.context()).await?;
-        if let Some(jobs) = &call.services()?.jobs {
-            jobs.track_rebuild(job_handle, records);
-        }
-        Ok(status)
+    table.serve(|call, _: RebuildRecords| {
+        run_to_completion(async move {
+            let (records, who) = (records(&call)?, call.context());
+            let Some(jobs) = if_offered(&call).await? else {
+                return records.rebuild(who).await;
+            };
+            jobs.restart(call.zone()?, who, Task::RebuildRecords)
+                .await?;
+            records.status(who).await
+        })
     });
 }
 

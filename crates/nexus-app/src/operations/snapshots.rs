@@ -50,7 +50,9 @@ pub(super) fn serve(table: &mut Table) {
             max_age: request.max_age_ms.map(Duration::from_millis),
             max_versions: request.max_versions,
         };
-        call.files.set_retention(&request.pattern, limits).await
+        call.files
+            .set_thinning_retention(&request.pattern, limits, request.keep)
+            .await
     });
     table.serve(|call, _: ListRetention| async move { call.files.retention().await });
     table.serve(|call, request: RemoveRetention| async move {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use nexus_api::{
-    Credential, JobKind, ListCredentials, ListStores, MountStore, RemoveCredential, StartJob,
-    SyncStore, UnmountStore, ask,
+    Credential, ListCredentials, ListStores, MountStore, RemoveCredential, SyncStore, UnmountStore,
 };
 use nexus_fs::NewStoreMount;
 use nexus_kernel::{Outcome, Result};
@@ -13,6 +12,7 @@ use nexus_services::task::run_to_completion;
 
 use super::jobs::track;
 use super::{Call, Table};
+use crate::jobs::{Task, sync_store};
 
 pub(super) fn serve(table: &mut Table) {
     table.serve(|call, request: MountStore| async move {
@@ -26,14 +26,11 @@ pub(super) fn serve(table: &mut Table) {
         call.files.unmount_store(&request.path).await
     });
     table.serve(|call, request: SyncStore| async move {
-        let (kind, path) = (JobKind::SyncStore, Some(request.path.clone()));
-        let job_handle = track(&call, ask!(StartJob { kind, path })).await?;
+        let path = request.path.clone();
+        let job_handle = track(&call, Task::SyncStore { path }).await?;
         let sync = match request.shallow {
             true => call.files.sync_directory(&request.path).boxed(),
-            false => call
-                .files
-                .sync_store_with(&request.path, &job_handle)
-                .boxed(),
+            false => sync_store(&call.files, &request.path, &job_handle).boxed(),
         };
         job_handle.run(sync).await
     });

@@ -53,8 +53,8 @@ impl OpenZone {
         }
     }
 
-    /// Returns the state that the server keeps while the zone is open, such as its routes. `make`
-    /// creates that state at the first call.
+    /// Returns the state that the server keeps while the zone is open. `make` creates that state
+    /// at the first call.
     ///
     /// # Panics
     ///
@@ -75,9 +75,11 @@ impl OpenZone {
 
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
         let automation = self.zone.services.automation.as_ref();
+        let jobs = self.zone.services.jobs.as_ref();
         Arc::strong_count(&self.used_until) == 1
             && self.used_until.lock().elapsed() >= time
             && !self.zone.has_local_work()
+            && !jobs.is_some_and(|it| it.keeps_zone_open())
             && !automation.is_some_and(|it| it.workflows.are_busy())
             && self.zone.app.zone.stats().feeds == 0
     }

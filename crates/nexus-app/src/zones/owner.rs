@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_kernel::{Error, Result};
+use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, NewKey, PrincipalKind, Rights};
 use nexus_services::task::run_to_completion;
@@ -11,6 +11,7 @@ use nexus_services::zones::ListedZone;
 use tokio::time::{Instant, sleep};
 
 use super::{OpenZone, Registry, Zones};
+use crate::jobs::Scheduler;
 use crate::member::MemberZones;
 use crate::operations::to_new_key;
 use crate::{ConsistencyLevel, ServedZone};
@@ -90,6 +91,7 @@ impl Owner {
             Self::Root(root, _) => parts.map(|(app, services)| root.beside(app, services))?,
             Self::Member(member) => member.adopt(&zone, parts)?,
         };
+        served.app.zone.impose_storage_quota(zone.storage_quota);
         let open = OpenZone::new(served, zone, begun.elapsed());
         open.zone.start_automation();
         registry.zones.write().insert(name.to_owned(), open.clone());
@@ -163,9 +165,7 @@ impl Owner {
         };
         let sleeps = match may_answer {
             false => None,
-            true if registry.host.is_moving(&zone).await
-                || !idle.app.zone.finish_work().await? =>
-            {
+            true if registry.host.is_moving(&zone).await || !finish_work(&idle).await? => {
                 return Ok(());
             }
             true => Some(self.sleep_of(&idle).await?),
@@ -194,4 +194,16 @@ impl Owner {
         })
         .await
     }
+}
+
+/// Does or starts the work that an idle zone has left. Returns whether the zone may be closed.
+async fn finish_work(idle: &ServedZone) -> Result<bool> {
+    let zone = &idle.app.zone;
+    let Some(housekeeping) = Scheduler::of(idle) else {
+        return zone.finish_work().await;
+    };
+    // The pass of retention is not repeated during a long scrub, and may itself leave garbage.
+    Ok(housekeeping.may_close().await?
+        && zone.finish_work().await?
+        && housekeeping.may_close().await?)
 }

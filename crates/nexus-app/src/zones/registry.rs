@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use nexus_kernel::{Error, Result};
+use nexus_placement::Usage;
 use nexus_service_api::{RETRY_AFTER_MS, Rate};
 use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
@@ -119,22 +120,15 @@ impl Registry {
     }
 
     pub(crate) fn set_quota(&self, zone: &ListedZone) {
-        self.metered(zone, |meter| meter.set_quota(zone.quota));
+        if let Some(open) = self.zones.read().get(&zone.name) {
+            let files = &open.zone.app.zone;
+            files.meter().inspect(|meter| meter.set_quota(zone.quota));
+            files.impose_storage_quota(zone.storage_quota);
+        }
     }
 
-    /// Returns the number and the size of a zone's files, if it is open.
-    pub(crate) fn used(&self, zone: &ListedZone) -> Option<(u64, u64)> {
-        self.metered(zone, nexus_fs::Meter::used)
-    }
-
-    fn metered<T>(&self, zone: &ListedZone, with: impl FnOnce(&nexus_fs::Meter) -> T) -> Option<T> {
-        self.zones
-            .read()
-            .get(&zone.name)?
-            .zone
-            .app
-            .zone
-            .meter()
-            .map(with)
+    /// Returns the size of a zone, if it is open.
+    pub(crate) fn used(&self, zone: &ListedZone) -> Option<Usage> {
+        self.zones.read().get(&zone.name)?.zone.size()
     }
 }

@@ -9,8 +9,9 @@ use nexus_service_api::Context;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
 
-use super::Zones;
+use super::{OpenZone, Zones};
 use crate::ServedZone;
+use crate::jobs::JobHandle;
 
 impl Zones {
     pub(crate) fn entries(&self) -> &ZoneList {
@@ -23,15 +24,25 @@ impl Zones {
         who: Context,
         request: ImportZone,
         archive: ByteStream,
+        job: JobHandle,
     ) -> Result<RestoreReport> {
         run_to_completion(async move {
-            let staged = self.list.stage(&who, &request, self.host.bucket()).await?;
+            let earlier = job.cursor::<String>();
+            let staged = self.stage(&who, &request, earlier.as_deref(), &job).await?;
             let _guard = self.open.lock(&staged.name).await;
-            let filled = self
-                .fill(&root, &who, &staged, &request.name, archive)
-                .await;
+            let filled = async {
+                let present = self
+                    .present(&root, &request.name, earlier.is_some())
+                    .await?;
+                let report = self
+                    .fill(present, &who, &staged, &request.name, archive)
+                    .await?;
+                job.begin_commit().await.map(|()| report)
+            };
+            let filled = filled.await;
             let swapped = match &filled {
                 Ok(_) => self.swap(&who, &staged, &request).await,
+                Err(_) if job.may_resume() => return filled,
                 Err(_) => Ok(()),
             };
             // If the outcome of the swap is unknown, the zone may use either set of stores. The
@@ -44,34 +55,92 @@ impl Zones {
         .await
     }
 
-    async fn fill(
+    /// Returns the staged stores of the job's `earlier` attempt if this node can continue to fill
+    /// them, and otherwise new ones.
+    async fn stage(
+        &self,
+        who: &Context,
+        request: &ImportZone,
+        earlier: Option<&str>,
+        job: &JobHandle,
+    ) -> Result<Arc<ListedZone>> {
+        if let Some(id) = earlier {
+            // A root zone that was restored from a backup has the job, but must not replace a zone.
+            let staged = self.staged(id).ok_or_else(|| {
+                Error::conflict(
+                    "the stores that this import was filling no longer exist; check the zone, and \
+                     restore it again if necessary",
+                )
+            })?;
+            if !staged.unfinished && self.host.can_resume_import(&staged).await? {
+                tracing::info!(zone = request.name, "resuming a partial import");
+                return job.save(&id).await.map(|()| staged);
+            }
+        }
+        let staged = self.list.stage(who, request, self.host.bucket()).await?;
+        job.save(&staged.id).await?;
+        if let Some(id) = earlier {
+            self.abandon_staged(id).await;
+        }
+        Ok(staged)
+    }
+
+    fn staged(&self, id: &str) -> Option<Arc<ListedZone>> {
+        self.list
+            .all()
+            .into_iter()
+            .find(|zone| zone.is_staged() && zone.id == id)
+    }
+
+    /// Erases staged stores, as soon as no import is writing to them.
+    pub(crate) async fn abandon_staged(&self, id: &str) {
+        if let Some(staged) = self.staged(id) {
+            let _guard = self.open.lock(&staged.name).await;
+            self.erase_staged(&staged.name).await;
+        }
+    }
+
+    /// Opens the zone that is being replaced, if there is one.
+    async fn present(
         self: &Arc<Self>,
         root: &ServedZone,
-        who: &Context,
-        staged: &ListedZone,
         name: &str,
-        archive: ByteStream,
-    ) -> Result<RestoreReport> {
-        let present = match self.enter(root, name, None).await {
-            Ok(present) => present,
+        is_resumed: bool,
+    ) -> Result<Option<OpenZone>> {
+        match self.enter(root, name, None).await {
+            Ok(present) => Ok(present),
             // Its revocations must be carried over, unless it is beyond repair.
             Err(error)
                 if error.kind() != Kind::Corrupt
                     && self.coordinator().is_ok_and(|it| !it.is_lost(name)) =>
             {
+                // After a failover, the zone may still be waiting for its own new leader.
+                if is_resumed && error.kind() == Kind::Unavailable {
+                    return Err(error);
+                }
                 let message = "the zone cannot be replaced, because the leader of the root zone cannot \
                      open it; fix the cause, or if the zone's nodes are permanently lost, run `nexus \
                      cluster remove` first";
-                return Err(Error::conflict(message)
+                Err(Error::conflict(message)
                     .with("zone", name)
-                    .with("cause", error));
+                    .with("cause", error))
             }
             Err(error) => {
                 tracing::warn!(%error, zone = name, "cannot open the zone that is being replaced, so \
                      its revocations of keys and links are not carried over");
-                None
+                Ok(None)
             }
-        };
+        }
+    }
+
+    async fn fill(
+        &self,
+        present: Option<OpenZone>,
+        who: &Context,
+        staged: &ListedZone,
+        name: &str,
+        archive: ByteStream,
+    ) -> Result<RestoreReport> {
         let _stays_here = present.as_ref().map(|open| open.zone.requests.hold());
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
         let report = self.host.import(staged, name, archive, replaced).await?;

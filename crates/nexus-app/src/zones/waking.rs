@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use nexus_api::{ListUploads, ask};
 use nexus_fs::ProgressEdits;
 use nexus_kernel::{Durability, Result};
 use nexus_placement::Closed;
@@ -17,6 +18,7 @@ use nexus_services::zones::ListedZone;
 use tokio::time::{sleep, timeout};
 
 use super::Owner;
+use crate::jobs::Scheduler;
 use crate::{ConsistencyLevel, ServedZone};
 
 /// How often the zones that should be open are checked.
@@ -26,7 +28,7 @@ const ROUNDS_PER_SCAN: u32 = 300;
 const ZONES_AT_ONCE: usize = 4;
 /// Beyond this many, zones are opened slowly, so that the idle ones among them can close first.
 const MANY_OPEN: usize = 256;
-/// How long a zone with retention policies stays closed, in nanoseconds.
+/// How long a zone with retention policies or unfinished uploads stays closed, in nanoseconds.
 const RETENTION_EVERY_NS: i64 = 3_600_000_000_000;
 
 /// Returns the name of a zone's record. Its value is a time in nanoseconds, as 8 big-endian bytes,
@@ -38,12 +40,18 @@ fn record_of(zone: &ListedZone) -> String {
 impl Owner {
     /// Returns how long an idle zone may stay closed.
     pub(super) async fn sleep_of(&self, idle: &ServedZone) -> Result<Closed> {
-        let until = match idle.files(Context::system()).retention().await?.is_empty() {
+        let files = idle.files(Context::system());
+        let unfinished = files.list_uploads(ask!(ListUploads { all: true })).await?;
+        let until = match unfinished.uploads.is_empty() && files.retention().await?.is_empty() {
             true => i64::MAX,
             false => idle.app.clock.now().plus_nanos(RETENTION_EVERY_NS).0,
         };
+        let housekeeping = match Scheduler::of(idle) {
+            Some(scheduler) => scheduler.next_work().await?,
+            None => None,
+        };
         Ok(Closed {
-            until,
+            until: housekeeping.map_or(until, |due| due.0.min(until)),
             store: self.registry().host.contents_store(),
         })
     }

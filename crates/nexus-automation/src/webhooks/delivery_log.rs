@@ -3,11 +3,11 @@
 //!
 //! ```text
 //! progress      the feed position and counters
-//! sent/N        a delivery: the last thousand, and all that are not delivered
+//! sent/N        a delivery: all that are not delivered, and up to a thousand others
 //! retrying/N    the time of the next attempt for delivery N
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nexus_api::{DeliveryAttempt, DeliveryPage, DeliveryState};
@@ -17,10 +17,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::context::{ListReader, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry};
-use crate::subscription::{Position, Status, SubscriptionSpec};
+use crate::context::{
+    ListReader, NAME_BYTES, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry,
+};
+use crate::position::Position;
+use crate::subscription::{Status, SubscriptionSpec};
 
-const DELIVERED_KEPT: u64 = 1_000;
+const DELIVERED_KEPT: usize = 1_000;
+/// The space that is set aside for the further attempts of a delivery that will be retried.
+const ATTEMPTS_BYTES: u64 = 3 << 10;
 /// A webhook is disabled when it has this many dead letters.
 const DEAD_MAX: u64 = 10_000;
 /// How often successful deliveries are saved. A commit for each delivery would halve the throughput
@@ -63,11 +68,26 @@ pub(super) struct DeliveryLog {
     pub progress: Progress,
     /// The due time and number of each delivery that is waiting for a retry.
     pub due: BTreeSet<(i64, u64)>,
+    delivered: Sizes,
+    undelivered: Sizes,
     /// The unsaved edits. `unsaved` counts the deliveries that they cover.
     edits: ProgressEdits,
     unsaved: usize,
     /// The time of the last save, and the position that was saved.
     saved: (Instant, Position),
+}
+
+/// The stored sizes of some deliveries.
+#[derive(Default)]
+struct Sizes {
+    by_number: BTreeMap<u64, u64>,
+    total: u64,
+}
+
+impl Sizes {
+    fn remove(&mut self, number: u64) {
+        self.total -= self.by_number.remove(&number).unwrap_or(0);
+    }
 }
 
 /// Identifies the delivery that an attempt belongs to.
@@ -106,15 +126,23 @@ impl DeliveryLog {
         for (number, time) in journal.all(&format!("{prefix}retrying/")).await? {
             due.insert((decode(&time)?, from_ordinal(&number)?));
         }
-        Ok(Self {
-            journal,
+        let sent = format!("{prefix}sent/");
+        let mut log = Self {
+            journal: journal.clone(),
             prefix,
             edits: ProgressEdits::default(),
             unsaved: 0,
             saved: (Instant::now(), progress.position),
             progress,
             due,
-        })
+            delivered: Sizes::default(),
+            undelivered: Sizes::default(),
+        };
+        let mut stored = ListReader::new(&journal, &sent, None)?;
+        while let Some((number, delivery)) = stored.next::<Delivery>(false).await? {
+            log.count(number, delivery.state, &encode(&delivery));
+        }
+        Ok(log)
     }
 
     pub(super) fn show(&self, status: &mut Status) {
@@ -127,12 +155,8 @@ impl DeliveryLog {
         format!("{}{kind}/{}", self.prefix, ordinal(number))
     }
 
-    async fn sent(&self, number: u64) -> Result<Option<Delivery>> {
-        read_entry(&self.journal, &self.entry("sent", number)).await
-    }
-
     pub(super) async fn delivery(&self, number: u64) -> Result<Delivery> {
-        let sent = self.sent(number).await?;
+        let sent = read_entry(&self.journal, &self.entry("sent", number)).await?;
         sent.ok_or_else(|| {
             Error::corrupt(
                 "the record of a delivery that is due for retry is missing; recreate the webhook",
@@ -145,7 +169,6 @@ impl DeliveryLog {
         let number = match which {
             AttemptTarget::Again(number) => number,
             AttemptTarget::New(after) => {
-                self.forget_oldest().await?;
                 self.progress.position = after;
                 self.progress.next += 1;
                 self.progress.next - 1
@@ -166,23 +189,45 @@ impl DeliveryLog {
         }
     }
 
-    async fn forget_oldest(&mut self) -> Result<()> {
-        if let Some(old) = self.progress.next.checked_sub(DELIVERED_KEPT)
-            && let Some(oldest) = self.sent(old).await?
-            && oldest.state == DeliveryState::Delivered
+    /// Deletes the oldest delivered events that exceed the limits, and returns whether there is room
+    /// for a new event. Disables the webhook if dead letters take all the room.
+    pub(super) fn fit_into(&mut self, bytes_max: u64) -> bool {
+        while (self.delivered.by_number.len() > DELIVERED_KEPT
+            || self.delivered.total + self.undelivered.total > bytes_max)
+            && let Some(&oldest) = self.delivered.by_number.keys().next()
         {
-            self.edits.remove(&self.entry("sent", old));
+            self.delivered.remove(oldest);
+            self.edits.remove(&self.entry("sent", oldest));
+            self.unsaved += 1;
         }
-        Ok(())
+        let has_room = self.undelivered.total < bytes_max;
+        if !has_room && self.due.is_empty() && self.progress.off.is_none() {
+            self.progress.off = Some(
+                "the webhook is disabled because its dead letters fill its share of the zone's \
+                 storage; replay them to resume"
+                    .into(),
+            );
+            self.unsaved += 1;
+        }
+        has_room
+    }
+
+    fn count(&mut self, number: u64, state: DeliveryState, record: &[u8]) {
+        self.undelivered.remove(number);
+        let (sizes, reserved) = match state {
+            DeliveryState::Delivered => (&mut self.delivered, 0),
+            DeliveryState::Retrying => (&mut self.undelivered, ATTEMPTS_BYTES),
+            _ => (&mut self.undelivered, 0),
+        };
+        let bytes = NAME_BYTES + record.len() as u64 + reserved;
+        sizes.by_number.insert(number, bytes);
+        sizes.total += bytes;
     }
 
     fn stage(&mut self, number: u64, delivery: &Delivery) {
-        let (sent, retrying) = (self.entry("sent", number), self.entry("retrying", number));
-        let is_old = number + DELIVERED_KEPT < self.progress.next;
-        match delivery.state == DeliveryState::Delivered && is_old {
-            true => self.edits.remove(&sent),
-            false => self.edits.put(&sent, encode(delivery)),
-        }
+        let (record, retrying) = (encode(delivery), self.entry("retrying", number));
+        self.count(number, delivery.state, &record);
+        self.edits.put(&self.entry("sent", number), record);
         if let Some(time) = delivery.due {
             self.due.insert((time, number));
             self.edits.put(&retrying, encode(&time));

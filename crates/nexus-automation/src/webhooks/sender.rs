@@ -8,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use nexus_api::DeliveryState;
 use nexus_kernel::{Error, Result};
 use nexus_service_api::HttpAnswer;
+use nexus_services::register::Register;
 use parking_lot::Mutex;
 
 use super::Webhook;
@@ -33,6 +34,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(24);
 /// While this many deliveries are waiting for a retry, newer events stay in the operation log.
 const RETRYING_MAX: usize = 1_000;
+/// The space that the deliveries of a webhook have, however many webhooks share the zone.
+pub(super) const LOG_BYTES_MIN: u64 = 8 << 10;
 const ANSWER_BYTES_MAX: usize = 256;
 const IDLE: Duration = Duration::from_secs(5);
 const GONE: u16 = 410;
@@ -40,11 +43,12 @@ const GONE: u16 = 410;
 /// Delivers events until the webhook is disabled or its task is cancelled.
 pub(super) async fn deliver(
     context: Arc<ZoneContext>,
+    all: Arc<Register<Webhook>>,
     webhook: Arc<Webhook>,
     control: Arc<TaskControl>,
 ) -> Result<()> {
     let mut delivery_log = DeliveryLog::open(&context, &webhook.of).await?;
-    let sending = send_all(&context, &webhook, &mut delivery_log, &control.status);
+    let sending = send_all(&context, &all, &webhook, &mut delivery_log, &control.status);
     let ended = control.stop.run_until_cancelled(sending).await;
     delivery_log.save().await?;
     ended.unwrap_or(Ok(()))
@@ -52,6 +56,7 @@ pub(super) async fn deliver(
 
 async fn send_all(
     context: &Arc<ZoneContext>,
+    all: &Register<Webhook>,
     webhook: &Webhook,
     delivery_log: &mut DeliveryLog,
     status: &Mutex<Status>,
@@ -63,6 +68,8 @@ async fn send_all(
         Events::open(context, &webhook.of, delivery_log.progress.position, status).await?;
     let mut pending = GaugeContribution::of(context, |counts| &counts.deliveries_pending);
     loop {
+        let share = context.record_bytes_max() / all.all().len().max(1) as u64;
+        let has_room = delivery_log.fit_into(share.max(LOG_BYTES_MIN));
         let until_saved = delivery_log.save_in_time().await?;
         delivery_log.show(&mut status.lock());
         pending.set(delivery_log.due.len());
@@ -82,7 +89,7 @@ async fn send_all(
                 AttemptTarget::Again(number),
                 delivery_log.delivery(number).await?,
             )
-        } else if delivery_log.due.len() >= RETRYING_MAX {
+        } else if !has_room || delivery_log.due.len() >= RETRYING_MAX {
             tokio::time::sleep(pause).await;
             continue;
         } else if let Some((after, event)) = events.unsent.pop_front() {

@@ -20,7 +20,10 @@ use crate::context::{ZoneContext, check_may_change, decode, from_ordinal};
 
 /// The number of executions that are read or deleted in one batch.
 const PAGE: usize = 256;
-const EXPIRE_EVERY: Duration = Duration::from_hours(1);
+const EXPIRE_EVERY: Duration = Duration::from_mins(1);
+/// An execution can finish after its history was removed, so all are checked once in this many
+/// rounds even if retention has removed nothing.
+const ROUNDS_PER_SCAN: u32 = 60;
 /// The name of the error fact that shows that retention has removed the requested history.
 const COLLECTED: &str = "oldest_readable";
 
@@ -95,21 +98,29 @@ impl Workflows {
     }
 
     /// Deletes the finished executions whose history was removed by retention. This also runs
-    /// automatically every hour.
+    /// automatically, within a minute of the removal.
     pub async fn expire(&self, files: &Session) -> Result<()> {
         files.check_administers().await?;
         expire(&self.context, &self.engine).await
     }
 }
 
-pub(super) async fn expire_hourly(context: Arc<ZoneContext>, engine: Weak<EngineHandle>) {
-    loop {
+pub(super) async fn follow_retention(context: Arc<ZoneContext>, engine: Weak<EngineHandle>) {
+    let mut handled = 0;
+    for round in (1..=ROUNDS_PER_SCAN).cycle() {
         tokio::time::sleep(EXPIRE_EVERY).await;
         let Some(engine) = engine.upgrade() else {
             return;
         };
-        if let Err(error) = expire(&context, &engine).await {
-            tracing::warn!(%error, "cannot delete expired workflow executions; retrying in an hour");
+        let collected = context.zone.stats().collected;
+        if collected == handled && round < ROUNDS_PER_SCAN {
+            continue;
+        }
+        match expire(&context, &engine).await {
+            Ok(()) => handled = collected,
+            Err(error) => {
+                tracing::warn!(%error, "cannot delete expired workflow executions; will retry");
+            }
         }
     }
 }

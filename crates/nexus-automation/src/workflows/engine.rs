@@ -6,17 +6,17 @@
 //! replies. After an error it discards its in-memory state and reloads the stored state, as it
 //! would after a crash.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
 use nexus_api::RunState;
 use nexus_fs::{ProgressEdits, ProgressRecords};
 use nexus_kernel::{Durability, Error, Result};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -24,30 +24,27 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::catalog::Enabled;
+use super::ledger::{FinishedRuns, OpenRuns};
+use super::purged::Origin;
 use super::queue::Queue;
-use super::run::{ENDED, OPEN, PROGRESS, RUNS, Run, entry, steps_of};
+use super::run::{PROGRESS, Run};
 use super::runner::{Outcome, Runner};
 use super::triggers::Triggers;
-use crate::context::{
-    GaugeContribution, ZoneContext, decode, encode, from_ordinal, ordinal, read_entry,
-};
-use crate::subscription::Position;
+use crate::context::{GaugeContribution, ZoneContext, encode, read_entry};
+use crate::position::Position;
 
 mod lifecycle;
+mod records;
 
-/// While this many executions are unfinished, changes wait in the operation log and scheduled times
-/// are missed.
-const OPEN_MAX: usize = 50_000;
 /// A turn stops accepting work after it has changed this many executions.
 const TURN_RUNS_MAX: usize = 256;
-const ENDED_KEPT: u64 = 10_000;
-const FORGOTTEN_TOGETHER: u64 = 128;
 const AFTER_AN_ERROR: Duration = Duration::from_secs(1);
 
 pub(super) enum EngineCommand {
     /// The workflow at this path was enabled or disabled.
     Changed(String),
-    Start(Box<Run>),
+    /// Starts an execution. Its record is not purged while the token is alive.
+    Start(Box<Run>, Weak<()>),
     /// Cancels an execution. The string is the actor who requested it.
     Cancel(u64, String),
     Retry(u64),
@@ -73,6 +70,16 @@ pub(super) struct EngineHandle {
 struct EngineStatus {
     commits: watch::Sender<()>,
     is_busy: AtomicBool,
+    awaited: Mutex<Vec<(u64, Weak<()>)>>,
+}
+
+impl EngineStatus {
+    /// Returns the executions whose results callers are waiting for, each with its caller's token.
+    fn awaited(&self) -> MutexGuard<'_, Vec<(u64, Weak<()>)>> {
+        let mut awaited = self.awaited.lock();
+        awaited.retain(|(_, token)| token.strong_count() > 0);
+        awaited
+    }
 }
 
 impl EngineHandle {
@@ -145,6 +152,13 @@ impl EngineHandle {
         })
     }
 
+    /// Keeps an execution's record from being purged until the returned token is dropped.
+    pub(super) fn keep(&self, id: u64) -> Arc<()> {
+        let token = Arc::new(());
+        self.status.awaited().push((id, Arc::downgrade(&token)));
+        token
+    }
+
     pub(super) fn commits(&self) -> watch::Receiver<()> {
         self.status.commits.subscribe()
     }
@@ -173,6 +187,10 @@ struct Engine {
     triggers: Triggers,
     queue: Queue,
     open: HashMap<u64, Run>,
+    admitted: OpenRuns,
+    finished: FinishedRuns,
+    /// When to purge the records that the last turn had to leave.
+    purge_at: Option<i64>,
     gauge: GaugeContribution,
     /// The executions that are collecting a burst of changes, by burst key.
     bursts: HashMap<String, u64>,
@@ -184,7 +202,9 @@ struct Engine {
     changed: BTreeSet<u64>,
     ended: HashMap<u64, Run>,
     keys: HashMap<String, u64>,
-    deleted: BTreeSet<u64>,
+    /// The executions that have stopped performing steps.
+    stopped: Vec<u64>,
+    deleted: BTreeMap<u64, Origin>,
     edits: ProgressEdits,
     replies: Vec<(Reply, Result<u64>)>,
 }
@@ -201,6 +221,9 @@ impl Engine {
             triggers: Triggers::new(&context),
             queue: Queue::default(),
             open: HashMap::new(),
+            admitted: OpenRuns::default(),
+            finished: FinishedRuns::default(),
+            purge_at: None,
             gauge: GaugeContribution::of(&context, |counts| &counts.runs_open),
             bursts: HashMap::new(),
             tasks: JoinSet::new(),
@@ -209,7 +232,8 @@ impl Engine {
             changed: BTreeSet::new(),
             ended: HashMap::new(),
             keys: HashMap::new(),
-            deleted: BTreeSet::new(),
+            stopped: Vec::new(),
+            deleted: BTreeMap::new(),
             edits: ProgressEdits::default(),
             replies: Vec::new(),
             context,
@@ -235,17 +259,17 @@ impl Engine {
             if is_full {
                 continue;
             }
-            let has_room = self.open.len() < OPEN_MAX;
-            let due = self
-                .queue
-                .next_due()
-                .into_iter()
-                .chain(self.triggers.next_tick().filter(|_| has_room))
-                .min();
+            self.triggers.open_backlogs(&self.admitted).await?;
+            let due = [
+                self.queue.next_due(),
+                self.triggers.next_tick(),
+                self.purge_at,
+            ];
+            let due = due.into_iter().flatten().min();
             tokio::select! {
                 Some((order, reply)) = orders.recv() => self.handle_command(order, reply).await?,
                 Some(back) = self.tasks.join_next_with_id() => self.handle_result(back).await?,
-                read = self.triggers.wait_for_changes(), if has_room => read?,
+                () = self.triggers.wait_for_changes(&self.admitted) => {}
                 () = tokio::time::sleep(self.context.pause_until(due.unwrap_or(0))), if due.is_some() => {}
             }
         }
@@ -256,11 +280,7 @@ impl Engine {
             .await?
             .unwrap_or_default();
         self.progress = self.stored;
-        let mut runs = Vec::new();
-        for (id, _) in self.journal.all(OPEN).await? {
-            let id = from_ordinal(&id)?;
-            runs.extend(Run::get(&self.journal, id).await?.map(|run| (id, run)));
-        }
+        let mut runs = self.load_records().await?;
         // An execution that has already started must be first in its group.
         runs.sort_by_key(|(id, run)| (run.state != RunState::Running, run.queued, *id));
         for (id, mut run) in runs {
@@ -278,6 +298,7 @@ impl Engine {
         for enabled in self.runner.catalog.those(|_| true) {
             self.triggers.add(enabled).await?;
         }
+        self.triggers.load_backlogs().await?;
         self.triggers.read_on(self.progress.position).await
     }
 
@@ -286,6 +307,8 @@ impl Engine {
     }
 
     async fn collect_events(&mut self, orders: &mut CommandReceiver) -> Result<()> {
+        // One owner can use half of the capacity.
+        self.admitted.bytes_max = 2 * self.context.record_bytes_max();
         while let Some(back) = self.tasks.try_join_next_with_id() {
             self.handle_result(back).await?;
             if self.is_turn_full() {
@@ -305,18 +328,25 @@ impl Engine {
                 break;
             }
         }
-        while self.open.len() < OPEN_MAX
-            && let Some(runs) = self.triggers.of_next_tick(&mut self.edits).await?
-        {
+        while let Some(runs) = self.triggers.of_next_tick(&mut self.edits).await? {
             self.offer_all(runs);
             if self.is_turn_full() {
                 break;
             }
         }
-        while self.open.len() < OPEN_MAX
-            && let Some((after, runs)) = self.triggers.of_next_change().await?
+        while let Some((after, runs)) = self
+            .triggers
+            .of_next_change(self.progress.position, &self.admitted)
+            .await?
         {
             self.progress.position = after;
+            self.offer_all(runs);
+            if self.is_turn_full() {
+                break;
+            }
+        }
+        self.triggers.open_backlogs(&self.admitted).await?;
+        while let Some(runs) = self.triggers.of_next_backlog(&self.admitted).await? {
             self.offer_all(runs);
             if self.is_turn_full() {
                 break;
@@ -337,7 +367,10 @@ impl Engine {
                 self.follow_change(&path).await?;
                 Ok(0)
             }
-            EngineCommand::Start(run) => self.start(*run).await,
+            EngineCommand::Start(run, token) => {
+                let started = self.start(*run).await;
+                started.inspect(|id| self.status.awaited().push((*id, token)))
+            }
             EngineCommand::Cancel(id, actor) => self.cancel(id, &actor),
             EngineCommand::Retry(id) => self.retry(id).await,
             EngineCommand::Delete(ids) => self.delete(ids).await,
@@ -359,25 +392,17 @@ impl Engine {
     }
 
     async fn end_turn(&mut self, begun: Vec<(u64, Arc<Enabled>)>) -> Result<()> {
-        self.purge_old().await?;
+        self.stage_records().await?;
         let mut edits = std::mem::take(&mut self.edits);
-        for id in std::mem::take(&mut self.changed) {
-            if let Some(run) = self.open.get(&id) {
-                edits.put(&entry(RUNS, id), encode(run));
-            }
-        }
-        for (id, run) in &self.ended {
-            edits.put(&entry(RUNS, *id), encode(run));
-        }
         if !edits.is_empty() || self.progress.position.is_far_from(self.stored.position) {
             edits.put(PROGRESS, encode(&self.progress));
+            self.triggers.stage_backlogs(&mut edits);
             self.journal.commit(edits, Durability::Sync).await?;
             self.stored = self.progress;
             self.status.commits.send_replace(());
         }
         self.ended.clear();
         self.keys.clear();
-        self.deleted.clear();
         for (id, enabled) in begun {
             let (runner, run) = (Arc::clone(&self.runner), self.open[&id].clone());
             let steps = AssertUnwindSafe(async move { runner.resume(id, &run, &enabled).await })
@@ -393,37 +418,13 @@ impl Engine {
         }
         self.gauge.set(self.open.len());
         self.status.is_busy.store(
-            !self.open.is_empty() || self.triggers.next_tick().is_some(),
+            !self.open.is_empty()
+                || self.triggers.next_tick().is_some()
+                || self.triggers.has_backlogs(),
             Relaxed,
         );
         for (reply, answer) in self.replies.drain(..) {
             drop(reply.send(answer));
-        }
-        Ok(())
-    }
-
-    async fn purge_old(&mut self) -> Result<()> {
-        if self.progress.ended / FORGOTTEN_TOGETHER == self.stored.ended / FORGOTTEN_TOGETHER
-            || self.progress.ended <= ENDED_KEPT
-        {
-            return Ok(());
-        }
-        let before = ordinal(self.progress.ended - ENDED_KEPT);
-        let behind_since = self.triggers.behind_since()?;
-        for (number, old) in self.journal.last(ENDED, Some(&before), 1_000).await? {
-            let (id, key, time): (u64, Option<String>, i64) = decode(&old)?;
-            // The execution's changes have not been read from the feed yet, and only its record has
-            // their causes.
-            if behind_since.is_some_and(|since| since <= time) {
-                continue;
-            }
-            self.edits.remove(&format!("{ENDED}{number}"));
-            // The execution may have been retried in this turn.
-            if !self.open.contains_key(&id) && !self.ended.contains_key(&id) {
-                self.edits.remove(&entry(RUNS, id));
-                self.edits.remove_all(&steps_of(id));
-                key.iter().for_each(|key| self.edits.remove(key));
-            }
         }
         Ok(())
     }

@@ -8,6 +8,8 @@ use super::run::Run;
 const RUNNING_MAX: usize = 256;
 /// The limit for one workflow, so that a workflow whose steps hang leaves capacity for others.
 const RUNNING_OF_ONE_MAX: usize = 64;
+/// The limit for all workflows of one owner, for the same reason.
+const RUNNING_OF_OWNER_MAX: usize = 192;
 /// One point of priority is equivalent to this much waiting time, in nanoseconds, so that no
 /// execution starves.
 const POINT: i64 = 60_000_000_000;
@@ -18,8 +20,10 @@ pub(super) struct Queue {
     timers: BTreeSet<(i64, u64)>,
     /// The members of each concurrency group. Only the first member may run.
     groups: HashMap<String, VecDeque<u64>>,
-    /// The ready and running executions of each workflow, by path.
-    lanes: HashMap<String, Lane>,
+    /// The ready and running executions of each workflow, by path and owner.
+    lanes: HashMap<(String, String), Lane>,
+    /// The number of running executions of each owner.
+    owners: HashMap<String, usize>,
     running: usize,
 }
 
@@ -27,6 +31,10 @@ pub(super) struct Queue {
 struct Lane {
     ready: BTreeSet<(i64, u64)>,
     running: usize,
+}
+
+fn lane_of(run: &Run) -> (String, String) {
+    (run.workflow.clone(), run.owner.actor.clone())
 }
 
 fn rank(run: &Run) -> i64 {
@@ -69,7 +77,7 @@ impl Queue {
 
     pub(super) fn ready(&mut self, id: u64, run: &Run) {
         self.lanes
-            .entry(run.workflow.clone())
+            .entry(lane_of(run))
             .or_default()
             .ready
             .insert((rank(run), id));
@@ -81,17 +89,26 @@ impl Queue {
         if self.running >= RUNNING_MAX {
             return None;
         }
-        let free = self
-            .lanes
-            .values_mut()
-            .filter(|lane| lane.running < RUNNING_OF_ONE_MAX && !lane.ready.is_empty());
-        let lane = free.min_by_key(|lane| lane.ready.first().copied())?;
+        let free = self.lanes.iter_mut().filter(|((_, owner), lane)| {
+            lane.running < RUNNING_OF_ONE_MAX
+                && !lane.ready.is_empty()
+                && self
+                    .owners
+                    .get(owner)
+                    .is_none_or(|running| *running < RUNNING_OF_OWNER_MAX)
+        });
+        let ((_, owner), lane) = free.min_by_key(|(_, lane)| lane.ready.first().copied())?;
+        *self.owners.entry(owner.clone()).or_default() += 1;
         (lane.running, self.running) = (lane.running + 1, self.running + 1);
         lane.ready.pop_first().map(|(_, id)| id)
     }
 
     pub(super) fn stopped(&mut self, run: &Run) {
         self.running -= 1;
+        self.owners.retain(|owner, running| {
+            *running -= usize::from(*owner == run.owner.actor);
+            *running > 0
+        });
         self.change_lane(run, |lane| lane.running -= 1);
     }
 
@@ -114,12 +131,13 @@ impl Queue {
     }
 
     fn change_lane(&mut self, run: &Run, change: impl FnOnce(&mut Lane)) {
-        let Some(lane) = self.lanes.get_mut(&run.workflow) else {
+        let name = lane_of(run);
+        let Some(lane) = self.lanes.get_mut(&name) else {
             return;
         };
         change(lane);
         if lane.running == 0 && lane.ready.is_empty() {
-            self.lanes.remove(&run.workflow);
+            self.lanes.remove(&name);
         }
     }
 }

@@ -6,7 +6,9 @@
 //! workflows/runs/ID        an execution
 //! workflows/steps/ID/NAME  a finished step of that execution
 //! workflows/open/ID        marks that execution as unfinished
-//! workflows/ended/N        finished executions, in the order in which they finished and are purged
+//! workflows/ended/N        finished executions, in the order in which they finished
+//! workflows/purged/N       the causes of executions whose records were deleted
+//! workflows/backlogs       the feed positions of workflows that had no room for more executions
 //! workflows/keys/HASH      the execution that an idempotency key started
 //! workflows/ticks/HASH     the last processed time of a schedule
 //! ```
@@ -18,8 +20,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::definition::Definition;
+use super::purged::{self, Origin};
 use super::template::Scope;
-use crate::context::{Owner, decode, ordinal, read_entry};
+use crate::context::{NAME_BYTES, Owner, decode, ordinal, read_entry};
 
 pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
@@ -77,6 +80,11 @@ pub(super) struct Run {
     pub outputs: Value,
     /// The time at which the execution finished, and its sequence number among finished executions.
     pub ended: Option<(i64, u64)>,
+    /// The size of the finished steps when the execution last stopped. Earlier versions did not
+    /// record it.
+    pub step_bytes: Option<u64>,
+    /// For an execution that follows another of the same owner, the first workflow of that chain.
+    pub charged_to: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -124,11 +132,19 @@ impl Run {
             reason: None,
             outputs: Value::Null,
             ended: None,
+            step_bytes: Some(0),
+            charged_to: None,
         }
     }
 
     pub(super) async fn get(journal: &ProgressRecords, id: u64) -> Result<Option<Self>> {
         read_entry(journal, &entry(RUNS, id)).await
+    }
+
+    /// Returns the size of all of the execution's entries, given its encoded record.
+    pub(super) fn bytes(&self, record: &[u8]) -> u64 {
+        let names = if self.key.is_some() { 5 } else { 2 };
+        record.len() as u64 + names * NAME_BYTES + self.step_bytes.unwrap_or(0)
     }
 
     pub(super) fn missing(id: u64) -> Error {
@@ -208,6 +224,15 @@ pub(super) async fn finished_steps(
     Ok(steps)
 }
 
+/// Returns the stored size of an execution's finished steps.
+pub(super) async fn measure_steps(journal: &ProgressRecords, id: u64) -> Result<u64> {
+    let steps = journal.all(&steps_of(id)).await?;
+    Ok(steps
+        .iter()
+        .map(|(_, step)| NAME_BYTES + step.len() as u64)
+        .sum())
+}
+
 /// Returns the chain of workflows that caused a commit, earliest first. Any caller can choose a
 /// session name, so the commit's actor must also be the execution's owner.
 pub(crate) async fn causes_of(journal: &ProgressRecords, record: &Record) -> Result<Vec<String>> {
@@ -218,8 +243,10 @@ pub(crate) async fn causes_of(journal: &ProgressRecords, record: &Record) -> Res
     else {
         return Ok(Vec::new());
     };
-    let run = Run::get(journal, id)
-        .await?
-        .filter(|run| run.owner.actor == record.actor);
-    Ok(run.map(|run| run.chain()).unwrap_or_default())
+    let origin = match Run::get(journal, id).await? {
+        Some(run) => Some(Origin::of(&run)),
+        None => purged::origin(journal, id).await?,
+    };
+    let origin = origin.filter(|origin| origin.actor == record.actor);
+    Ok(origin.map(|origin| origin.chain).unwrap_or_default())
 }

@@ -25,6 +25,9 @@ const RUN_BYTES_MAX: usize = 2 << 20;
 /// The space that a step always has, so that its error can be stored however much earlier steps
 /// used.
 const STORED_BYTES_MIN: usize = 8 * ERROR_BYTES_MAX;
+/// A step of this size is stored even if the storage quota is used up, so that a workflow can still
+/// make room or report the problem.
+const SMALL_STEP_BYTES: usize = 4 << 10;
 const OUTPUTS_BYTES_MAX: usize = 32 << 10;
 const ERROR_BYTES_MAX: usize = 7_000;
 /// A shorter line of a multi-line secret is too common to be masked on its own.
@@ -183,7 +186,12 @@ impl Entry<'_> {
 impl Runner {
     pub(super) async fn resume(&self, id: u64, run: &Run, enabled: &Enabled) -> Outcome {
         let span = tracing::info_span!("workflow", run = id, path = run.workflow);
-        self.steps(id, run, enabled)
+        let tenant = self
+            .context
+            .zone
+            .tenant(&nexus_service_api::Principal::system());
+        tenant
+            .scope(self.steps(id, run, enabled))
             .instrument(span)
             .await
             .unwrap_or_else(Outcome::Broken)
@@ -302,6 +310,20 @@ impl Runner {
         Ok((StepState::Done, attempt.perform(step).await?))
     }
 
+    /// Encodes the result of a step. Fails if it does not fit in the zone's storage quota.
+    async fn storable(
+        &self,
+        entry: &Entry<'_>,
+        attempt: Result<(StepState, Value)>,
+    ) -> Result<Bytes> {
+        let (state, output) = attempt?;
+        let value = entry.value(state, output, self.context.now())?;
+        if state == StepState::Done && value.len() > SMALL_STEP_BYTES {
+            self.context.zone.check_storage(value.len() as u64).await?;
+        }
+        Ok(value)
+    }
+
     /// Returns a step's output from the execution record, storing it first unless the step's own
     /// commit already did. Such a commit counts as success even if the attempt failed afterwards.
     async fn note(
@@ -312,9 +334,7 @@ impl Runner {
         let journal = self.context.zone.journal();
         let value = match journal.get(&entry.name).await? {
             Some(value) => value,
-            None => match attempt
-                .and_then(|(state, output)| entry.value(state, output, self.context.now()))
-            {
+            None => match self.storable(entry, attempt).await {
                 Ok(value) => {
                     let mut edits = ProgressEdits::default();
                     edits.put(&entry.name, value.clone());

@@ -6,7 +6,7 @@
 //! may no longer read.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_api::{ListRuns, RunPage, RunState, RunWorkflow, WorkflowRun, WorkflowTool};
@@ -66,9 +66,10 @@ impl Workflows {
             priority,
             ..self.requested(&enabled, event, ask.inputs).await?
         };
+        let token = Arc::new(());
         let id = self
             .engine
-            .execute(EngineCommand::Start(Box::new(run)))
+            .execute(EngineCommand::Start(Box::new(run), Arc::downgrade(&token)))
             .await?;
         self.get(files, id, ask.wait_ms).await
     }
@@ -95,7 +96,7 @@ impl Workflows {
                 .await?
         };
         self.engine
-            .execute(EngineCommand::Start(Box::new(run)))
+            .execute(EngineCommand::Start(Box::new(run), Weak::new()))
             .await
     }
 
@@ -112,6 +113,7 @@ impl Workflows {
     /// Returns an execution, after waiting up to `wait_ms` milliseconds for it to finish.
     pub async fn get(&self, files: &Session, id: u64, wait_ms: u64) -> Result<WorkflowRun> {
         let (journal, mut commits) = (self.context.zone.journal(), self.engine.commits());
+        let _kept = self.engine.keep(id);
         let until = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX);
         loop {
             let (run, sees_all) = self.seen(files, id).await?;
@@ -214,6 +216,7 @@ impl Workflows {
     /// Cancels an execution.
     pub async fn cancel(&self, files: &Session, id: u64) -> Result<WorkflowRun> {
         check_may_change(files)?;
+        let _kept = self.engine.keep(id);
         self.seen(files, id).await?;
         self.engine
             .execute(EngineCommand::Cancel(id, files.context().principal.actor()))
@@ -242,6 +245,7 @@ impl Workflows {
         if let Some(enabled) = self.catalog.get(&run.workflow) {
             enabled.files(&self.context).await?;
         }
+        let _kept = self.engine.keep(id);
         self.engine.execute(EngineCommand::Retry(id)).await?;
         self.get(files, id, 0).await
     }

@@ -1,23 +1,29 @@
 //! Determines which workflow executions are triggered by a file change, a scheduled time or the end
 //! of another execution.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::task::Poll;
 
 use nexus_api::RunState;
-use nexus_fs::{Change, FeedBatch, FeedPosition, FeedQuery, FeedStart, ProgressEdits, Record};
-use nexus_kernel::{Error, Kind, Result};
+use nexus_fs::{Change, FeedPosition, ProgressEdits, Record};
+use nexus_kernel::{Kind, Result};
 use serde_json::json;
-use tokio::sync::mpsc;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::catalog::{AHEAD_MAX, Enabled};
 use super::definition::stem;
+use super::ledger::OpenRuns;
 use super::run::{Run, causes_of, tick_entry};
 use crate::causes;
 use crate::context::{ZoneContext, encode, rfc3339};
+use crate::position::Position;
 use crate::sandbox_forks::fork_of;
-use crate::subscription::{Position, open_feed};
+
+mod backlogs;
+mod reader;
+
+use backlogs::{Backlog, has_room};
+use reader::Reader;
 
 pub(super) struct Triggers {
     context: Arc<ZoneContext>,
@@ -28,27 +34,20 @@ pub(super) struct Triggers {
     ticks: BTreeSet<(i64, String)>,
     /// The time at which the clock was last read.
     looked: i64,
-    /// The feed reader, or `None` while no workflow watches files.
+    /// The shared feed reader, or `None` while no workflow watches files.
     reader: Option<Reader>,
+    /// The backlogs, by the id of the workflow's `EnabledRecord`.
+    backlogs: HashMap<String, Backlog>,
+    has_stored_backlogs: bool,
+    /// The workflows whose backlogs are being read.
+    catching_up: VecDeque<(Arc<Enabled>, Reader)>,
 }
 
-struct Reader {
-    /// Reads the feed in a separate task, so that the engine's other work never interrupts a read.
-    task: AbortOnDropHandle<()>,
-    batches: mpsc::Receiver<Result<FeedBatch>>,
-    /// The current batch, with the index of its next record and of that record's next change.
-    current: Option<(FeedBatch, usize, usize)>,
-}
-
-impl Reader {
-    fn poll_batch(&mut self) -> Result<()> {
-        if self.current.is_none()
-            && let Ok(batch) = self.batches.try_recv()
-        {
-            self.current = Some((batch?, 0, 0));
-        }
-        Ok(())
-    }
+/// Returns whether a change could trigger a workflow, without reading anything.
+fn is_concerned(enabled: &Enabled, record: &Record, change: &Change) -> bool {
+    record.revision.0 > enabled.how.since.0
+        && enabled.definition.is_near(change)
+        && fork_of(&change.path).is_none()
 }
 
 impl Triggers {
@@ -61,6 +60,9 @@ impl Triggers {
             ticks: BTreeSet::new(),
             looked: context.now(),
             reader: None,
+            backlogs: HashMap::new(),
+            has_stored_backlogs: false,
+            catching_up: VecDeque::new(),
         }
     }
 
@@ -80,6 +82,8 @@ impl Triggers {
 
     pub(super) fn remove(&mut self, path: &str) {
         self.watching.retain(|one| one.definition.path != path);
+        self.catching_up
+            .retain(|(one, _)| one.definition.path != path);
         self.following.retain(|one| one.definition.path != path);
         if self.scheduled.remove(path).is_some() {
             self.ticks.retain(|(_, other)| other != path);
@@ -169,7 +173,9 @@ impl Triggers {
             if enabled.how.owner == ended.owner || crate::context::administers(&files).await {
                 (event["outputs"], event["reason"]) = (ended.outputs.clone(), json!(ended.reason));
             }
+            let first = ended.charged_to.as_ref().unwrap_or(&ended.workflow);
             runs.push(Run {
+                charged_to: (enabled.how.owner.actor == ended.owner.actor).then(|| first.clone()),
                 causes: causes::seen_by(&files, ended.chain()).await,
                 ..enabled.run(event, None, self.context.now())?
             });
@@ -179,6 +185,8 @@ impl Triggers {
 
     /// Reads the feed from `left_at` if any workflow watches files, and otherwise stops reading it.
     pub(super) async fn read_on(&mut self, left_at: Position) -> Result<()> {
+        self.backlogs
+            .retain(|id, _| self.watching.iter().any(|one| one.how.id == *id));
         let Some(first) = self.watching.iter().map(|one| one.how.since.0).min() else {
             self.stop_reading().await;
             return Ok(());
@@ -186,94 +194,74 @@ impl Triggers {
         if self.reader.is_some() {
             return Ok(());
         }
-        let start =
-            FeedStart::After(FeedPosition::from(left_at).max(Position::after(first).into()));
-        let (mut feed, _) = open_feed(
-            &self.context.system(),
-            FeedQuery {
-                start,
-                ..FeedQuery::default()
-            },
-        )
-        .await?;
-        let (sender, batches) = mpsc::channel(2);
-        let task =
-            tokio::spawn(async move { while sender.send(feed.next().await).await.is_ok() {} });
-        self.reader = Some(Reader {
-            task: AbortOnDropHandle::new(task),
-            batches,
-            current: None,
-        });
+        let after = FeedPosition::from(left_at).max(Position::after(first).into());
+        self.reader = Some(Reader::open(&self.context, after).await?);
         Ok(())
     }
 
     pub(super) async fn stop_reading(&mut self) {
         if let Some(reader) = self.reader.take() {
-            reader.task.abort();
-            drop(reader.task.await);
+            reader.stop().await;
+        }
+        while let Some((_, reader)) = self.catching_up.pop_front() {
+            reader.stop().await;
         }
     }
 
     /// Returns the time of the oldest unprocessed change, if there is one.
-    pub(super) fn behind_since(&mut self) -> Result<Option<i64>> {
-        let Some(reader) = &mut self.reader else {
-            return Ok(None);
-        };
-        reader.poll_batch()?;
-        let first = reader
-            .current
-            .as_ref()
-            .and_then(|(batch, ..)| batch.records().first());
-        Ok(first.map(|record| record.time.0))
+    pub(super) fn behind_since(&mut self) -> Option<i64> {
+        let backlogs = self.backlogs.values().map(|backlog| backlog.time);
+        backlogs
+            .chain(self.reader.as_mut().and_then(Reader::time))
+            .min()
     }
 
-    /// Waits until a batch of changes is available. This method is cancel-safe.
-    pub(super) async fn wait_for_changes(&mut self) -> Result<()> {
-        let Some(reader) = &mut self.reader else {
-            return std::future::pending().await;
-        };
-        if reader.current.is_none() {
-            let batch = reader
-                .batches
-                .recv()
-                .await
-                .ok_or_else(|| Error::unavailable("the change feed has ended"))?;
-            reader.current = Some((batch?, 0, 0));
-        }
-        Ok(())
+    /// Waits until there are changes to process. This method is cancel-safe.
+    pub(super) async fn wait_for_changes(&mut self, open: &OpenRuns) {
+        std::future::poll_fn(|context| {
+            let own = self.catching_up.iter_mut();
+            let own = own.filter_map(|(enabled, reader)| has_room(enabled, open).then_some(reader));
+            let mut readers = self.reader.iter_mut().chain(own);
+            match readers.any(|reader| reader.poll_ready(context).is_ready()) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
     }
 
     /// Returns the position after the next buffered change, and the executions that the change
-    /// triggers.
-    pub(super) async fn of_next_change(&mut self) -> Result<Option<(Position, Vec<Run>)>> {
-        let Some(reader) = &mut self.reader else {
+    /// triggers. `before` is the position that the previous call returned.
+    pub(super) async fn of_next_change(
+        &mut self,
+        before: Position,
+        open: &OpenRuns,
+    ) -> Result<Option<(Position, Vec<Run>)>> {
+        let Some(item) = self.reader.as_mut().map_or(Ok(None), Reader::next)? else {
             return Ok(None);
         };
-        reader.poll_batch()?;
-        let Some((batch, record_at, change_at)) = reader.current.take() else {
-            return Ok(None);
+        let (position, mut runs) = (item.position().into(), Vec::new());
+        let Some((record, change)) = item.change() else {
+            return Ok(Some((position, runs)));
         };
-        let Some(record) = batch.records().get(record_at) else {
-            return Ok(Some((batch.position().into(), Vec::new())));
-        };
-        let Some(change) = record.changes.get(change_at) else {
-            reader.current = Some((batch.clone(), record_at + 1, 0));
-            return Ok(Some((Position::after(record.revision.0), Vec::new())));
-        };
-        reader.current = Some((batch.clone(), record_at, change_at + 1));
-        let mut runs = Vec::new();
         for enabled in &self.watching {
-            if record.revision.0 > enabled.how.since.0
-                && enabled.definition.is_near(change)
-                && fork_of(&change.path).is_none()
-            {
+            if !is_concerned(enabled, record, change) {
+                continue;
+            }
+            if let Some(backlog) = self.backlogs.get_mut(&enabled.how.id) {
+                backlog.last = position;
+            } else if has_room(enabled, open) {
                 runs.extend(self.of_change(enabled, record, change).await?);
+            } else {
+                let backlog = Backlog {
+                    after: before,
+                    last: position,
+                    time: record.time.0,
+                };
+                self.backlogs.insert(enabled.how.id.clone(), backlog);
             }
         }
-        Ok(Some((
-            FeedPosition::within(record.revision, change.sequence).into(),
-            runs,
-        )))
+        Ok(Some((position, runs)))
     }
 
     async fn of_change(

@@ -6,6 +6,7 @@ mod definitions;
 mod deleting;
 mod hooks;
 mod kills;
+mod limits;
 mod names;
 mod rights;
 mod runs;

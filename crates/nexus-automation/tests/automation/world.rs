@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nexus_api::{EnableWorkflow, ListRuns, RunState, RunWorkflow, Workflow, WorkflowRun, ask};
+use nexus_api::{
+    EnableWorkflow, ListRuns, Quota, RunState, RunWorkflow, Workflow, WorkflowRun, ask,
+};
 use nexus_automation::{Automation, Dependencies, ZoneContext};
 use nexus_driver_memory::{MemoryMetastore, MemoryObjectStore};
 use nexus_fs::{At, Session, Stores, WriteOptions, Zone, ZoneConfig};
@@ -121,6 +123,7 @@ pub(crate) struct Lasting {
     pub outside: Arc<Outside>,
     pub plugins: Option<Arc<dyn PluginEngine>>,
     pub masters: MasterKeys,
+    pub quota: Option<Quota>,
 }
 
 impl Lasting {
@@ -139,6 +142,7 @@ impl Lasting {
                 answering: Mutex::new(Box::new(|_| answer(200, ""))),
             }),
             plugins: None,
+            quota: None,
             masters: "0123456789abcdef0123456789abcdef".parse().unwrap(),
             clock,
         }
@@ -161,13 +165,14 @@ impl Lasting {
             clock: self.clock.clone(),
             ..ZoneConfig::default()
         };
-        let zone = Zone::open(
+        let zone = Zone::open_metered(
             Stores {
                 metastore,
                 ..self.stores.clone()
             },
             authorizer.clone(),
             config,
+            self.quota,
         )
         .await
         .unwrap();

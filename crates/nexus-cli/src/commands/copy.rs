@@ -10,7 +10,7 @@ use nexus_client::{
 
 use crate::app::App;
 use crate::commands::names::{destination, is_directory};
-use crate::io::{io_error, standard_input};
+use crate::io::{io_error, size_of_standard_input, standard_input};
 use crate::location::{Location, PastPath, RemotePath, join};
 use crate::report::{Verbosity, is_watched, verbosity, wrote};
 use crate::shared_args::AtArgument;
@@ -163,7 +163,8 @@ impl Cp {
             precondition,
             ..WriteOptions::default()
         };
-        let written = client.write_stream(to, standard_input(), options).await?;
+        let (size, body) = (size_of_standard_input(), standard_input());
+        let written = client.write_announced(to, body, size, options).await?;
         wrote(app, to, &written)
     }
 

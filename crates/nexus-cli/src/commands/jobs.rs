@@ -17,8 +17,9 @@ const WAIT_MS: u64 = 20_000;
 #[derive(Args, Debug)]
 #[command(after_help = "\
 This command is for administrators. A job that is started here keeps running after the command
-exits, and starts again from the beginning if the node restarts. Commands such as `nexus gc` and
-`nexus verify` are also listed as jobs while they run.
+exits, and resumes from its last checkpoint after a restart or a failover. It fails if the key that
+started it is revoked. `nexus zones restore` and `nexus records rebuild` also start jobs, and
+commands such as `nexus gc` and `nexus verify` are listed as jobs while they run.
 
 Examples:
   nexus jobs start verify
@@ -148,12 +149,13 @@ fn line(job: &Job, style: Style) -> String {
     format!("{}  {}", heading(job, style), counts(job).join(", "))
 }
 
-fn details(job: &Job, style: Style) -> String {
+pub(super) fn details(job: &Job, style: Style) -> String {
     let mut lines = vec![
         heading(job, style),
         format!("started by {}", job.started_by),
     ];
     lines.extend(job.ended.map(|time| format!("ended {}", style.time(time))));
+    lines.extend((job.resumed > 0).then(|| format!("interruptions {}", job.resumed)));
     lines.extend(counts(job));
     lines.extend(
         job.problems
@@ -166,9 +168,11 @@ fn details(job: &Job, style: Style) -> String {
 }
 
 fn heading(job: &Job, style: Style) -> String {
-    let mut work = job.kind.as_str().replace('_', "-");
-    work.extend(job.path.as_ref().map(|path| format!(" {path}")));
+    let task = Some(job.task.as_str()).filter(|task| !task.is_empty());
+    let mut work = task.unwrap_or(job.kind.as_str()).replace('_', "-");
+    work.extend(job.path.iter().chain(&job.zone).map(|it| format!(" {it}")));
     work.extend(job.dry_run.then_some(" --dry-run"));
+    work.extend(job.automatic.then_some(" (automatic)"));
     let (id, state) = (&job.id, job.state.as_str());
     format!("{id}  {state:<9}  {}  {work}", style.time(job.started))
 }

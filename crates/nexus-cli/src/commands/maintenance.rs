@@ -84,7 +84,8 @@ impl Sync {
 #[derive(Args, Debug)]
 #[command(after_help = "\
 This command first deletes the history that has expired under the retention policies, and then
-deletes the content that is no longer referenced.
+deletes the content that is no longer referenced. The node also does both by itself; use this
+command if you need the space at once.
 
 Examples:
   nexus gc --dry-run

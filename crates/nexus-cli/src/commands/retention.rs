@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use nexus_client::{Result, RetentionLimits, RetentionPolicy};
+use nexus_client::{Result, RetentionLimits, RetentionPolicy, Thinning};
 use serde_json::json;
 
 use crate::app::App;
@@ -17,11 +17,17 @@ pattern without wildcards, then the pattern with the most leading directories be
 wildcard, then the longest pattern. If no policy matches, all history is kept. History that a
 snapshot or a fork needs is never deleted.
 
+The --keep options thin out history: a superseded version is deleted unless one of them keeps it.
+Periods are counted back from now, in UTC, whether or not anything changed in them. --max-age and
+--max-versions are upper limits, which also delete what a --keep option would keep.
+
 Without a policy for '/**', the operation log and the history of names are kept for ever. With such
-a policy, they are kept for the longest --max-age, provided that every policy has a --max-age.
+a policy, they are kept back to the oldest time that any policy keeps, provided that every policy
+has a --max-age, or has --keep options without --keep-last.
 
 Examples:
   nexus retention set '/**' --max-age 30d
+  nexus retention set '/**' --keep-within 1d --keep-hourly 72 --keep-daily 30 --keep-monthly 12
   nexus retention set '/logs/**' --max-age 1d --max-versions 5
   nexus retention set '/contracts/**'        Keep all history of these paths
   nexus retention list
@@ -45,8 +51,7 @@ enum Action {
         /// The policy's pattern, exactly as it was set
         pattern: String,
     },
-    /// Delete expired history now instead of at the next periodic pass; `nexus gc` frees the
-    /// content
+    /// Delete expired history now instead of at the next periodic pass
     Run {
         /// Report what would be deleted, without deleting anything
         #[arg(short = 'n', long)]
@@ -64,6 +69,27 @@ struct Set {
     /// Keep at most this many versions of each file, including the current version
     #[arg(long, value_name = "COUNT")]
     max_versions: Option<u64>,
+    /// Keep every version that was superseded within this time, such as 1d
+    #[arg(long, value_name = "TIME", value_parser = points::length)]
+    keep_within: Option<Duration>,
+    /// Keep the newest COUNT versions of each file, however old they are
+    #[arg(long, value_name = "COUNT")]
+    keep_last: Option<u32>,
+    /// Keep the last version of each of the past COUNT hours
+    #[arg(long, value_name = "COUNT")]
+    keep_hourly: Option<u32>,
+    /// Keep the last version of each of the past COUNT days
+    #[arg(long, value_name = "COUNT")]
+    keep_daily: Option<u32>,
+    /// Keep the last version of each of the past COUNT weeks
+    #[arg(long, value_name = "COUNT")]
+    keep_weekly: Option<u32>,
+    /// Keep the last version of each of the past COUNT months
+    #[arg(long, value_name = "COUNT")]
+    keep_monthly: Option<u32>,
+    /// Keep the last version of each of the past COUNT years
+    #[arg(long, value_name = "COUNT")]
+    keep_yearly: Option<u32>,
 }
 
 impl Retention {
@@ -74,8 +100,20 @@ impl Retention {
                     max_age: set.max_age,
                     max_versions: set.max_versions,
                 };
+                let millis = |time: Duration| time.as_millis().try_into().unwrap_or(u64::MAX);
+                let keep = Thinning {
+                    within_ms: set.keep_within.map(millis),
+                    last: set.keep_last,
+                    hourly: set.keep_hourly,
+                    daily: set.keep_daily,
+                    weekly: set.keep_weekly,
+                    monthly: set.keep_monthly,
+                    yearly: set.keep_yearly,
+                };
                 let client = app.client().await?;
-                let policy = client.set_retention(&set.pattern, limits).await?;
+                let policy = client
+                    .set_thinning_retention(&set.pattern, limits, keep)
+                    .await?;
                 show(app, &policy)
             }
             Action::List => {
@@ -125,11 +163,31 @@ fn line(policy: &RetentionPolicy) -> String {
     let versions = policy.limits.max_versions;
     let versions = versions.map(|most| format::count(most, "version"));
     let limits: Vec<String> = age.into_iter().chain(versions).collect();
-    let limits = match limits.is_empty() {
-        true => "everything".to_owned(),
-        false => limits.join(", "),
+    let (rules, limits) = (rules_text(policy.keep), limits.join(", "));
+    let kept = match (rules.is_empty(), limits.is_empty()) {
+        (true, true) => "everything".to_owned(),
+        (true, false) => limits,
+        (false, true) => rules,
+        (false, false) => format!("{rules}; at most {limits}"),
     };
-    format!("{}  keeps {limits}", format::printable(&policy.pattern))
+    format!("{}  keeps {kept}", format::printable(&policy.pattern))
+}
+
+fn rules_text(keep: Thinning) -> String {
+    let within = keep.within_ms.map(Duration::from_millis);
+    let within = within.map(|time| format!("everything for {}", age_text(time)));
+    let counts = [
+        (keep.last, "newest"),
+        (keep.hourly, "hourly"),
+        (keep.daily, "daily"),
+        (keep.weekly, "weekly"),
+        (keep.monthly, "monthly"),
+        (keep.yearly, "yearly"),
+    ];
+    let counts = counts
+        .into_iter()
+        .filter_map(|(count, name)| Some(format!("{} {name}", count?)));
+    Vec::from_iter(within.into_iter().chain(counts)).join(", ")
 }
 
 /// Formats a duration in the largest unit that divides it exactly.

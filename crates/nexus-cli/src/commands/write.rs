@@ -7,7 +7,7 @@ use nexus_client::{ByteStream, Client, Precondition, Result, WriteOptions};
 
 use crate::app::App;
 use crate::commands::metadata::pair;
-use crate::io::{STANDARD, standard_input};
+use crate::io::{STANDARD, size_of_standard_input, standard_input};
 use crate::location::RemotePath;
 use crate::report::{note, wrote};
 use crate::shared_args::{self, DurabilityArgument};
@@ -59,7 +59,9 @@ impl Write {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
         let (path, options) = (self.path.as_str(), self.options());
-        let body: ByteStream = match self.content.filter(|content| content != STANDARD) {
+        let content = self.content.filter(|content| content != STANDARD);
+        let size = size_of_standard_input().filter(|_| content.is_none());
+        let body: ByteStream = match content {
             Some(content) => Box::pin(futures::stream::once(async { Ok(Bytes::from(content)) })),
             None => standard_input(),
         };
@@ -73,7 +75,7 @@ impl Write {
         }
         let changed = match self.append {
             true => append(&client, path, body, &options).await?,
-            false => client.write_stream(path, body, options).await?,
+            false => client.write_announced(path, body, size, options).await?,
         };
         wrote(app, path, &changed)
     }

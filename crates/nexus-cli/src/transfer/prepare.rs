@@ -285,7 +285,9 @@ pub(super) async fn send_large(
         });
     }
     let body = counted(open(source).await?, progress);
-    let written = client.write_stream(&path, body, options).await?;
+    let written = client
+        .write_announced(&path, body, Some(size), options)
+        .await?;
     attributes
         .apply_after_write(&client, &path, Some(attributes.all()))
         .await?;

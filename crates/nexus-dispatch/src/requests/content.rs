@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 use nexus_api::{Changed, Operation, PathField, Policy, Routing, Row, Verb, WriteOptions};
 use nexus_client::Client;
 pub use nexus_client::{Content, FileBytes, ReadOptions};
-use nexus_kernel::{ByteStream, Result};
+use nexus_kernel::{ByteStream, Kind, Result};
 
 use super::requests;
 use crate::Request;
@@ -31,6 +31,19 @@ pub struct WriteFile {
     pub body: Body,
     /// Conditions, durability and metadata.
     pub options: WriteOptions,
+}
+
+/// Returns the error of a [`CheckSpace`](nexus_api::CheckSpace) if it should stop the write that was
+/// announced. The write reports all other problems itself, and an earlier release lacks the check.
+///
+/// # Errors
+///
+/// `LimitExceeded` if the check returned it.
+pub fn refusal_of_announced<T>(checked: Result<T>) -> Result<()> {
+    match checked {
+        Err(error) if error.kind() == Kind::LimitExceeded => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// The content of a [`WriteFile`].

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
+use nexus_resources::disk::Ledger;
 use rustix::fs::{
     AtFlags, CWD, Dir, FallocateFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps,
     UTIME_OMIT,
@@ -33,6 +34,7 @@ const DIR_MODE: Mode = Mode::RWXU;
 #[derive(Debug)]
 pub(crate) struct RealDisk {
     root: Root,
+    ledger: Ledger,
     /// The lock file, which is held while the store is open.
     _lock: File,
 }
@@ -46,6 +48,7 @@ impl RealDisk {
         let lock = lock(&fd).map_err(|error| error.with("root", root.display()))?;
         Ok(Self {
             root: Root::new(fd),
+            ledger: Ledger::of(root),
             _lock: lock,
         })
     }
@@ -158,6 +161,10 @@ impl Disk for RealDisk {
     fn free(&self) -> io::Result<u64> {
         let disk = rustix::fs::fstatvfs(&self.root)?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    fn ledger(&self) -> Ledger {
+        self.ledger.clone()
     }
 
     fn files_open_max(&self) -> usize {

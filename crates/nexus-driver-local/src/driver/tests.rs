@@ -1,8 +1,6 @@
 //! Tests the path from a call to the write-ahead log. The tests drive the log writer directly,
 //! without its thread.
 
-use std::time::Duration;
-
 use futures::poll;
 use nexus_kernel::Kind;
 use nexus_service_api::SystemClock;
@@ -11,6 +9,7 @@ use nexus_testkit::object_store::{IF_ABSENT, body, key, read};
 use super::*;
 use crate::disk::sim::SimDisk;
 use crate::queue::Taken;
+use crate::segments::STEP_BYTES;
 use crate::wal::WalWriter;
 
 fn without_threads() -> (Arc<LocalObjectStore>, WalWriter) {
@@ -21,14 +20,12 @@ fn without_threads() -> (Arc<LocalObjectStore>, WalWriter) {
         core,
         queue,
         clock: Arc::new(SystemClock),
-        journal: None,
-        checkpoint: None,
     };
     (Arc::new(store), journal)
 }
 
 fn commit_what_waits(store: &LocalObjectStore, journal: &mut WalWriter) {
-    match store.queue.take(Some(Duration::ZERO)) {
+    match store.queue.take() {
         Taken::Group(group) => journal.commit(group),
         nothing => panic!("nothing waits for the journal: {nothing:?}"),
     }
@@ -60,23 +57,26 @@ async fn a_nearly_full_disk_takes_deletions_and_no_contents() {
         .unwrap();
 }
 
-/// The metastore needs the reserve for deletions. A journal segment must not take it, and must still hold any blob.
+/// The metastore needs the reserve for deletions, so a segment grows into it only to log deletions.
 #[test]
 fn a_new_segment_leaves_the_reserve_free() {
     const MIB: u64 = 1 << 20;
-    const RESERVE: u64 = 24 * MIB;
-    let segment_bytes = |free| {
-        let disk = SimDisk::new();
+    const RESERVE: u64 = 8 * MIB;
+    let disk = SimDisk::new();
+    let (core, _) = recovery::open(LocalConfig::new(""), Arc::new(disk.clone()), RESERVE).unwrap();
+    let grown = |free, needed, has_contents| {
         disk.set_free(free);
-        let (core, _) = recovery::open(LocalConfig::new(""), Arc::new(disk), RESERVE).unwrap();
         let (segment, _) = core.segments.lock().make((0, 0)).unwrap();
-        segment.room()
+        assert_eq!(segment.room(), STEP_BYTES);
+        segment.grow(&core.room, needed, 3 * MIB, has_contents).ok()
     };
-    let config = LocalConfig::new("");
-    assert_eq!(segment_bytes(u64::MAX), config.segment_bytes);
-    assert!(segment_bytes(RESERVE + 10 * MIB) <= 10 * MIB);
-    let smallest = segment_bytes(RESERVE);
-    assert!(smallest <= 2 * MIB && smallest > config.journal_blob_bytes_max as u64);
+    assert_eq!(grown(u64::MAX, MIB, true), Some(3 * MIB));
+    assert!(grown(RESERVE + 2 * MIB, MIB, true).unwrap() < 2 * MIB);
+    assert_eq!(grown(RESERVE + MIB / 2, MIB, true), None);
+    assert_eq!(
+        grown(RESERVE / 2, STEP_BYTES + 1, false),
+        Some(2 * STEP_BYTES)
+    );
 }
 
 #[tokio::test]

@@ -211,7 +211,8 @@ impl Machine {
 
     fn checkpoint_first(&mut self) {
         if self.core.backlog.len() > 0 {
-            let sealed = self.core.backlog.wait_for_work().expect("one waits");
+            let due = self.core.backlog.next_due().continue_value();
+            let sealed = due.flatten().expect("one waits");
             let ended = checkpoint(&self.core, &sealed);
             drop(sealed);
             self.core.backlog.ended(ended);

@@ -16,7 +16,8 @@ use crate::wire::{self, Member, MemberStatus, Membership, Status, shown};
 
 /// The most voters of the root zone. Until the cluster is placed, every member is one.
 pub(super) const VOTERS_MAX: usize = 9;
-const MEMBERS_MAX: usize = 1000;
+/// The tests lower this limit so that they can reach it.
+const MEMBERS_MAX: usize = if cfg!(test) { 11 } else { 1000 };
 
 impl Group {
     /// Returns whether member `id` has been heard from recently.

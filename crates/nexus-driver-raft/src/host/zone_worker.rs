@@ -138,7 +138,8 @@ impl ZoneWorker {
                 }
                 zone_request = self.inbox.recv() => return Ok(zone_request),
                 () = sleep(IDLE) => {
-                    if Arc::strong_count(holds) == 1 && replica.ask(|group| Ok(group.try_quiesce())).await? {
+                    let is_unused = Arc::strong_count(holds) == 1 && !replica.stores.is_busy();
+                    if is_unused && replica.ask(|group| Ok(group.try_quiesce())).await? {
                         self.stop().await;
                         self.host.root.disk.close(&self.zone).await?;
                     }

@@ -124,6 +124,14 @@ impl Metastore for Replicated {
         self.leader.lasting(revision_of(self.rows()).await)
     }
 
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        self.checked(self.rows().reclaimable_bytes().await)
+    }
+
+    async fn compact(&self) -> Result<u64> {
+        self.checked(self.rows().compact().await)
+    }
+
     async fn scrub(&self) -> Result<Vec<String>> {
         let mut remains = self.leader.lasting(self.rows().scrub().await)?;
         remains.push(

@@ -276,6 +276,9 @@ async fn a_spare_replaces_a_voter_which_leaves_once_no_zone_needs_it() {
     let root = world.leader().await;
     let members = || root.replica.members.borrow().clone();
     assert_eq!(members().members.iter().filter(|it| it.is_spare).count(), 2);
+    let full = world.join(&root, 12, false).await.unwrap_err();
+    assert_eq!(full.kind(), Kind::Conflict);
+    assert_eq!(full.fact("limit"), Some("11"));
     world
         .host(11)
         .unwrap()

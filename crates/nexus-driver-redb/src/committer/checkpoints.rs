@@ -30,7 +30,7 @@ impl Committer {
             facts,
         };
         view.below = Arc::new(FrozenLayers {
-            sealed: Some(sealed),
+            sealed: Some(Arc::new(sealed)),
             base: view.below.base.clone(),
         });
         drop(view);
@@ -74,6 +74,7 @@ impl Committer {
             Ok(base) => {
                 let below = Arc::new(FrozenLayers::from(base));
                 let replaced = std::mem::replace(&mut self.view_mut().below, below);
+                self.note_for_copy(replaced.memtable());
                 self.reserved = self.reserved.max(flushed.facts.reserved);
                 self.checkpointed(flushed.facts, flushed.started);
                 Some(replaced)
@@ -116,6 +117,7 @@ impl Committer {
     pub(super) fn write(&mut self, changes: &Memtable, facts: Facts) -> Result<(), Failure> {
         let started = Instant::now();
         let fresh = self.recent.take_fresh(facts.newest);
+        self.claim_space(changes.bytes());
         let base = self.write_under(changes, fresh.as_ref(), facts)?;
         let mut view = self.view_mut();
         view.active = Memtable::default();
@@ -137,6 +139,10 @@ impl Committer {
             wal.checkpointed(facts);
         }
         self.became_durable(facts.newest, started);
+        self.claim_space(0);
+        if self.stored == self.visible {
+            self.unlogged.free_unused();
+        }
     }
 
     fn write_under(
@@ -151,6 +157,7 @@ impl Committer {
         let layers: Vec<_> = layers.chain([&view.active, changes]).collect();
         let ids = sealed.and_then(|sealed| sealed.ids.as_ref());
         let ids: Vec<_> = ids.into_iter().chain(fresh).collect();
+        self.note_for_copy(layers.iter().copied());
         let batch = Batch {
             layers: &layers,
             ids: &ids,

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use nexus_kernel::{Commit, Restoring, Revision, Txn, TxnId};
+use nexus_resources::memory;
 use redb::StorageError;
 
 use super::{CloseQueueOnPanic, Committer};
@@ -11,6 +12,9 @@ use crate::evaluate::{Evaluated, Verdict, evaluate};
 use crate::layers::Layers;
 use crate::memtable::Memtable;
 use crate::space::DiskSpace;
+
+/// While memory is short, a memtable has this fraction of its configured size.
+const PRESSED_SHARE: usize = 8;
 
 impl Committer {
     /// Commits a relaxed transaction of about `bytes` bytes. Returns `None` if that would require a
@@ -61,6 +65,14 @@ impl Committer {
         self.space.as_ref().map_or(u64::MAX, DiskSpace::spare)
     }
 
+    /// Claims the disk space for the memtables, and for `more` bytes of changes.
+    pub(super) fn claim_space(&mut self, more: usize) {
+        let buffered: usize = self.view().memtables().map(Memtable::bytes).sum();
+        if let Some(space) = &mut self.space {
+            space.claim_for(buffered + more);
+        }
+    }
+
     fn try_in_memory(&mut self, txn: &Txn, bytes: usize) -> Result<Option<Verdict>, StorageError> {
         if let Some(first) = txn.id.and_then(|id| self.recent.revision_of(id)) {
             return Ok(Some(Ok(Commit::Applied(first))));
@@ -108,7 +120,14 @@ impl Committer {
         }
         let view = self.view();
         let in_memory: u64 = view.memtables().map(Memtable::file_bytes).sum();
-        let fits = view.active.bytes() + bytes <= self.memtable_bytes_max;
+        let limit = match memory::is_under_pressure() {
+            // The size halves with each checkpoint, so that commits do not stall behind a large one.
+            true => (self.memtable_bytes_max / PRESSED_SHARE)
+                .max(view.below.memtable().map_or(0, Memtable::bytes) / 2)
+                .max(bytes),
+            false => self.memtable_bytes_max,
+        };
+        let fits = view.active.bytes() + bytes <= limit;
         let may_seal = view.sealed().is_none();
         drop(view);
         if in_memory + bytes as u64 > self.spare_bytes() {
@@ -145,6 +164,7 @@ impl Committer {
         view.revision = newest;
         drop(view);
         self.visible = newest;
+        self.claim_space(0);
         if self.flush_at.is_none() {
             self.flush_at = Some(now + self.relaxed_delay_max);
             self.schedule();

@@ -1,5 +1,4 @@
-//! Replaces the file with a [copy](crate::rewrite) that contains no deleted data. Commits wait
-//! meanwhile, and reads continue.
+//! Replaces the file with a [copy](crate::rewrite) that contains no deleted data.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,13 +7,16 @@ use nexus_kernel::{Error, Result};
 
 use super::{CloseQueueOnPanic, Committer};
 use crate::batch::Failure;
+use crate::compaction::Uncopied;
 use crate::config::RedbConfig;
-use crate::layers::{FileRows, FrozenLayers};
-use crate::{error, rewrite};
+use crate::error;
+use crate::layers::FrozenLayers;
+use crate::memtable::Memtable;
+use crate::rewrite::{FileCopy, Source};
 
 impl Committer {
-    /// Rewrites the file. No flush may be in progress. If the copy fails, the store continues with
-    /// the old file.
+    /// Rewrites the file while commits wait. No flush may be in progress. If the copy fails, the
+    /// store continues with the old file.
     pub(crate) fn rewrite(&mut self, config: &RedbConfig) -> Result<()> {
         let _panics = CloseQueueOnPanic(self.queue.clone());
         self.queue.check_closed_gracefully()?;
@@ -24,13 +26,34 @@ impl Committer {
             }
             failure.answer()
         })?;
-        self.check_room_for_a_copy()?;
-        let replaced = self.replace_file(config);
-        if let Err(cause) = rewrite::remove_unfinished(&config.path) {
-            tracing::warn!(%cause, "could not delete an unfinished copy of the metastore; it will be deleted at \
-                 the next start");
+        let source = self.source();
+        self.check_room(source.rows.bytes().map_err(error::storage)?)?;
+        let mut copy = FileCopy::begin(config)?;
+        while !copy.has_all_slices() {
+            copy.advance(&source)?;
         }
-        replaced
+        self.replace_file(copy, &source)
+    }
+
+    /// Adds all later changes to the file to `uncopied`, until that is dropped.
+    pub(crate) fn record_changes(&mut self, uncopied: &Arc<Uncopied>) {
+        self.uncopied = Arc::downgrade(uncopied);
+    }
+
+    pub(super) fn note_for_copy<'a>(&self, changes: impl IntoIterator<Item = &'a Memtable>) {
+        if let Some(uncopied) = self.uncopied.upgrade() {
+            changes.into_iter().for_each(|it| uncopied.add(it));
+        }
+    }
+
+    /// Returns the newest state of the file, without changes.
+    pub(crate) fn source(&self) -> Source {
+        let view = self.view();
+        Source {
+            rows: Arc::clone(&view.below.base),
+            opened: Arc::clone(&view.opened),
+            changes: Vec::new(),
+        }
     }
 
     /// Writes everything to the file, and removes the log, which may hold deleted data too.
@@ -42,9 +65,7 @@ impl Committer {
         self.write_and_remove_wal(self.facts(self.visible, reserves).reserved)
     }
 
-    fn check_room_for_a_copy(&mut self) -> Result<()> {
-        let base = Arc::clone(&self.view().below.base);
-        let needed = base.bytes().map_err(error::storage)?;
+    pub(crate) fn check_room(&mut self, needed: u64) -> Result<()> {
         let Some(space) = &mut self.space else {
             return Ok(());
         };
@@ -58,15 +79,17 @@ impl Committer {
         Ok(())
     }
 
-    fn replace_file(&mut self, config: &RedbConfig) -> Result<()> {
-        let old = Arc::clone(&self.view().opened);
-        let new = rewrite::copy(old.db(), config)?;
-        let base = FileRows::newest(new.db(), new.readers()).map_err(error::storage)?;
-        let folder = rewrite::replace(&config.path)?;
-        old.hand_over(&new);
+    /// Switches to a copy that lacks only the changes of `source`. No flush may be in progress.
+    pub(crate) fn replace_file(&mut self, copy: FileCopy, source: &Source) -> Result<()> {
+        let _panics = CloseQueueOnPanic(self.queue.clone());
+        let (new, base, folder) = copy.finish(source)?;
+        source.opened.hand_over(&new);
         let mut view = self.view_mut();
         view.opened = Arc::new(new);
-        view.below = Arc::new(FrozenLayers::from(base));
+        view.below = Arc::new(FrozenLayers {
+            sealed: view.below.sealed.clone(),
+            base: Arc::new(base),
+        });
         drop(view);
         // If this sync fails, a power loss could bring the old file back, so no further commit may
         // be acknowledged.

@@ -96,3 +96,24 @@ fn what_was_deleted_in_the_file_counts_as_room() {
         "{admitted} MiB fit into {file} bytes"
     );
 }
+
+#[test]
+fn a_small_reserve_admits_deletions_and_no_write_reaches_into_it() {
+    let (db, mut config, _folder) = emptied(0);
+    config.free_bytes_min = 8 * MIB;
+    let base = FileRows::newest(&db, std::sync::Arc::default()).unwrap();
+    let mut space = DiskSpace::new(&config);
+    space.ledger = Ledger::default();
+    space.free = 7 * MIB;
+    space
+        .admit(&txn([Op::Delete("a".into()), put(10)]), &base)
+        .unwrap();
+
+    let large = txn([put(3 * MIB as usize)]);
+    space.free = 12 * MIB;
+    let of_another_store = space.ledger.claim(3 * MIB);
+    space.admit(&large, &base).unwrap_err();
+    drop(of_another_store);
+    space.admit(&large, &base).unwrap();
+    space.admit(&large, &base).unwrap_err();
+}

@@ -1,9 +1,9 @@
-//! Tests that scrubbing removes deleted values from the file and keeps everything else.
+//! Tests that scrubbing and compaction remove deleted values from the file and keep everything else.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use nexus_kernel::{Durability, KeyRange, Kind, Op, Scan, Txn};
+use nexus_kernel::{Durability, Entry, Freshness, KeyRange, Kind, Op, Scan, Txn};
 use nexus_testkit::metastore::support::{Store, add, applied, bytes, counter, put, txn, write};
 
 use super::{Files, folder, in_folder};
@@ -93,4 +93,89 @@ async fn the_store_goes_on_when_the_copy_cannot_be_made() {
     fs::write(&in_the_way, "left by a crash").unwrap();
     assert_eq!(counter(&open(&config), "n").await, 2);
     assert!(!in_the_way.exists());
+}
+
+async fn all_rows(store: &Store) -> Vec<Entry> {
+    let scan = Scan::forward(KeyRange::prefix(&b"k"[..]), 10_000);
+    store.scan(scan, Freshness::Local).await.unwrap().entries
+}
+
+#[tokio::test]
+async fn a_file_is_worth_compacting_when_most_of_it_is_free() {
+    let folder = folder();
+    let store: Store = RedbMetastore::open_to_replay(&in_folder(&folder)).unwrap();
+    let large = |n: u8| Op::Put(vec![b'k', n].into(), vec![n; 1_000_000].into());
+    applied(
+        &store,
+        Txn {
+            ops: (0..20).map(large).collect(),
+            ..Txn::default()
+        },
+    )
+    .await;
+    assert_eq!(store.reclaimable_bytes().await.unwrap(), 0);
+    let (start, end) = ("k\x01".into(), "l".into());
+    write(&store, [Op::DeleteRange(KeyRange { start, end })]).await;
+    let rows = all_rows(&store).await;
+
+    assert!(store.reclaimable_bytes().await.unwrap() > 16 << 20);
+    assert!(store.compact().await.unwrap() > 16 << 20);
+    assert_eq!(store.reclaimable_bytes().await.unwrap(), 0);
+    assert_eq!(all_rows(&store).await, rows);
+}
+
+/// Commits go on during a compaction, before and behind the slice that is being copied. They are
+/// all there afterwards, also for a store that recovers from the write-ahead log.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compaction_keeps_the_commits_beside_it() {
+    let folders = [folder(), folder()];
+    let config = RedbConfig {
+        memtable_bytes_max: 2000,
+        ..in_folder(&folders[0])
+    };
+    let (store, mut model) = (open(&config), std::collections::BTreeMap::new());
+    let key = |n: usize| bytes::Bytes::from(format!("k{:03}", n % 200));
+    let (mut compaction, mut n) = (None::<tokio::task::JoinHandle<_>>, 0);
+    while !compaction
+        .as_ref()
+        .is_some_and(tokio::task::JoinHandle::is_finished)
+    {
+        n += 1;
+        let (removed, value) = (
+            KeyRange::prefix(key(n * 53)),
+            bytes::Bytes::from(n.to_string()),
+        );
+        model.remove(&removed.start);
+        model.insert(key(n * 7), value.clone());
+        let mut change = txn([], [Op::DeleteRange(removed), Op::Put(key(n * 7), value)]);
+        if n % 10 > 0 {
+            change.durability = Durability::Relaxed;
+        }
+        applied(&store, change).await;
+        if n == 200 {
+            let store = store.clone();
+            compaction = Some(tokio::spawn(async move { store.compact().await }));
+        }
+    }
+    compaction.unwrap().await.unwrap().unwrap();
+    let rows = all_rows(&store).await;
+    let found = rows.iter().map(|row| (&row.key, &row.value.bytes));
+    assert!(found.eq(&model));
+    drop(store);
+
+    let config = RedbConfig {
+        relaxed_delay_max: std::time::Duration::from_secs(3600),
+        ..in_folder(&folders[0])
+    };
+    let store = open(&config);
+    write(&store, [add("n", 1)]).await;
+    write(&store, [add("n", 1)]).await;
+    store.compact().await.unwrap();
+    write(&store, [add("n", 1)]).await;
+    for name in ["metastore.redb", "metastore.redb.wal"] {
+        fs::copy(folders[0].path().join(name), folders[1].path().join(name)).unwrap();
+    }
+    let recovered = open(&in_folder(&folders[1]));
+    assert_eq!(counter(&recovered, "n").await, 3);
+    assert_eq!(all_rows(&recovered).await, rows);
 }

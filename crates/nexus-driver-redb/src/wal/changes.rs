@@ -85,6 +85,10 @@ impl Unlogged {
         self.bytes.clear();
     }
 
+    pub(crate) fn free_unused(&mut self) {
+        self.bytes.shrink_to_fit();
+    }
+
     /// Returns the whole buffer, whose last commit is `newest`, if it has every commit after
     /// `durable`.
     pub(crate) fn whole(&self, durable: Revision, newest: Revision) -> Option<Prefix> {

@@ -99,6 +99,10 @@ impl DerivedStore for Moving {
         self.stores.target.is_shared()
     }
 
+    async fn stored_bytes(&self) -> Result<u64> {
+        Ok(self.stores.file.stored_bytes().await? + self.stores.target.stored_bytes().await?)
+    }
+
     async fn get(&self, content: &str, kind: &str) -> Result<Option<Vec<u8>>> {
         let old = self.stores.file.get(content, kind).await?;
         Ok(self.stores.target.get(content, kind).await?.or(old))

@@ -1,9 +1,12 @@
 //! The derived store in a SQLite file.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use nexus_kernel::{Error, Result};
+use nexus_resources::memory;
 use nexus_store_api::{DerivedStore, EmbeddedContent, NearestQuery, Neighbour};
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
@@ -17,9 +20,11 @@ mod vectors;
 
 /// The settings of the connection that writes. `secure_delete` overwrites freed pages:
 /// <https://sqlite.org/pragma.html#pragma_secure_delete>.
-const WRITER: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON";
+const WRITER: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA journal_size_limit = 16777216";
 const PUT: &str = "INSERT OR REPLACE INTO derived VALUES (?, ?, ?)";
 const READERS_MAX: usize = 4;
+/// The connections are closed after a period of this length in which they were not used.
+const IDLE_PERIOD: Duration = Duration::from_secs(10);
 /// The limits of a page of [`SqliteDerivedStore::export`].
 const PAGE_ROWS: i64 = 256;
 const PAGE_BYTES: usize = 1 << 20;
@@ -36,6 +41,9 @@ struct File {
     /// Callers wait at these, so that they occupy no thread meanwhile.
     reading: Arc<Semaphore>,
     writing: Arc<Semaphore>,
+    was_used: AtomicBool,
+    /// Whether a task is waiting to close the connections.
+    is_watched: AtomicBool,
 }
 
 struct Connections {
@@ -60,6 +68,8 @@ impl SqliteDerivedStore {
             connections: RwLock::default(),
             reading: Arc::new(Semaphore::new(READERS_MAX)),
             writing: Arc::new(Semaphore::new(1)),
+            was_used: AtomicBool::new(false),
+            is_watched: AtomicBool::new(false),
         }))
     }
 
@@ -78,7 +88,9 @@ impl SqliteDerivedStore {
         let place = Arc::clone(queue).acquire_owned().await;
         let done = tokio::task::spawn_blocking(move || {
             let _place = place;
-            file.run(access, work).inspect_err(|why| {
+            let done = file.run(access, work);
+            file.note_use();
+            done.inspect_err(|why| {
                 if file.is_damaged(why) {
                     // If the file cannot be removed, the next attempt reports the same error.
                     _ = file.remove();
@@ -122,7 +134,45 @@ impl SqliteDerivedStore {
     }
 }
 
+async fn close_when_idle(file: Weak<File>) {
+    loop {
+        tokio::time::sleep(IDLE_PERIOD).await;
+        let Some(file) = file.upgrade() else { return };
+        if !file.was_used.swap(false, Ordering::SeqCst) {
+            file.is_watched.store(false, Ordering::SeqCst);
+            tokio::task::spawn_blocking(move || file.close());
+            return;
+        }
+    }
+}
+
+/// Empties the page cache of a connection if the process is short of memory.
+fn shrink_if_pressed(db: &Connection) -> rusqlite::Result<()> {
+    match memory::is_under_pressure() {
+        true => db.execute_batch("PRAGMA shrink_memory"),
+        false => Ok(()),
+    }
+}
+
 impl File {
+    fn note_use(self: &Arc<Self>) {
+        self.was_used.store(true, Ordering::SeqCst);
+        if !self.is_watched.swap(true, Ordering::SeqCst) {
+            tokio::spawn(close_when_idle(Arc::downgrade(self)));
+        }
+    }
+
+    /// Closes the connections, unless they are in use.
+    #[expect(unsafe_code, reason = "the file control needs the raw connection")]
+    fn close(&self) {
+        if let Some(mut open) = self.connections.try_write()
+            && let Some(mut open) = open.take()
+        {
+            // SAFETY: this thread owns the open connection.
+            unsafe { crate::sqlite::keep_log_files(open.writer.get_mut().handle()) };
+        }
+    }
+
     fn run<T: Default>(
         &self,
         access: Access,
@@ -139,11 +189,14 @@ impl File {
             return Ok(T::default());
         };
         if access != Access::Read {
-            return work(&mut open.writer.lock());
+            let mut writer = open.writer.lock();
+            let done = work(&mut writer)?;
+            return shrink_if_pressed(&writer).map(|()| done);
         }
         let idle = open.readers.lock().pop();
         let mut reader = idle.map_or_else(|| vectors::connect(&self.config.file), Ok)?;
         let found = work(&mut reader)?;
+        shrink_if_pressed(&reader)?;
         open.readers.lock().push(reader);
         Ok(found)
     }
@@ -227,6 +280,13 @@ fn remove_outdated(db: &Connection) -> rusqlite::Result<()> {
 impl DerivedStore for SqliteDerivedStore {
     fn is_in_use(&self) -> bool {
         self.0.config.file.exists()
+    }
+
+    async fn stored_bytes(&self) -> Result<u64> {
+        let size = self.with(Access::Read, |db| {
+            db.query_row(crate::sqlite::SIZE, [], |row| row.get(0))
+        });
+        size.await.map(i64::cast_unsigned)
     }
 
     async fn get(&self, content: &str, kind: &str) -> Result<Option<Vec<u8>>> {

@@ -139,6 +139,16 @@ impl DerivedStore for PostgresDerivedStore {
         true
     }
 
+    async fn stored_bytes(&self) -> Result<u64> {
+        const SIZE: &str =
+            "SELECT pg_total_relation_size($1::regclass) + pg_total_relation_size($2::regclass)";
+        let size = self.with(Access::Read, |catalog| {
+            let size = sqlx::query_scalar(SIZE).bind(catalog.entries.clone());
+            Box::pin(size.bind(catalog.passages.clone()).fetch_one(self.pool()))
+        });
+        Ok(size.await?.map_or(0, i64::cast_unsigned))
+    }
+
     async fn get(&self, content: &str, kind: &str) -> Result<Option<Vec<u8>>> {
         let keys = vec![(content.to_owned(), kind.to_owned())];
         Ok(self.get_all(keys).await?.pop().flatten())

@@ -2,10 +2,11 @@
 //! Against The Dark Arts" advises for untrusted SQL.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Instant;
+use std::sync::LazyLock;
 
 use nexus_kernel::{Error, Result};
+use nexus_resources::cpu::{Queue, check_wanted};
+use nexus_resources::memory;
 use nexus_store_api::{Cell, QueryLimits, Rows};
 use rusqlite::functions::FunctionFlags;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
@@ -13,7 +14,7 @@ use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OpenFlags, ffi};
 
-use crate::error::{does_more_than_read, not_responding, of_sqlite, too_slow, wrong_sql};
+use crate::error::{does_more_than_read, of_sqlite, too_slow, wrong_sql};
 use crate::result_set::ResultSet;
 
 /// The number of virtual machine instructions between two checks of the deadline.
@@ -51,15 +52,17 @@ const FORMULAS: [(&str, Formula); 5] = [
     ("sqrt", f64::sqrt),
 ];
 
+/// A query can hold its slot for an hour, so queries do not share the queue of other heavy work.
+static QUERIES: LazyLock<Queue> = LazyLock::new(Queue::for_all_cores);
+/// The memory for a query's pages, its sorting and its result.
+const QUERY_BYTES: u64 = 8 << 20;
+
 /// Runs a query. Dropping the future stops the query.
 pub(super) async fn run_query(file: PathBuf, sql: String, limits: QueryLimits) -> Result<Rows> {
-    let wanted = Arc::new(());
-    let (asker, until) = (Arc::downgrade(&wanted), Instant::now() + limits.time);
-    let stops = move || asker.strong_count() == 0 || Instant::now() >= until;
-    let work = tokio::task::spawn_blocking(move || rows(&confined(&file, stops)?, &sql, limits));
-    let found = work
-        .await
-        .map_err(|stopped| not_responding().because(stopped))?;
+    let stops = || check_wanted().is_err();
+    let work = QUERIES.run(move || rows(&confined(&file, stops)?, &sql, limits));
+    let found = tokio::time::timeout(limits.time, memory::within(QUERY_BYTES, work)).await;
+    let found = found.map_err(|_| too_slow(limits.time))??;
     found.map_err(|error| convert_error(error, limits))
 }
 

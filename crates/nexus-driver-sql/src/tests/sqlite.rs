@@ -85,3 +85,23 @@ async fn the_first_schema_is_brought_up() {
         [0.into()]
     );
 }
+
+#[tokio::test]
+async fn a_resting_store_stays_disconnected_until_its_file_changes() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join("db")));
+    for (count, path) in [(1, "/a"), (2, "/b")] {
+        edit(&store, [tagged(&[path])]).await.unwrap();
+        let mark = store.claim().await.unwrap().mark;
+        store.rest().await;
+        assert_eq!(
+            cells(&store, "select count(*) from tags").await,
+            [count.into()]
+        );
+        assert_eq!(store.claim().await.unwrap().mark, mark);
+        assert!(store.stored_bytes().await.unwrap() > 0);
+        assert!(!store.resting.as_ref().unwrap().is_connected());
+    }
+    std::fs::remove_file(folder.path().join("db")).unwrap();
+    assert_eq!(store.claim().await.unwrap().mark, None);
+}

@@ -85,6 +85,8 @@ fn is_about_the_caller(request: &AnyRequest) -> bool {
         Sync,
         GetUpload,
         DeleteUpload,
+        ListUploads,
+        CancelUpload,
         Items<WatchTree>,
         Raw<v1::OpenLockerRequest>,
         Raw<v1::KeepLockerAliveRequest>,

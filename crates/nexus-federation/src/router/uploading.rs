@@ -3,9 +3,11 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use nexus_api::{At, Batch, BatchStep, Changed, Precondition, WriteOptions};
+use nexus_api::{At, Batch, BatchStep, Changed, CheckSpace, Precondition, WriteOptions, ask};
 use nexus_dispatch::Caller;
-use nexus_dispatch::requests::{BeginUpload, Body, ContinueUpload, Upload, WriteFile};
+use nexus_dispatch::requests::{
+    BeginUpload, Body, ContinueUpload, Upload, WriteFile, refusal_of_announced,
+};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -39,10 +41,15 @@ impl Router {
         if !self.is_mounted(who, &begin.path).await? {
             return self.in_one_zone(caller, begin).await;
         }
-        self.check_write(who, begin.path, begin.options).await?;
+        let (path, size) = (begin.path.clone(), begin.size);
+        refusal_of_announced(self.call(who, ask!(CheckSpace { path, size })).await)?;
+        self.check_write(who, begin.path.clone(), begin.options)
+            .await?;
         let files = self.space.home(who);
         Ok(upload_state(
-            &files.begin_relayed_upload(begin.size, begin.about).await?,
+            &files
+                .begin_relayed_upload(&begin.path, begin.size, begin.about)
+                .await?,
         ))
     }
 

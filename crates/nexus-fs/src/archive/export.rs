@@ -11,12 +11,15 @@ use nexus_archive::{
 };
 use nexus_kernel::{ByteStream, Entry, Error, KeyRange, Kind, MetastoreSnapshot, Result, Scan};
 use nexus_macros::compile_once;
+use nexus_resources::cpu::offload;
+use nexus_resources::memory::{self, Reservation};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::{PAGE, STALLED_MAX};
 use crate::content::Pinned;
 use crate::etag::{Etag, HashAlgorithm};
+use crate::housekeeping::state::Exporting;
 use crate::keys;
 use crate::maintenance::{DAMAGED_MAX, DamageSearch};
 use crate::manifests::is_zero;
@@ -32,6 +35,8 @@ pub const EXPORTS_MAX: usize = 2;
 const READY_MAX: usize = 2;
 /// The number of blobs that are read ahead.
 const READ_AHEAD: usize = 3;
+/// The memory for those blocks and blobs.
+const WORKING_BYTES: u64 = 16 << 20;
 
 #[compile_once]
 impl Session {
@@ -47,8 +52,10 @@ impl Session {
     /// `PermissionDenied` if the caller may not administer the whole zone, `LimitExceeded` if
     /// [`EXPORTS_MAX`] other exports are running, and any error from the stores.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
-        let held = self.hold_content().await?;
+        let mut held = self.hold_content().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
+        let housekeeping = self.zone.housekeeping.get().cloned();
+        held.exporting = housekeeping.map(|it| Exporting(it, snapshot.revision()));
         let header = self.header(&*snapshot, options);
         let (writer, first) = Writer::begin(&header)?;
         Ok(self.produce(held, writer, move |mut export| async move {
@@ -92,7 +99,9 @@ impl Session {
         })?;
         let pinned = self.zone.content.pins.pin_all().await;
         Ok(Held {
+            exporting: None,
             _place: place,
+            _reserved: memory::reserve(WORKING_BYTES).await?,
             _pinned: pinned,
         })
     }
@@ -131,7 +140,7 @@ impl Session {
             missing: Vec::new(),
             _held: Arc::new(held),
         };
-        let work = work(export);
+        let work = self.tenant().scope(offload(Box::pin(work(export))));
         tokio::spawn(async move {
             if let Err(error) = work.await {
                 // A failed send means that the consumer is gone or stalled, so the error has no
@@ -143,9 +152,12 @@ impl Session {
     }
 }
 
-/// The concurrency permit and the blob pins that an export holds until it ends.
+/// The concurrency permit, the memory and the blob pins that an export holds until it ends.
 struct Held {
+    /// Declared first, so that it takes over before the pins are released.
+    exporting: Option<Exporting>,
     _place: OwnedSemaphorePermit,
+    _reserved: Reservation,
     _pinned: Pinned,
 }
 

@@ -312,6 +312,27 @@ impl ZoneRows {
     }
 }
 
+/// Returns whether a zone could have written this row, judged without any other row.
+#[must_use]
+pub fn is_well_formed_row(row: &Entry) -> bool {
+    let (value, revision) = (&row.value.bytes, row.value.revision.0);
+    let is_valid_with = |hash: ArchiveHash| {
+        let header = Header {
+            revision_number: revision,
+            hash: hash.into(),
+            ..Header::default()
+        };
+        ZoneRows::new(&header).is_ok_and(|mut rows| rows.check(row).is_ok())
+    };
+    match (&row.key[..], row.key.len()) {
+        ([b'l', ..], 9) | ([b'L', ..], 13) => {
+            keys::last_number(&row.key) == revision && log_record(value).is_ok()
+        }
+        ([b'w', b'p', ..], 10) => decode::<PartRecord>(value).is_ok(),
+        _ => is_valid_with(ArchiveHash::Blake3) || is_valid_with(ArchiveHash::Sha256),
+    }
+}
+
 fn inode(value: &Bytes) -> Result<(), Reason> {
     let record: InodeRecord = decode(value)?;
     let kind = records::kind_of(record.kind).map_err(|_| "unknown file kind")?;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use nexus_kernel::{ByteStream, Durability, Error, Kind, Outcome, Result};
 use nexus_service_api::Context;
 use nexus_store_api::{Changed, Condition, ExternalObject, ExternalStore};
+use nexus_tree::quota::without_storage_limit;
 use tokio::sync::OwnedRwLockReadGuard;
 
 use super::intents::PendingIntents;
@@ -204,7 +205,8 @@ impl AttachedStores {
                 continue;
             };
             if record.place == place::EXTERNAL && read.insert(*ino) {
-                let done = self.read_into_zone(*ino, record).await;
+                // A zone over its quota must still be able to remove the file.
+                let done = without_storage_limit(self.read_into_zone(*ino, record)).await;
                 done.map_err(|error| match error.kind() {
                     Kind::NotFound => {
                         dir.invalidate();

@@ -30,6 +30,7 @@ impl Work {
 
     /// Subtracts the cost of `bytes` bytes of text from the budget.
     pub(super) fn spend(&mut self, bytes: usize, each: u64) -> Result<()> {
+        nexus_resources::cpu::check_wanted()?;
         let units = (bytes as u64).saturating_mul(each);
         self.0 = self.0.checked_sub(units).ok_or_else(|| {
             Error::limit(

@@ -225,7 +225,7 @@ pub(super) async fn path_now(view: View<'_>, ino: u64) -> Result<Option<String>>
 
 /// Treats `NotFound` as an empty result, because retention may have collected what a deleted fork
 /// inherited.
-fn unless_collected<T: Default>(read: Result<T>) -> Result<T> {
+pub(super) fn unless_collected<T: Default>(read: Result<T>) -> Result<T> {
     match read {
         Err(error) if error.kind() == Kind::NotFound => Ok(T::default()),
         read => read,

@@ -14,7 +14,7 @@ use super::draft::{Draft, Part, zeros};
 use super::file_state::{Chunks, Form, OpenFile, Progress, State};
 use super::pieces::Spilled;
 use crate::cache::CachedInode;
-use crate::content::{CONTENT_BYTES_MAX, ChunkReader, Stored};
+use crate::content::{ChunkReader, Stored};
 use crate::locks::is_lost_lease_error;
 use crate::log::ChangeKind;
 use crate::places::gone;
@@ -24,6 +24,7 @@ use crate::shared::Shared;
 use crate::steps::{ATTEMPTS_MAX, replace_content};
 use crate::tx::Tx;
 use crate::types::{At, Ino, Stat};
+use crate::writes::check_file_size;
 
 mod spill;
 
@@ -139,7 +140,11 @@ impl OpenFile {
             handles, config, ..
         } = &*session.zone;
         let (mut failed, mut why) = (Vec::new(), None);
-        while handles.memory() + more > config.draft_bytes_max {
+        let bytes_max = match nexus_resources::memory::is_under_pressure() {
+            true => config.draft_bytes_max / 4,
+            false => config.draft_bytes_max,
+        };
+        while handles.memory() + more > bytes_max {
             let Some(fullest) = handles.fullest_but(&failed) else {
                 return why.map_or(Ok(()), |error| Err(buffer_full(error)));
             };
@@ -168,7 +173,7 @@ impl OpenFile {
             .map_or(stored, |draft| draft.size(stored));
         let start = offset.unwrap_or(size);
         let end = start.saturating_add(bytes.len() as u64);
-        check_size(end)?;
+        check_file_size(end)?;
         if bytes.is_empty() {
             return Ok(end);
         }
@@ -184,7 +189,7 @@ impl OpenFile {
     }
 
     pub(super) async fn truncate(&self, session: &Session, size: u64) -> Result<()> {
-        check_size(size)?;
+        check_file_size(size)?;
         let _changing = self.changing.lock().await;
         let mut state = self.state_for(session).await?;
         let stored = state.refresh(&session.zone, self.ino).await?.record.size;
@@ -359,13 +364,6 @@ fn buffer_full(why: Error) -> Error {
          open files",
     )
     .because(why)
-}
-
-fn check_size(size: u64) -> Result<()> {
-    if size <= CONTENT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
 }
 
 /// Reads and concatenates the parts of a draft and of the stored content beneath it.

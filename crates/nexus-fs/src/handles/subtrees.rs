@@ -1,5 +1,6 @@
 //! Grants and recalls the leases under which a remote mount defers its changes to a subtree.
 
+use nexus_api::{QuotaKind, QuotaUse};
 use nexus_kernel::{Result, Timestamp};
 use nexus_macros::compile_once;
 use nexus_service_api::Action;
@@ -34,7 +35,7 @@ impl Session {
     /// Leases an empty directory, and everything that will be below it, to the caller, who is
     /// identified by its key and its request id. Returns the node's time, or `None` if no lease is
     /// granted. That is the case in forks and attached stores, in a zone with hooks or a nearly
-    /// full quota, and if the caller's rights there are restricted.
+    /// full quota, below a directory with a quota, and if the caller's rights are restricted.
     ///
     /// The caller must [await the recall](Self::await_subtree_recall), and then
     /// [apply](Self::apply_deferred) its changes and [release](Self::release_subtrees) its leases.
@@ -49,6 +50,9 @@ impl Session {
         let is_granted = !is_forked(top.0)
             && path.len() <= PATH_BYTES_MAX
             && self.accepts_deferred_changes()
+            && chain[1..]
+                .iter()
+                .all(|dir| self.zone.quotas_of(*dir).is_empty())
             && self.may_lease(&actions, &path, &chain).await?
             && leases.grant(self.context(), top.0);
         if !is_granted {
@@ -64,8 +68,11 @@ impl Session {
 
     /// Returns whether neither a quota nor a hook is likely to refuse a change.
     fn accepts_deferred_changes(&self) -> bool {
-        let meter = self.zone.meter.as_ref();
-        meter.is_none_or(|meter| meter.has_room_for(QUOTA_FILES_MIN, QUOTA_BYTES_MIN))
+        let is_roomy = |quota: &QuotaUse| match quota.kind {
+            QuotaKind::Files => quota.available() >= QUOTA_FILES_MIN,
+            QuotaKind::Bytes | QuotaKind::Storage => quota.available() >= QUOTA_BYTES_MIN,
+        };
+        self.zone.quotas_of(Ino::ROOT.0).iter().all(is_roomy)
             && self.caller.interceptor(false).is_none()
     }
 

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use nexus_archive::DamagedFile;
 use nexus_kernel::{Entry, KeyRange, Result, Revision};
 
-use super::page;
 use crate::deltas::Dependencies;
 use crate::etag::Etag;
 use crate::fork::WHITEOUT;
 use crate::keys;
+use crate::manifests::page;
 use crate::records::{self, Ended, InodeRecord};
 use crate::retention::PathResolver;
 use crate::shared::Shared;
@@ -124,7 +124,7 @@ pub(super) fn ino_of(key: &[u8]) -> u64 {
 
 /// Decodes an inode row, or a history row if `past` is set. Returns `None` if the row only marks a
 /// deleted inode or collected history.
-pub(super) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<InodeRecord>> {
+pub(crate) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<InodeRecord>> {
     if value == WHITEOUT {
         return Ok(None);
     }
@@ -138,7 +138,7 @@ pub(super) fn record_of(key: &[u8], value: Bytes, past: bool) -> Result<Option<I
     records::decode(ended.into_state(Revision(keys::last_number(key)))?).map(Some)
 }
 
-async fn blobs_of(view: &View<'_>, record: &InodeRecord) -> Result<Vec<Etag>> {
+pub(crate) async fn blobs_of(view: &View<'_>, record: &InodeRecord) -> Result<Vec<Etag>> {
     if record.file_kind() != FileKind::File {
         return Ok(Vec::new());
     }

@@ -19,7 +19,7 @@ use crate::tree::Tree;
 use crate::types::{At, Ino};
 use crate::view::View;
 
-const TABLES: [&Table; 3] = [FILES, METADATA, TAGS];
+pub(super) const TABLES: [&Table; 3] = [FILES, METADATA, TAGS];
 /// A batch of rows is emitted once its metadata reaches this many bytes.
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
@@ -68,7 +68,7 @@ fn inserted(tree: Arc<Tree>, at: Revision, places: BTreeMap<String, Place>) -> E
         let mut gathered = RowBuffer::default();
         while let Some((path, ino, inode)) = walk.next().await? {
             gathered.add(walk.view, path, ino, &inode.record).await?;
-            if gathered.is_full() {
+            if gathered.is_full(PAGE) {
                 for edit in std::mem::take(&mut gathered).into_edits() {
                     yield edit;
                 }
@@ -129,7 +129,7 @@ impl<'v> Walk<'v> {
 }
 
 #[derive(Default)]
-struct RowBuffer {
+pub(super) struct RowBuffer {
     files: Vec<Vec<Cell>>,
     metadata: Vec<Vec<Cell>>,
     tags: Vec<Vec<Cell>>,
@@ -137,7 +137,7 @@ struct RowBuffer {
 }
 
 impl RowBuffer {
-    async fn add(
+    pub(super) async fn add(
         &mut self,
         view: View<'_>,
         path: String,
@@ -155,11 +155,11 @@ impl RowBuffer {
         Ok(())
     }
 
-    fn is_full(&self) -> bool {
-        self.files.len() >= PAGE || self.metadata_bytes >= METADATA_BYTES_MAX
+    pub(super) fn is_full(&self, files_max: usize) -> bool {
+        self.files.len() >= files_max || self.metadata_bytes >= METADATA_BYTES_MAX
     }
 
-    fn into_edits(self) -> [Edit; 3] {
+    pub(super) fn into_edits(self) -> [Edit; 3] {
         [
             Edit::Insert(FILES, self.files),
             Edit::Insert(METADATA, self.metadata),

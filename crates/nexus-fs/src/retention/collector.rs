@@ -71,6 +71,9 @@ async fn collect(zone: &Arc<Shared>, now: Timestamp) -> Result<()> {
     let history = session
         .collect_history(now, CollectionMode::InBackground)
         .await;
+    if history.as_ref().is_ok_and(|it| it.report.rows > 0) {
+        zone.content.candidates.wake.notify_one();
+    }
     history.and(remove_expired(zone).await)
 }
 
@@ -156,6 +159,10 @@ impl Session {
         let mut released = Released::default();
         while !pass.plan.is_idle() {
             self.caller.check_may_continue()?;
+            let turn = match mode {
+                CollectionMode::InBackground => zone.turn().await,
+                CollectionMode::Now | CollectionMode::DryRun => None,
+            };
             if mode != CollectionMode::DryRun
                 && !zone.raise_floor(pass.plan.floor, &mut progress).await?
             {
@@ -179,7 +186,7 @@ impl Session {
                 break;
             }
             cursor = next;
-            if mode == CollectionMode::InBackground {
+            if mode == CollectionMode::InBackground && turn.is_none() {
                 tokio::time::sleep(zone.config.retention_pause).await;
             }
         }
@@ -308,6 +315,7 @@ impl Shared {
             durability: Durability::Relaxed,
             ..Txn::default()
         };
+        let _lowered = self.content.candidates.lowered_by(&ops);
         txn.ops.extend(ops);
         let value = records::encode(&Progress {
             cursor: next.clone(),

@@ -8,7 +8,7 @@ use nexus_kernel::{Guard, Kind, Op, Result};
 use tokio::sync::OwnedRwLockWriteGuard;
 
 use crate::content::blob_key;
-use crate::deltas::{self, RELEASE_SHARE};
+use crate::deltas::{self, RELEASE_SHARE, Readers};
 use crate::etag::Etag;
 use crate::keys;
 use crate::manifests::{chunks, manifest_release, number};
@@ -69,13 +69,13 @@ impl Released {
     }
 
     /// Decrements the counts. A manifest or delta with no remaining references is deleted
-    /// immediately, together with its own references. If a writer is using it or the transaction is
-    /// full, it is left for `gc`.
+    /// immediately, together with its own references. If it is in use or the transaction is full, it
+    /// is left for garbage collection.
     pub(super) async fn into_release(mut self, zone: &Shared) -> Result<Release> {
         let mut release = Release::default();
         let view = zone.view(At::Latest).await?;
         let enough = zone.metastore.limits().txn_items_max / RELEASE_SHARE;
-        let removal = deltas::remove_unused(&view, &mut self.0, enough).await?;
+        let removal = deltas::remove_unused(&view, &mut self.0, enough, Readers::Spared).await?;
         (release.guards, release.ops) = (removal.guards, removal.ops);
         for (key, count) in self.0 {
             if key.first() == Some(&keys::MANIFEST_TAG) && release.ops.len() < enough {
@@ -84,6 +84,7 @@ impl Released {
                 let value = view.get(&key).await?;
                 if let (Some(locked), Some(value)) = (locked, value)
                     && number(&value) == count
+                    && !zone.content.pins.is_read(&etag)
                     && let chunks = manifest_release(&view, &etag).await?
                     && release.ops.len() + chunks.len() <= enough
                 {
@@ -102,7 +103,7 @@ impl Released {
     /// Counts the blobs that would have no references left.
     pub(super) async fn blobs(mut self, zone: &Shared) -> Result<Blobs> {
         let view = zone.view(At::Latest).await?;
-        deltas::remove_unused(&view, &mut self.0, usize::MAX).await?;
+        deltas::remove_unused(&view, &mut self.0, usize::MAX, Readers::Ignored).await?;
         self.0.retain(|key, _| !deltas::is_count(key));
         let is_manifest = |key: &Bytes| key.first() == Some(&keys::MANIFEST_TAG);
         let manifests: Vec<Bytes> = self

@@ -93,7 +93,7 @@ impl Pass<'_> {
 
     async fn inode(&mut self, states: &States<'_>, pins: &Pins, step: &mut Step) -> Result<()> {
         let rows = states.rows;
-        let limits = self.limits(states).await?;
+        let limits = &self.limits(states).await?;
         let next = match states.cut.end {
             true => self.version_after(rows).await?,
             false => None,
@@ -133,15 +133,6 @@ impl Pass<'_> {
         Ok(path.map_or(Limits::default(), |path| self.plan.limits(&path)))
     }
 
-    fn goes(&self, row: &Row, limits: Limits, newest: u64, pins: &Pins) -> bool {
-        let old =
-            row.end <= self.plan.floor || limits.ended_until.is_some_and(|end| row.end <= end);
-        let many = limits
-            .versions_max
-            .is_some_and(|most| row.version.saturating_add(most) <= newest);
-        !row.is_marker && (old || many) && !pins.need(row.since, row.end)
-    }
-
     /// Returns the version of the state after these rows, if history has one.
     async fn version_after(&self, rows: &[Row]) -> Result<Option<u64>> {
         let last = &rows[rows.len() - 1];
@@ -164,7 +155,7 @@ impl Pass<'_> {
     async fn version_before(
         &self,
         states: &States<'_>,
-        limits: Limits,
+        limits: &Limits,
         pins: &Pins,
     ) -> Result<Option<u64>> {
         let mut before = states.rows[0].end;

@@ -37,7 +37,7 @@ impl PathResolver {
     }
 
     /// Returns the path of the inode with this record, or `None` if it is no longer known.
-    pub(super) async fn path(
+    pub(crate) async fn path(
         &mut self,
         zone: &Shared,
         record: &InodeRecord,

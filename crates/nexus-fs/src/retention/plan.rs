@@ -1,9 +1,12 @@
 //! Converts a zone's retention policies into the limits that one collection applies.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use nexus_kernel::{Result, Revision, Timestamp};
 
+use super::rows::Row;
+use super::thinning::{Calendar, Kept};
 use super::{RETENTION_DEFAULT, RetentionPolicy};
 use crate::pattern::PathPattern;
 use crate::shared::Shared;
@@ -17,12 +20,37 @@ pub(super) struct Plan {
 }
 
 /// The history that one policy allows to be deleted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub(super) struct Limits {
     /// States that ended at or before this revision may be deleted.
-    pub ended_until: Option<Revision>,
+    ended_until: Option<Revision>,
     /// The number of newest versions to keep.
-    pub versions_max: Option<u64>,
+    versions_max: Option<u64>,
+    /// If the policy thins history, every state outside this set may be deleted.
+    kept: Option<Arc<Kept>>,
+}
+
+impl Limits {
+    /// Returns whether a state may be deleted, given the newest version of its file.
+    pub(super) fn allow_deleting(&self, row: &Row, newest: u64) -> bool {
+        let newer = newest.saturating_sub(row.version);
+        self.ended_until.is_some_and(|end| row.end <= end)
+            || self.versions_max.is_some_and(|most| most <= newer)
+            || self
+                .kept
+                .as_ref()
+                .is_some_and(|kept| !kept.includes(row.since, row.end, newer))
+    }
+
+    /// Returns the revision before which all history may be deleted, if there is one.
+    fn floor(&self) -> Option<Revision> {
+        self.ended_until
+            .max(self.kept.as_deref().and_then(Kept::oldest))
+    }
+
+    fn keep_everything(&self) -> bool {
+        self.ended_until.is_none() && self.versions_max.is_none() && self.kept.is_none()
+    }
 }
 
 struct Rule {
@@ -33,7 +61,8 @@ struct Rule {
 impl Plan {
     pub(super) async fn make(zone: &Shared, now: Timestamp) -> Result<Self> {
         let mut policies = zone.policies().await?;
-        let reach = reach(&policies);
+        let has_default = policies.iter().any(|it| it.pattern == RETENTION_DEFAULT);
+        let mut calendar = Calendar::new(zone, now);
         policies.sort_by_cached_key(|policy| Reverse(specificity(policy)));
         let mut rules = Vec::with_capacity(policies.len());
         for policy in policies {
@@ -44,15 +73,19 @@ impl Plan {
             if let Some(age) = policy.limits.max_age {
                 limits.ended_until = Some(zone.revision_before(now, age).await?);
             }
+            if !policy.keep.is_empty() {
+                limits.kept = Some(Arc::new(calendar.kept_by(policy.keep).await?));
+            }
             rules.push(Rule {
                 pattern: PathPattern::new(&policy.pattern, "/")?,
                 limits,
             });
         }
-        let mut floor = zone.floor.get();
-        if let Some(age) = reach {
-            floor = floor.max(zone.revision_before(now, age).await?);
-        }
+        calendar.finish();
+        // Without a default policy, the paths that match no policy keep everything.
+        let floors = rules.iter().map(|rule| rule.limits.floor());
+        let allowed = floors.min().flatten().filter(|_| has_default);
+        let floor = zone.floor.get().max(allowed.unwrap_or_default());
         Ok(Self { floor, rules })
     }
 
@@ -63,24 +96,14 @@ impl Plan {
 
     /// Returns whether any rule has limits, so that paths have to be resolved.
     pub(super) fn has_rules(&self) -> bool {
-        let limited = |rule: &Rule| rule.limits != Limits::default();
-        self.rules.iter().any(limited)
+        self.rules.iter().any(|rule| !rule.limits.keep_everything())
     }
 
     /// Returns the limits for a path, which apply in addition to the floor.
     pub(super) fn limits(&self, path: &str) -> Limits {
         let rule = self.rules.iter().find(|rule| rule.pattern.matches(path));
-        rule.map(|rule| rule.limits).unwrap_or_default()
+        rule.map(|rule| rule.limits.clone()).unwrap_or_default()
     }
-}
-
-/// Returns the age beyond which every policy allows all history to be deleted. There is no such age
-/// without a default policy, because paths that match no policy keep everything.
-fn reach(policies: &[RetentionPolicy]) -> Option<std::time::Duration> {
-    let is_default = |policy: &RetentionPolicy| policy.pattern == RETENTION_DEFAULT;
-    policies.iter().find(|policy| is_default(policy))?;
-    let ages = policies.iter().map(|policy| policy.limits.max_age);
-    ages.collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
 /// Returns the sort key of a policy. The policy with the greater key takes precedence.

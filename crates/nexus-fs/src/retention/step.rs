@@ -8,7 +8,7 @@ use nexus_kernel::{Entry, Guard, KeyRange, Op, Result, Revision, Scan, Timestamp
 use super::contents::Released;
 use super::pinning::{Pins, has_lapsed};
 use super::places::PathResolver;
-use super::plan::Plan;
+use super::plan::{Limits, Plan};
 use super::rows::{Row, remove};
 use crate::keys;
 use crate::log;
@@ -19,10 +19,9 @@ use crate::view::next_key;
 /// The key prefixes that a pass scans, in key order: pins, service rows, lineage, names, inodes,
 /// the operation log, undo marks, forks, former hard links and metadata.
 const PARTS: [&[u8]; 10] = [b"P", b"R", b"a", b"e", b"h", b"l", b"u", b"wp", b"wr", b"z"];
-/// The number of rows in one step. A log record can be a megabyte in size, and an inode record 64
-/// KiB.
+/// The most rows and bytes that one step reads. A log record can be a megabyte in size.
 const ROWS: usize = 256;
-const LOG_ROWS: usize = 32;
+const BYTES: usize = 32 << 20;
 
 /// One pass over all of history.
 pub(super) struct Pass<'a> {
@@ -62,8 +61,7 @@ impl Pass<'_> {
         let Some((part, range)) = self.part_from(from) else {
             return Ok((step, None));
         };
-        let limit = if part == b"l" { LOG_ROWS } else { ROWS };
-        let scan = Scan::forward(range.clone(), limit);
+        let scan = Scan::forward(range.clone(), ROWS).bytes_max(BYTES);
         let page = self.zone.scan(scan).await?;
         let next = match page.entries.last().filter(|_| page.more) {
             Some(last) => next_key(&last.key),
@@ -130,17 +128,16 @@ impl Pass<'_> {
         old.for_each(|entry| step.remove(entry.key));
     }
 
-    /// Deletes past metadata values by age, according to the policy for the file's path or the
+    /// Deletes past metadata values by time, according to the policy for the file's path or the
     /// floor.
     async fn values(&mut self, entries: Vec<Entry>, step: &mut Step) -> Result<()> {
         let rows = entries.into_iter().map(Row::plain);
         let rows: Vec<Row> = rows.collect::<Result<_>>()?;
         let pins = self.pins_of(&rows).await?;
         for values in rows.chunk_by(|a, b| a.thing() == b.thing()) {
-            let ended_until = self.ended_until(values[0].ino()).await?;
-            let goes = |row: &Row| {
-                !row.is_marker && row.end <= ended_until && !pins.need(row.since, row.end)
-            };
+            let limits = self.limits_of(values[0].ino()).await?;
+            // Values have no versions, so each counts as part of the newest one.
+            let goes = |row: &Row| self.goes(row, &limits, row.version, &pins);
             let goes: Vec<bool> = values.iter().map(goes).collect();
             step.remove_states(values, &goes, self.plan.floor);
         }
@@ -170,15 +167,18 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn ended_until(&mut self, ino: u64) -> Result<Revision> {
-        let floor = self.plan.floor;
+    async fn limits_of(&mut self, ino: u64) -> Result<Limits> {
         if !self.plan.has_rules() {
-            return Ok(floor);
+            return Ok(Limits::default());
         }
         let path = self.places.path_of(self.zone, ino).await?;
-        let limits = path.map(|path| self.plan.limits(&path));
-        let until = limits.and_then(|limits| limits.ended_until);
-        Ok(until.unwrap_or_default().max(floor))
+        Ok(path.map(|path| self.plan.limits(&path)).unwrap_or_default())
+    }
+
+    /// Returns whether a state is deleted, given the newest version of its file.
+    pub(super) fn goes(&self, row: &Row, limits: &Limits, newest: u64, pins: &Pins) -> bool {
+        let is_allowed = row.end <= self.plan.floor || limits.allow_deleting(row, newest);
+        !row.is_marker && is_allowed && !pins.need(row.since, row.end)
     }
 
     /// Returns the pins that could need any of these states.

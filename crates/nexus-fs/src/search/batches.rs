@@ -7,6 +7,8 @@ use std::sync::Arc;
 use async_stream::try_stream;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_kernel::{Error, Result};
+use nexus_resources::memory::{self, Reservation};
+use parking_lot::Mutex;
 
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
@@ -28,20 +30,23 @@ const BATCH_FILES: usize = 256;
 const SMALL_BYTES_MAX: u64 = 1 << 20;
 /// The number of small files read concurrently.
 const READ_AHEAD: usize = 16;
+/// The memory for the batches that are being read and searched, if lines are of a usual length.
+const WORKING_BYTES: u64 = 6 * BATCH_BYTES as u64;
 /// The maximum size of a line, and of a file in a multi-line search. It also limits how many bytes
 /// a multi-line search reads ahead.
 pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// Streams the contents of all files to search, in order. Unreadable files are recorded in
-/// `missed`.
+/// `missed`. The caller must keep `reserved` until it has searched the last batch.
 pub(super) fn batches(
     session: Session,
     plan: Arc<Plan>,
     query: GrepQuery,
     missed: Arc<SkippedFiles>,
+    reserved: Arc<Mutex<Reservation>>,
 ) -> BoxStream<'static, Result<Batch>> {
     Box::pin(try_stream! {
-        let mut pieces = Box::pin(pieces(session, plan, query, missed));
+        let mut pieces = Box::pin(pieces(session, plan, query, missed, reserved));
         let (mut batch, mut bytes) = (VecDeque::new(), 0);
         while let Some(piece) = pieces.try_next().await? {
             bytes += piece.bytes.len();
@@ -60,6 +65,7 @@ fn pieces(
     plan: Arc<Plan>,
     query: GrepQuery,
     missed: Arc<SkippedFiles>,
+    reserved: Arc<Mutex<Reservation>>,
 ) -> impl Stream<Item = Result<Piece>> {
     try_stream! {
         let view = session.view(query.at.clone()).await?;
@@ -69,6 +75,7 @@ fn pieces(
             plan: &plan,
             bytes_max: query.file_bytes_max,
             missed: &missed,
+            reserved: &reserved,
         };
         let from = path::normalize(&query.path)?;
         if let Some(file) = single_file(&session, &view, from).await? {
@@ -111,6 +118,7 @@ struct Reader<'a> {
     plan: &'a Plan,
     bytes_max: u64,
     missed: &'a SkippedFiles,
+    reserved: &'a Mutex<Reservation>,
 }
 
 struct File {
@@ -132,6 +140,9 @@ impl<'a> Reader<'a> {
             let mut files = files.peekable();
             while files.peek().is_some() {
                 let files = fitting(&mut files, HELD_BYTES_MAX as u64, |file| self.held_bytes(file));
+                let size: u64 = files.iter().map(|file| file.inode.record.size).sum();
+                let whole: u64 = files.iter().map(|file| self.held_bytes(file)).sum();
+                self.reserve(size.next_power_of_two().min(WORKING_BYTES) + whole.min(HELD_BYTES_MAX as u64)).await?;
                 let mut read = stream::iter(files).map(|file| self.open(file)).buffered(READ_AHEAD);
                 while let Some(pieces) = read.next().await {
                     let mut pieces = pieces?;
@@ -141,6 +152,15 @@ impl<'a> Reader<'a> {
                 }
             }
         }
+    }
+
+    /// Raises the search's reservation to `bytes`.
+    async fn reserve(&self, bytes: u64) -> Result<()> {
+        if !self.reserved.lock().covers(bytes) {
+            *self.reserved.lock() = Reservation::default();
+            *self.reserved.lock() = memory::reserve(bytes).await?;
+        }
+        Ok(())
     }
 
     async fn inodes(&self, entries: &[DirEntry]) -> Result<Vec<Option<Arc<CachedInode>>>> {
@@ -240,6 +260,10 @@ impl<'a> Reader<'a> {
             while let Some(bytes) = body.try_next().await? {
                 if let Some(piece) = window.push(&bytes)? {
                     yield piece;
+                }
+                if window.held_bytes() > BATCH_BYTES {
+                    // A very long line is held whole, and then copied into a piece.
+                    self.reserve(2 * record.size.min(HELD_BYTES_MAX as u64)).await?;
                 }
                 if window.is_enough() {
                     return;

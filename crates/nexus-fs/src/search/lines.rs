@@ -196,6 +196,7 @@ impl Plan {
             if matches.len() >= FOUND_MAX || bytes >= FOUND_BYTES_MAX {
                 break;
             }
+            nexus_resources::cpu::check_wanted()?;
             match self.next_match(piece)? {
                 Some(found) => {
                     bytes += weight(&found);

@@ -43,6 +43,10 @@ impl<'a> Window<'a> {
         }
     }
 
+    pub(super) fn held_bytes(&self) -> usize {
+        self.held.len()
+    }
+
     pub(super) fn is_enough(&self) -> bool {
         self.left.load(Ordering::Relaxed)
     }

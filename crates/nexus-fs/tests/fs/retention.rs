@@ -23,6 +23,7 @@ mod forks;
 mod lineage;
 mod passes;
 mod replacing;
+mod thinning;
 mod together;
 
 const HOUR: Duration = Duration::from_secs(3600);

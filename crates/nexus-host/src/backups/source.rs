@@ -55,6 +55,7 @@ impl Source for NodeSource<'_> {
                     name: zone.name.clone(),
                     description: zone.description.clone(),
                     quota: zone.quota,
+                    storage_quota: zone.storage_quota,
                     id_in_bucket: is_in_bucket.then(|| zone.id.clone()),
                 });
             }

@@ -52,10 +52,12 @@ fn placement(zones: &MemberZones) -> Vec<Metric> {
 
 impl Gauges for MemberGauges {
     fn sample(&self) -> Vec<Sample> {
+        let housekeeper = self.environment.services.housekeeper.as_ref();
         let others = [
             self.cluster.metrics(),
             self.zones.get().map(|it| placement(it)).unwrap_or_default(),
             AutomationCounts(Arc::clone(&self.environment.automation.counts)).metrics(),
+            housekeeper.map(|it| it.metrics()).unwrap_or_default(),
             self.environment.storage.drivers.shared_metrics(),
         ];
         let others = others.into_iter().flatten().map(sample);

@@ -28,6 +28,7 @@ pub(crate) const MODIFIED: usize = 4;
 pub(crate) struct File {
     pub path: String,
     pub etag: Etag,
+    pub size: u64,
     pub modified: Timestamp,
     pub content: u32,
 }
@@ -38,6 +39,7 @@ impl File {
         Ok(Self {
             path: String::from_utf8_lossy(&path).into_owned(),
             etag: Etag::from_bytes(&etag)?,
+            size: entry.number(SIZE),
             modified: Timestamp(entry.number(MODIFIED).cast_signed() ^ i64::MIN),
             content: entry.id(),
         })

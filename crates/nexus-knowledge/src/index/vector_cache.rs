@@ -6,6 +6,7 @@ use nexus_index::{Entry, Ids};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_ranking::Vectors;
+use nexus_resources::memory::{Shrink, every_other};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
@@ -24,6 +25,12 @@ struct BySize;
 impl Weighter<CacheKey, Arc<Vectors>> for BySize {
     fn weight(&self, _: &CacheKey, vectors: &Arc<Vectors>) -> u64 {
         (4 * size_of::<CacheKey>() + vectors.bytes()) as u64
+    }
+}
+
+impl Shrink for VectorCache {
+    fn shrink(&self) {
+        self.0.retain(every_other());
     }
 }
 

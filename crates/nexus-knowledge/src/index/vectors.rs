@@ -8,6 +8,7 @@ use nexus_index::Ids;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_ranking::Vectors;
+use nexus_resources::memory::is_exhausted;
 use nexus_service_api::Embedder;
 use nexus_store_api::EmbeddedContent;
 use tokio::time::sleep;
@@ -226,7 +227,7 @@ impl Index {
             sleep(TRY_AGAIN).await;
         }
         match done {
-            Err(error) if error.kind() == Kind::Unavailable => Err(error),
+            Err(error) if error.kind() == Kind::Unavailable || is_exhausted(&error) => Err(error),
             done => Ok(done),
         }
     }

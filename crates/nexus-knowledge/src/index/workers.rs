@@ -8,6 +8,7 @@ use nexus_index::{Ids, Rows};
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_ranking::Analyzer;
+use nexus_resources::memory;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -49,6 +50,17 @@ impl State {
         }
         Ok(batch)
     }
+}
+
+/// Estimates the memory for reading and indexing a batch, which its largest file may overfill.
+fn memory_for(batch: &[Source]) -> u64 {
+    let sizes = batch
+        .iter()
+        .map(|(file, _)| file.size.min(nexus_documents::TEXT_BYTES_MAX as u64));
+    6 * sizes
+        .clone()
+        .sum::<u64>()
+        .min(BYTES_AT_ONCE + sizes.max().unwrap_or_default())
 }
 
 /// Returns whether a batch with this much text is full.
@@ -108,8 +120,24 @@ impl Index {
             index.storage.check_room()?;
             index.checked(false).batch_of(&waiting, most)
         });
+        let batch = batch.await?;
+        let needed = memory_for(&batch);
+        match memory::within(needed, self.read_batch(batch, lane, postponed, analyzer)).await {
+            Err(error) if memory::is_exhausted(&error) => Ok(true),
+            done => done.map(|()| true),
+        }
+    }
+
+    #[compile_once]
+    async fn read_batch(
+        self: &Arc<Self>,
+        batch: Vec<Source>,
+        lane: Lane,
+        postponed: &mut Ids,
+        analyzer: &Arc<Mutex<Analyzer>>,
+    ) -> Result<()> {
         let (mut texts, mut documents, mut bytes) = (Vec::new(), Ids::new(), 0);
-        for source in batch.await? {
+        for source in batch {
             let text = match self
                 .open(&source)
                 .await
@@ -134,9 +162,7 @@ impl Index {
                 break;
             }
         }
-        self.add_texts(texts, documents, Arc::clone(analyzer))
-            .await
-            .map(|()| true)
+        self.add_texts(texts, documents, Arc::clone(analyzer)).await
     }
 
     async fn add_texts(

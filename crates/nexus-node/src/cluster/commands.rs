@@ -52,6 +52,11 @@ pub(crate) async fn start(
         config.member.clone(),
         admin,
     ));
+    if let (Some(keeper), Some(_)) = (&environment.services.housekeeper, config.housekeeping.every)
+    {
+        let compacting = Arc::clone(&raft).compact_replicas(Arc::clone(keeper));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(compacting));
+    }
     let close = async move {
         let _locked = folder;
         cluster.stop().await;

@@ -192,6 +192,10 @@ settings! {
     /// space and revoke access: removing files, retention, garbage collection, and operations on
     /// snapshots, locks and keys.
     DISK_RESERVE: "disk.reserve" = "64MiB";
+    /// The memory budget of the whole node, at least 256MiB. Large requests wait for their share of it,
+    /// and caches shrink to stay within it. Empty means the limit of the node's cgroup, or else the
+    /// machine's memory.
+    MEMORY_MAX: "memory.max" = "";
     /// The maximum memory for the metastore's page cache.
     MEMORY_METASTORE: "memory.metastore" = "32MiB";
     /// The maximum memory for cached inodes and directory entries.
@@ -232,6 +236,20 @@ settings! {
     /// The interval between retention passes, from 1s to 24h. Each pass removes expired snapshots
     /// and the history that retention policies no longer keep.
     RETENTION_EVERY: "retention.every" = "10m";
+    /// How often each open zone checks for garbage, a metastore worth compacting and a due scrub, from
+    /// 1s to 24h. It also checks after a failed write and after retention. `off` turns all three off.
+    HOUSEKEEPING_EVERY: "housekeeping.every" = "1m";
+    /// The percentage of the time, from 1 to 100, during which the node may run a step of retention,
+    /// automatic garbage collection or a scrub. All zones share it.
+    HOUSEKEEPING_SHARE: "housekeeping.share" = "25";
+    /// The time from the start of one scrub of a zone to the next, from 1s to 365d, or `off`. A scrub
+    /// reads all contents, also from a bucket, and checks them against their hashes.
+    SCRUB_EVERY: "scrub.every" = "30d";
+    /// The amount of contents that all scrubs on the node together read in a second.
+    SCRUB_RATE: "scrub.rate" = "4MiB";
+    /// How long a resumable upload may receive nothing before it expires, from 1s to 24h. The next
+    /// retention pass deletes its data.
+    UPLOADS_EXPIRE_AFTER: "uploads.expire_after" = "24h";
     /// An empty local directory on which the node mounts the zone through FUSE. Empty means no
     /// mount.
     MOUNT_DIRECTORY: "mount.directory" = "";

@@ -258,7 +258,7 @@ pub(super) fn log_format(text: &str) -> Parsed<LogFormat> {
 
 /// Parses a whole number followed by one of `units`. A number without a unit is multiplied by
 /// `plain`.
-fn scaled(text: &str, units: &[(&str, u64)], plain: u64) -> Option<u64> {
+pub(super) fn scaled(text: &str, units: &[(&str, u64)], plain: u64) -> Option<u64> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let unit = text[digits.len()..].trim();
     let factor = match unit {
@@ -266,4 +266,11 @@ fn scaled(text: &str, units: &[(&str, u64)], plain: u64) -> Option<u64> {
         _ => units.iter().find(|(name, _)| *name == unit)?.1,
     };
     digits.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+pub(super) fn budget(text: &str) -> Parsed<Option<u64>> {
+    match (!text.is_empty()).then(|| bytes(text)).transpose()? {
+        Some(..nexus_resources::memory::BUDGET_MIN) => Err("expected a size of at least 256MiB"),
+        budget => Ok(budget),
+    }
 }

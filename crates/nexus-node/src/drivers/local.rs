@@ -13,7 +13,7 @@ const SMALLER: usize = 8;
 pub(super) fn open(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
     let mut config = LocalConfig::new(uri.path_or(&from.folder.join("objects")));
     if from.config.is_one_of_many {
-        // Segments are preallocated on disk, so zones other than the root zone use smaller ones.
+        // A busy store keeps several segments on disk, so zones other than the root zone use smaller ones.
         config.segment_bytes /= SMALLER as u64;
         config.segments_resting_max *= SMALLER;
         config.segments_behind_max *= SMALLER;

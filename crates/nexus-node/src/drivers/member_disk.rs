@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -136,6 +136,18 @@ impl MemberDisk {
         blocking(opening).await
     }
 
+    /// Returns the open metastores, each with the id of its zone.
+    pub(crate) async fn open_states(&self) -> Vec<(String, Weak<RedbMetastore>)> {
+        let (zones, mut all) = (self.zones.lock().await, Vec::new());
+        for (id, files) in &*zones {
+            // A store that is just being opened is left out.
+            if let Some(Ok(states)) = files.get().map(|files| files.states.try_lock()) {
+                all.extend(states.values().map(|it| (id.clone(), Arc::downgrade(it))));
+            }
+        }
+        all
+    }
+
     /// Closes all stores even if some fail, and returns the first error.
     pub(crate) async fn close_all(&self) -> Result<()> {
         let open = std::mem::take(&mut *self.zones.lock().await);
@@ -236,6 +248,11 @@ impl ZoneFiles {
 impl ZoneDisk for ZoneFiles {
     fn objects(&self) -> Arc<dyn ObjectStore> {
         self.objects.clone()
+    }
+
+    fn is_busy(&self) -> bool {
+        let states = self.states.try_lock();
+        states.is_ok_and(|states| states.values().any(|it| it.is_compacting()))
     }
 
     /// Returns whether both disks have enough free space. A disk that cannot be queried is ignored,

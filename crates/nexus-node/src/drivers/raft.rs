@@ -1,6 +1,6 @@
 //! Adapts the Raft driver to the traits through which `nexus-host` runs a cluster member.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use nexus_driver_raft::{self as driver, Cluster, Following, Leadership, ROOT};
-use nexus_fs::Stores;
+use nexus_fs::{Housekeeper, Stores};
 use nexus_host::{ReadBarrier, SharedZone, SharedZones, Term, for_the_leader};
-use nexus_kernel::{Error, Kind, Result, Revision};
+use nexus_kernel::{Error, Kind, Metastore, Result, Revision};
 use nexus_placement::{Assignment, Member, NodeId};
 use nexus_server::gateway::{Lane, Transport};
 use nexus_server::member::{Condition, MemberZones, Replication};
@@ -32,6 +32,8 @@ pub(crate) struct Raft {
     root: Mutex<Option<Leadership>>,
     /// The epoch and the replicas of each zone that has its own, by id.
     placed: Mutex<HashMap<String, (u64, Vec<NodeId>)>>,
+    /// The ids of those among them that this member is to lead.
+    led: Mutex<HashSet<String>>,
 }
 
 impl Raft {
@@ -50,6 +52,40 @@ impl Raft {
             admin,
             root: Mutex::default(),
             placed: Mutex::default(),
+            led: Mutex::default(),
+        }
+    }
+
+    /// Compacts the metastores of the zones that other members lead. A leader compacts its own as a
+    /// job.
+    pub(crate) async fn compact_replicas(self: Arc<Self>, keeper: Arc<Housekeeper>) {
+        // A follower closes a zone ten seconds after its last change.
+        const LOOK_EVERY: Duration = Duration::from_secs(3);
+        loop {
+            sleep(LOOK_EVERY).await;
+            for (zone, store) in self.disk.open_states().await {
+                let Some(store) = store.upgrade().filter(|_| !self.leads(&zone)) else {
+                    continue;
+                };
+                if store.reclaimable_bytes().await.is_ok_and(|bytes| bytes > 0) {
+                    match keeper.compact(&*store).await {
+                        Ok(bytes) => {
+                            tracing::info!(zone, bytes, "compacted the metastore of a replica");
+                        }
+                        Err(error) => {
+                            tracing::warn!(zone, %error, "could not compact the metastore of a replica");
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn leads(&self, id: &str) -> bool {
+        let is_placed = self.placed.lock().contains_key(id);
+        match is_placed {
+            true => self.led.lock().contains(id),
+            false => self.cluster.health().is_leader,
         }
     }
 
@@ -180,6 +216,10 @@ impl Replication for Raft {
                     (at.epoch, at.replicas.iter().copied().collect()),
                 ),
                 None => placed.remove(id),
+            };
+            match at.is_some_and(|at| at.leader == self.cluster.id()) {
+                true => self.led.lock().insert(id.to_owned()),
+                false => self.led.lock().remove(id),
             };
             let assignment = at.map(|at| driver::Assignment {
                 epoch: at.epoch,

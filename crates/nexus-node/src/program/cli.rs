@@ -84,6 +84,10 @@ pub(crate) enum Command {
     /// so a node that still uses the prefix can no longer write to it. If the restore is
     /// interrupted, run it again to resume.
     Restore(Restore),
+    /// Salvage all zones of a damaged data folder into a new folder, from what is readable and from
+    /// backups, and list what was lost. The node must be stopped, and its folder is not changed. If
+    /// the contents are in a bucket, the new folder takes over the bucket prefix.
+    Repair(Repair),
     /// Move all contents from `object_store_from` to `object_store`, then exit. The node must be
     /// stopped. A running node that has both settings moves the contents in the background.
     CopyBlobs,
@@ -123,6 +127,27 @@ pub(crate) struct Restore {
     #[arg(long, conflicts_with_all = ["backup", "check"])]
     pub(crate) list: bool,
     /// Print the result as JSON.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Repair {
+    /// The new data folder.
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) into: PathBuf,
+    /// The folder or bucket URL that holds backups. The default is the bucket that `object_store`
+    /// names, if any.
+    #[arg(long, value_name = "BACKUPS")]
+    pub(crate) from: Option<String>,
+    /// The number of the newest backup to use.
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) backup: Option<u64>,
+    /// Keep the keys, accounts and roles that cannot be confirmed, and only list them. Access that
+    /// was revoked or restricted may then work again.
+    #[arg(long)]
+    pub(crate) keep_access: bool,
+    /// Print each finding as a line of JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }

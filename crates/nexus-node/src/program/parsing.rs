@@ -5,7 +5,9 @@ use std::error::Error;
 use std::path::Path;
 use std::process::ExitCode;
 
-use nexus_knowledge::{PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_TIME_MAX, run_parser};
+use nexus_knowledge::{
+    PARSE_COMMAND, PARSER_BYTES_MAX, PARSER_BYTES_VARIABLE, PARSER_TIME_MAX, run_parser,
+};
 use nexus_platform::confinement::allow_only;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -23,12 +25,18 @@ pub(crate) fn if_asked() -> Option<ExitCode> {
     arguments.next().filter(|first| first == PARSE_COMMAND)?;
     // Lower the priority, so that parsing does not slow down writes.
     let _ = rustix::process::nice(10);
+    // If memory runs out, the kernel should end this process instead of the node.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     Some(run_parser(&arguments.collect::<Vec<_>>(), confine))
 }
 
 /// Prevents the process from opening sockets, and any files but those that tesseract needs.
 fn confine(tesseract: Option<(&Path, &Path)>) -> Result<(), Box<dyn Error>> {
     LIMITS.into_iter().try_for_each(limit)?;
+    let bytes = std::env::var_os(PARSER_BYTES_VARIABLE).and_then(|it| it.to_str()?.parse().ok());
+    bytes
+        .map(|bytes| limit((Resource::Data, bytes)))
+        .transpose()?;
     match tesseract {
         Some((program, data)) => allow_only(program, data),
         None => Ok(limit((Resource::Nofile, 0))?),

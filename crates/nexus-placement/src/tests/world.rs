@@ -104,6 +104,7 @@ impl Nodes for Mutex<State> {
                     files: 1,
                     is_busy: false,
                     bytes: 1 << 30,
+                    storage: None,
                     requests,
                 },
             );

@@ -11,11 +11,18 @@ use crate::folders::write_durably;
 
 /// The marker file, which exists while a restore is unfinished and identifies the backup.
 const UNFINISHED: &str = "RESTORING";
+/// The marker of a repair.
+pub(super) const REPAIR: &str = "repair\n";
 
 /// Rejects a data folder that contains a partially restored backup.
 pub fn check_finished(folder: &Path) -> Result<()> {
     match unfinished(folder)? {
         None => Ok(()),
+        Some(mark) if mark == REPAIR => Err(Error::conflict(
+            "the repair into this data folder did not finish; remove the folder, and run \
+             `nexus-node repair` again",
+        )
+        .with("folder", folder.display())),
         Some(_) => Err(Error::conflict(
             "the restore into this data folder was interrupted; run `nexus-node restore` again",
         )

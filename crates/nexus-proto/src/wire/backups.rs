@@ -17,7 +17,7 @@ requests! {
     PruneBackups = PruneBackupsRequest { destination, keep, }
     CheckBackup = CheckBackupRequest { destination, id, }
     RestoreZone = RestoreZoneRequest { name, destination, id, replace, }
-    ImportZone = ImportBegin { name, replace, check, description, quota, }
+    ImportZone = ImportBegin { name, replace, check, description, quota, storage_quota, }
     GetBackupStatus = GetBackupStatusRequest { }
     RecordBackup = RecordBackupRequest { backup, }
 }

@@ -10,12 +10,13 @@ enumerations! {
 messages! {
     Job = Job {
         id, kind, path, dry_run, background, state, started_by, started = started_ns,
-        ended = ended_ns, progress, problems, error,
+        ended = ended_ns, progress, problems, error, task, zone, automatic, resumed,
     }
 }
 
 requests! {
     StartJob = StartJobRequest { kind, path, dry_run, }
+    StartImport = StartImportRequest { name, destination, id, replace, }
     ListJobs = ListJobsRequest { }
     GetJob = GetJobRequest { id, wait_ms, }
     PauseJob = PauseJobRequest { id, }

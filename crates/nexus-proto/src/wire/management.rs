@@ -1,4 +1,4 @@
-//! Protobuf conversions for snapshots, retention, workspaces, cursors, API keys and zone
+//! Protobuf conversions for snapshots, retention, workspaces, cursors, API keys, uploads and zone
 //! maintenance.
 
 use std::time::Duration;
@@ -25,6 +25,11 @@ messages! {
         expires = expires_ns,
     }
     SnapshotPage = ListSnapshotsResponse { snapshots, next, }
+    UnfinishedUpload = UnfinishedUpload {
+        id, path, owner, key_id, size, received, expires = expires_ns,
+    }
+    UploadPage = ListUploadsResponse { uploads, next, }
+    Thinning = Thinning { within_ms, last, hourly, daily, weekly, monthly, yearly, }
     CompactReport = RunRetentionResponse {
         rows, versions, snapshots, oldest_readable, dry_run,
     }
@@ -70,7 +75,9 @@ requests! {
     GetSnapshot = GetSnapshotRequest { name, }
     ListSnapshots = ListSnapshotsRequest { path, tag, limit, cursor, }
     DeleteSnapshot = DeleteSnapshotRequest { name, }
-    SetRetention = SetRetentionRequest { pattern, max_age_ms, max_versions, }
+    ListUploads = ListUploadsRequest { all, limit, cursor, }
+    CancelUpload = CancelUploadRequest { id, }
+    SetRetention = SetRetentionRequest { pattern, max_age_ms, max_versions, keep, }
     ListRetention = ListRetentionRequest { }
     RemoveRetention = RemoveRetentionRequest { pattern, }
     RunRetention = RunRetentionRequest { dry_run, }
@@ -135,6 +142,7 @@ impl Wire for RetentionPolicy {
             pattern: self.pattern,
             max_age_ms: self.limits.max_age.map(millis),
             max_versions: self.limits.max_versions,
+            keep: self.keep.give(),
             actor: self.actor,
             time_ns: self.time.0,
         }
@@ -147,6 +155,7 @@ impl Wire for RetentionPolicy {
                 max_age: message.max_age_ms.map(Duration::from_millis),
                 max_versions: message.max_versions,
             },
+            keep: Field::take(message.keep)?,
             actor: message.actor,
             time: Timestamp(message.time_ns),
         })

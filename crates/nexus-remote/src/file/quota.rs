@@ -1,4 +1,4 @@
-//! Checks the zone's quota at each write, so that the program gets the error from `write`.
+//! Checks the quotas at each write, so that the program gets the error from `write`.
 //!
 //! The node enforces the quota at the flush, because other clients may use up the space meanwhile.
 //! The early check is needed because few programs check the result of `close`.
@@ -32,8 +32,7 @@ impl Extent {
         };
         if let Some(most) = self.size_max.filter(|most| size > self.size.max(*most)) {
             return Err(Error::limit(
-                "the write would exceed the zone's quota; remove files, or ask the node's \
-                 administrator to raise the quota",
+                "the write would exceed a quota; free space, or ask an administrator to raise the quota",
             )
             .with("needed_size", size)
             .with("quota_size_max", most));

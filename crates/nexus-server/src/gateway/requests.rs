@@ -103,7 +103,7 @@ impl Connection {
         let (gateway, path) = (&self.gateway, request.uri().path().to_owned());
         let (root, is_drained) = (gateway.root.read().clone(), gateway.member.is_drained());
         match root {
-            Some((root, router)) if !is_drained => serve_in(&root, router, request, None).await,
+            Some(root) if !is_drained => serve_in(&root, request, None).await,
             _ => {
                 let ready = || {
                     if is_drained {
@@ -214,17 +214,12 @@ impl Connection {
                     .await
             }
             None => {
-                let router = self
-                    .gateway
-                    .root
-                    .read()
-                    .as_ref()
-                    .ok_or_else(leader_lost)?
-                    .1
-                    .clone();
-                permit
-                    .covering(serve_in(&zone, router, request, Some(level)))
-                    .await
+                // The request has passed the barrier of one term, and must not be served in another.
+                let root = self.gateway.root.read().clone();
+                let root =
+                    root.filter(|root| std::ptr::eq(&raw const root.app, &raw const zone.app));
+                let root = root.ok_or_else(leader_lost)?;
+                permit.covering(serve_in(&root, request, Some(level))).await
             }
         };
         // A download delays a move too. A watch does not, because it never ends.

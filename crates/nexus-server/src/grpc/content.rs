@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile};
+use nexus_api::{CONTENT_LENGTH_HEADER, CheckSpace, ask};
+use nexus_dispatch::requests::{Body, OpenFile, ReadOptions, WriteFile, refusal_of_announced};
 use nexus_kernel::{ByteStream, Error, Result};
 use nexus_proto::Wire;
 use nexus_proto::v1::read_response::Part as ReadPart;
@@ -46,6 +47,7 @@ pub(super) async fn write(
     request: Request<Streaming<WriteRequest>>,
 ) -> Result<Changed> {
     let zone = shared.client_of(request.extensions(), None)?;
+    let announced = announced_size(&request)?;
     let mut messages = request.into_inner();
     let first = messages.message().await.map_err(interrupted)?;
     let Some(WritePart::Header(header)) = first.and_then(|first| first.part) else {
@@ -53,6 +55,10 @@ pub(super) async fn write(
             "the first message of a write must be its header",
         ));
     };
+    if let Some(size) = announced {
+        let path = header.path.clone();
+        refusal_of_announced(zone.call(ask!(CheckSpace { path, size })).await)?;
+    }
     let pieces = messages.map(|message| match message.map_err(interrupted)?.part {
         Some(WritePart::Data(bytes)) => Ok(bytes),
         None => Ok(Bytes::new()),
@@ -66,6 +72,15 @@ pub(super) async fn write(
         options: Wire::from_message(header.options.unwrap_or_default())?,
     };
     zone.call(write).await.map(Wire::into_message)
+}
+
+fn announced_size<T>(request: &Request<T>) -> Result<Option<u64>> {
+    let Some(value) = request.metadata().get(CONTENT_LENGTH_HEADER) else {
+        return Ok(None);
+    };
+    let size = value.to_str().ok().and_then(|text| text.parse().ok());
+    let invalid = || Error::invalid("x-nexus-content-length must be a number of bytes");
+    size.map(Some).ok_or_else(invalid)
 }
 
 pub(super) fn interrupted(source: Status) -> Error {

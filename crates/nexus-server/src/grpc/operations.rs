@@ -4,21 +4,23 @@ use std::collections::BTreeSet;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::response::Response;
 use axum::routing::any;
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
 use nexus_api::Retry;
 use nexus_app::encoded::{self, Reply, Served};
 use nexus_kernel::Result;
 use nexus_proto::Encoded;
+use nexus_resources::memory::Reservation;
 use tonic::codec::{Codec, EncodeBuf, Encoder};
 use tonic::server::Grpc;
 use tonic::{Request, Status};
 use tower::service_fn;
 
 use super::{FEW_NAMES_BYTES_MAX, reply, server, status};
+use crate::protocol::Protocol;
 use crate::shared::Shared;
 
 /// The size limit for messages from a mount. A mount splits its writes to fit this limit,
@@ -27,12 +29,12 @@ pub(super) const INODES_BYTES_MAX: usize = 4 << 20;
 /// The size limit for messages that may list ten thousand paths.
 const MANY_NAMES_BYTES_MAX: usize = 8 << 20;
 
-pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
+pub(super) fn router(table: &'static [Served]) -> Router {
     let mut router = Router::new();
     let mut services = BTreeSet::from(["Archive"]);
     let methods = table.iter().filter(|served| !served.row.method.is_empty());
     for served in methods {
-        let serve = move |State(shared), request| answer(shared, served, request);
+        let serve = move |Extension(shared), request| answer(shared, served, request);
         let method = served.row.method;
         services.extend(method.split('/').next());
         router = router.route(&format!("/nexus.v1.{method}"), any(serve));
@@ -44,7 +46,15 @@ pub(super) fn router(table: &'static [Served]) -> Router<Shared> {
     router
 }
 
-async fn answer(shared: Shared, served: &'static Served, request: http::Request<Body>) -> Response {
+async fn answer(
+    shared: Shared,
+    served: &'static Served,
+    mut request: http::Request<Body>,
+) -> Response {
+    let _reserved = match reserve_message(&shared, request.body_mut()).await {
+        Ok(reserved) => reserved,
+        Err(error) => return Protocol::Grpc.refuse(error),
+    };
     let response = match (&served.message, &served.message_items) {
         (Some(codec), _) => {
             let service = service_fn(|message| call(&shared, served, codec, message).map(reply));
@@ -64,6 +74,29 @@ async fn answer(shared: Shared, served: &'static Served, request: http::Request<
         (None, None) => super::internal().into_http(),
     };
     response.map(Body::new)
+}
+
+/// Reserves memory for the first message of a body, which begins with a flag and the message's length.
+async fn reserve_message(shared: &Shared, body: &mut Body) -> Result<Reservation> {
+    const PREFIX_BYTES: usize = 5;
+    let (mut rest, mut first, mut prefix) = (
+        std::mem::take(body).into_data_stream().fuse(),
+        Vec::new(),
+        Vec::new(),
+    );
+    while prefix.len() < PREFIX_BYTES
+        && first.last().is_none_or(Result::is_ok)
+        && let Some(piece) = rest.next().await
+    {
+        prefix.extend(piece.iter().flatten().take(PREFIX_BYTES));
+        first.extend(Some(piece).filter(|it| !it.as_ref().is_ok_and(Bytes::is_empty)));
+    }
+    *body = Body::from_stream(stream::iter(first).chain(rest));
+    let length = match prefix[..] {
+        [_, a, b, c, d, ..] => u32::from_be_bytes([a, b, c, d]),
+        _ => 0,
+    };
+    shared.common.buffers.reserve_incoming(length.into()).await
 }
 
 fn server_of<C: Codec>(shared: &Shared, served: &Served, codec: C) -> Grpc<C> {

@@ -2,20 +2,23 @@
 //! writes stream their content.
 
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::{Extension, Request};
 use axum::response::{IntoResponse, Response};
 use futures::TryStreamExt;
 use futures::stream::{self, StreamExt};
 use http::header::{
     ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
-    IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, RANGE, TRANSFER_ENCODING, X_CONTENT_TYPE_OPTIONS,
+    EXPECT, IF_MATCH, IF_NONE_MATCH, LAST_MODIFIED, RANGE, TRANSFER_ENCODING,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use nexus_api::{
-    Append, At, ChangeAttributes, Changed, MergedWrite, Precondition, Remove, Stat, StatPath,
-    WriteBasedOn, WriteOptions, ask,
+    Append, At, ChangeAttributes, Changed, CheckSpace, MergedWrite, Precondition, Remove, Stat,
+    StatPath, WriteBasedOn, WriteOptions, ask,
 };
-use nexus_dispatch::requests::{self, Content, OpenFile, ReadOptions, WriteFile};
+use nexus_dispatch::requests::{
+    self, Content, OpenFile, ReadOptions, WriteFile, refusal_of_announced,
+};
 use nexus_dispatch::{ZoneClient, expected_etag};
 use nexus_kernel::{ByteStream, Error, Kind, Result};
 use serde::Deserialize;
@@ -311,10 +314,11 @@ pub(super) async fn write(
     Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     request: Request,
 ) -> Answer<Response> {
     let options = query.options(request.headers());
+    check_announced(&zone, &path, request.headers(), false).await?;
     if let Some(based_on) = query.based_on {
         // Reject a malformed etag before reading the body.
         expected_etag(&based_on)?;
@@ -360,7 +364,7 @@ pub(super) async fn append(
     Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<WriteQuery>,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     request: Request,
 ) -> Answer<Response> {
     let conditional = is_conditional(request.headers());
@@ -371,6 +375,7 @@ pub(super) async fn append(
             ));
         }
         let options = query.options(request.headers())?;
+        check_announced(&zone, &path, request.headers(), true).await?;
         let content = whole_body(request, &shared).await?;
         zone.call(ask!(Append {
             path,
@@ -380,6 +385,23 @@ pub(super) async fn append(
         .await
     };
     Ok(changed(appended.await, conditional))
+}
+
+/// Refuses a body that cannot fit into the quotas, before any of it is read. A small body has
+/// already been sent, unless the client waits for `100 Continue`.
+async fn check_announced(
+    zone: &ZoneClient,
+    path: &str,
+    headers: &HeaderMap,
+    append: bool,
+) -> Result<()> {
+    match declared_length(headers) {
+        Some(size) if size > SMALL_BYTES_MAX || headers.contains_key(EXPECT) => {
+            let (path, size) = (path.to_owned(), size as u64);
+            refusal_of_announced(zone.call(ask!(CheckSpace { path, size, append })).await)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn is_conditional(headers: &HeaderMap) -> bool {
@@ -481,7 +503,7 @@ pub(super) async fn remove(
     Zone(zone): Zone,
     FilePath(path): FilePath,
     Query(query): Query<RemoveQuery>,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     request: Request,
 ) -> Answer<Response> {
     let conditional = is_conditional(request.headers());

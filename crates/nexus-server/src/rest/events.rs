@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::extract::{Extension, State};
+use axum::extract::Extension;
 use axum::response::{IntoResponse, Response};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
@@ -84,7 +84,7 @@ pub(super) struct EventsParams {
 )]
 pub(super) async fn events(
     Zone(zone): Zone,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Query(params): Query<EventsParams>,
     pause: Option<Extension<Pause>>,
     headers: HeaderMap,

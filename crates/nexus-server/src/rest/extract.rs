@@ -1,7 +1,6 @@
 //! The axum extractors of the REST handlers. They reject malformed requests with Nexus errors.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Request};
@@ -15,7 +14,6 @@ use nexus_kernel::{Error, Result};
 use percent_encoding::percent_decode_str;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::conditions::refuse_conditions;
 use super::problem::Problem;
@@ -28,21 +26,23 @@ const FILES: &str = "/api/v2/files";
 /// Extracts a client for the zone, with the caller's rights.
 pub(crate) struct Zone(pub(crate) ZoneClient);
 
-impl FromRequestParts<Shared> for Zone {
+impl FromRequestParts<()> for Zone {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        Ok(Self(shared.client_of(&parts.extensions, None)?))
+    async fn from_request_parts(parts: &mut Parts, (): &()) -> Result<Self, Problem> {
+        Ok(Self(
+            Shared::of(&parts.extensions).client_of(&parts.extensions, None)?,
+        ))
     }
 }
 
 /// Extracts the file path from the URL.
 pub(crate) struct FilePath(pub(crate) String);
 
-impl FromRequestParts<Shared> for FilePath {
+impl FromRequestParts<()> for FilePath {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Shared) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, (): &()) -> Result<Self, Problem> {
         let encoded = parts.uri.path().strip_prefix(FILES).unwrap_or_default();
         let decoded = percent_decode_str(encoded).decode_utf8().map_err(|_| {
             Error::invalid("a path must be percent-encoded UTF-8").with("path", encoded)
@@ -54,11 +54,11 @@ impl FromRequestParts<Shared> for FilePath {
 /// Extracts the single path parameter of a route that does not name a file.
 pub(crate) struct Name(pub(crate) String);
 
-impl FromRequestParts<Shared> for Name {
+impl FromRequestParts<()> for Name {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        match axum::extract::Path::from_request_parts(parts, shared).await {
+    async fn from_request_parts(parts: &mut Parts, (): &()) -> Result<Self, Problem> {
+        match axum::extract::Path::from_request_parts(parts, &()).await {
             Ok(axum::extract::Path(name)) => Ok(Self(name)),
             Err(rejection) => Err(Error::invalid(rejection.body_text()).into()),
         }
@@ -68,10 +68,10 @@ impl FromRequestParts<Shared> for Name {
 /// Extracts the query parameters.
 pub(crate) struct Query<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequestParts<Shared> for Query<T> {
+impl<T: DeserializeOwned> FromRequestParts<()> for Query<T> {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &Shared) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, (): &()) -> Result<Self, Problem> {
         Ok(Self(query(&parts.uri)?))
     }
 }
@@ -136,10 +136,11 @@ pub(crate) fn accepts(headers: &HeaderMap, content_type: &str) -> bool {
 /// The JSON body of a request or a response.
 pub(crate) struct Json<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequest<Shared> for Json<T> {
+impl<T: DeserializeOwned> FromRequest<()> for Json<T> {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, shared: &Shared) -> Result<Self, Problem> {
+    async fn from_request(request: Request, (): &()) -> Result<Self, Problem> {
+        let shared = &Shared::of(request.extensions()).clone();
         let bytes = json_object(request, shared).await?;
         serde_json::from_slice(&bytes)
             .map(Self)
@@ -200,59 +201,27 @@ pub(crate) async fn whole(headers: &HeaderMap, body: Body, shared: &Shared) -> R
             .with("bytes", bytes)
             .with("bytes_max", limit)
     };
-    if let Some(bytes) = declared_length(headers).filter(|bytes| *bytes > limit) {
-        return Err(too_large(bytes));
+    let declared = declared_length(headers).unwrap_or_default();
+    if declared > limit {
+        return Err(too_large(declared));
     }
-    let mut whole = Buffered::new(&shared.common.buffers);
+    let pool = &shared.common.buffers;
+    let mut reserved = pool.reserve_incoming(declared as u64).await?;
+    let mut whole = Vec::with_capacity(declared);
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|source| {
             Error::invalid("the request body was interrupted; send it again").because(source)
         })?;
-        let bytes = whole.bytes.len() + piece.len();
+        let bytes = whole.len() + piece.len();
         if bytes > limit {
             return Err(too_large(bytes));
         }
-        whole.add(&piece)?;
-    }
-    Ok(Bytes::from_owner(whole))
-}
-
-/// A body that is being buffered, with its share of the memory budget for all bodies.
-struct Buffered {
-    bytes: Vec<u8>,
-    room: Arc<Semaphore>,
-    held: Option<OwnedSemaphorePermit>,
-}
-
-impl Buffered {
-    fn new(room: &Arc<Semaphore>) -> Self {
-        Self {
-            bytes: Vec::new(),
-            room: Arc::clone(room),
-            held: None,
+        if !reserved.covers(bytes as u64) {
+            drop(reserved);
+            // A large body of unknown length may grow to the limit.
+            reserved = pool.reserve_incoming(limit as u64).await?;
         }
+        whole.extend_from_slice(&piece);
     }
-
-    /// Appends a chunk. Memory is reserved as bytes arrive, not for the declared length.
-    fn add(&mut self, piece: &[u8]) -> Result<()> {
-        let count = u32::try_from(piece.len()).unwrap_or(u32::MAX);
-        let more = Arc::clone(&self.room).try_acquire_many_owned(count);
-        let more = more.map_err(|_| {
-            Error::unavailable(
-                "the node is buffering too many request bodies; try again in a moment",
-            )
-        })?;
-        match &mut self.held {
-            Some(held) => held.merge(more),
-            None => self.held = Some(more),
-        }
-        self.bytes.extend_from_slice(piece);
-        Ok(())
-    }
-}
-
-impl AsRef<[u8]> for Buffered {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
+    Ok(reserved.attach(whole.into()))
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::header::{
@@ -23,7 +23,7 @@ use crate::credential::{LINKS, authorization};
 use crate::protocol::Protocol;
 use crate::shared::Shared;
 
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new().route("/links/{*token}", get(follow))
 }
 
@@ -35,7 +35,7 @@ struct Page {
 }
 
 async fn follow(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Query(page): Query<Page>,
     uri: Uri,
     headers: HeaderMap,

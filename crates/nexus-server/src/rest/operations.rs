@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{FromRequestParts, RawPathParams, Request, State};
+use axum::extract::{Extension, FromRequestParts, RawPathParams, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
@@ -30,14 +30,15 @@ struct Route {
     parameters: Parameters,
 }
 
-pub(super) fn add(mut router: Router<Shared>, table: &'static [Served]) -> Router<Shared> {
+pub(super) fn add(mut router: Router, table: &'static [Served]) -> Router {
     let addresses = table.iter().filter(|served| !served.row.address.is_empty());
     for served in addresses {
         let route = Arc::new(Route {
             served,
             parameters: Parameters::of(served),
         });
-        let serve = move |State(shared), request| async move { route.serve(shared, request).await };
+        let serve =
+            move |Extension(shared), request| async move { route.serve(shared, request).await };
         let address = served.row.address;
         router = router.route(address, on(filter(served.row.verb), serve));
     }

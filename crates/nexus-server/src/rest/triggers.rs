@@ -1,7 +1,7 @@
 //! The trigger URLs through which external systems start workflows. The secret in the URL is the
 //! credential.
 
-use axum::extract::{Path, Request, State};
+use axum::extract::{Extension, Path, Request};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::StatusCode;
@@ -17,12 +17,12 @@ use crate::shared::Shared;
 /// The headers by which senders identify a request, so that a repeated delivery is recognised.
 const KEYS: [&str; 3] = ["idempotency-key", "webhook-id", "x-github-delivery"];
 
-pub(crate) fn router() -> Router<Shared> {
+pub(crate) fn router() -> Router {
     Router::new().route("/triggers/{secret}", post(trigger))
 }
 
 async fn trigger(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Zone(zone): Zone,
     Path(secret): Path<String>,
     request: Request,

@@ -140,7 +140,7 @@ async fn bodies_that_are_held_have_a_limit_together() {
     };
     let answers = async |wanted: StatusCode| while mkdir().await != wanted {};
     let patience = Duration::from_secs(10);
-    let refused = answers(StatusCode::SERVICE_UNAVAILABLE);
+    let refused = answers(StatusCode::TOO_MANY_REQUESTS);
     tokio::time::timeout(patience, refused).await.unwrap();
     drop(large);
     let served = answers(StatusCode::OK);

@@ -293,6 +293,17 @@ async fn an_upload_belongs_to_its_key() {
         StatusCode::NOT_FOUND
     );
     let end = other.request("DELETE", &upload);
+    let list = |who: &Tus<'_>, query: &str| {
+        server.send(who.request("GET", &format!("/api/v2/uploads{query}")), "")
+    };
+    assert_eq!(list(&tus, "").await.json()["uploads"][0]["path"], "/mine/b");
+    assert_eq!(list(&other, "").await.body, r#"{"uploads":[]}"#);
+    assert_eq!(
+        list(&other, "?all=true").await.status,
+        StatusCode::FORBIDDEN
+    );
+    let cancel = other.request("POST", &format!("{upload}/cancel"));
+    assert_eq!(server.send(cancel, "").await.status, StatusCode::NOT_FOUND);
     assert_eq!(server.send(end, "").await.status, StatusCode::NOT_FOUND);
     assert_eq!(
         tus.add(&upload, 0, b"ada").await.status,

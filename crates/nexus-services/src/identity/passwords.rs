@@ -1,10 +1,13 @@
 //! Password hashing and verification. It uses Argon2id with the `argon2` crate's defaults, which
 //! follow OWASP's advice (19 MiB, two passes).
 
+use std::sync::LazyLock;
+
 use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use nexus_kernel::{Error, Result};
+use nexus_resources::Capacity;
+use nexus_resources::cpu::Queue;
 use nexus_service_api::{RETRY_AFTER_MS, Rate};
-use tokio::sync::Semaphore;
 
 use super::People;
 
@@ -16,10 +19,10 @@ const GUESSES: Rate = Rate {
     burst: 10,
 };
 
-/// Anonymous callers can trigger hashing, so the whole process computes one hash at a time and
-/// keeps a short queue.
-static HASHING: Semaphore = Semaphore::const_new(1);
-static QUEUE: Semaphore = Semaphore::const_new(64);
+/// Anonymous callers can trigger hashing, so each zone computes one hash at a time and keeps a short
+/// queue.
+static HASHING: LazyLock<Queue> = LazyLock::new(|| Queue::new(Capacity::slots(1, 1)));
+const WAITING_MAX: usize = 63;
 
 impl People {
     pub(crate) async fn hash_password(&self, password: String) -> Result<String> {
@@ -74,15 +77,10 @@ fn hash(password: &str, salt: &[u8; 16]) -> String {
 }
 
 async fn run_hash_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    let _place = QUEUE.try_acquire().map_err(|_| too_many())?;
-    let turn = HASHING.acquire().await;
-    let done = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        work()
-    });
-    done.await.map_err(|why| {
-        Error::unavailable("the password could not be checked; try again").because(why)
-    })
+    if HASHING.waiting_in_zone() >= WAITING_MAX {
+        return Err(too_many());
+    }
+    HASHING.run(work).await
 }
 
 fn too_many() -> Error {

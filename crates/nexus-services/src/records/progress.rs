@@ -36,7 +36,10 @@ struct State {
     phase: Phase,
     reached: Option<Revision>,
     behind_since: Option<Instant>,
+    /// Whether the projector must replace the tables in one transaction.
     rebuild: bool,
+    /// The number of running rebuilds in steps.
+    rebuilders: i32,
     failure: Option<Failure>,
     failures: u64,
 }
@@ -94,13 +97,27 @@ impl Progress {
         outcome.unwrap_or_else(|| Err(self.state.borrow().not_in_time(wanted)))
     }
 
-    pub(super) fn ask_for_rebuild(&self) -> Result<()> {
+    pub(super) fn check_is_writer(&self) -> Result<()> {
         if self.state.borrow().phase == Phase::StandingBy {
             return Err(Error::conflict(
                 "another node writes the SQL tables; send the request to that node, or \
                  stop it first",
             ));
         }
+        Ok(())
+    }
+
+    pub(super) fn count_rebuilders(&self, change: i32) {
+        self.state.send_modify(|state| state.rebuilders += change);
+        self.hurry.notify_one();
+    }
+
+    pub(super) fn is_rebuilding(&self) -> bool {
+        self.state.borrow().is_rebuilding()
+    }
+
+    pub(super) fn ask_for_rebuild(&self) -> Result<()> {
+        self.check_is_writer()?;
         self.state.send_modify(|state| state.rebuild = true);
         self.hurry.notify_one();
         Ok(())
@@ -142,7 +159,12 @@ impl Progress {
 
     /// Sleeps for `time`, or until a caller starts waiting for the tables.
     pub(super) async fn rest(&self, time: Duration) {
-        _ = timeout(time, self.hurry.notified()).await;
+        _ = timeout(time, self.hurried()).await;
+    }
+
+    /// Waits until a caller starts waiting for the tables.
+    pub(super) async fn hurried(&self) {
+        self.hurry.notified().await;
     }
 
     /// Records the phase, and the revision that the tables have reached, which is `None` if they
@@ -195,8 +217,12 @@ impl Progress {
 }
 
 impl State {
+    fn is_rebuilding(&self) -> bool {
+        self.rebuild || self.rebuilders > 0
+    }
+
     fn reached(&self) -> Option<Revision> {
-        self.reached.filter(|_| !self.rebuild)
+        self.reached.filter(|_| !self.is_rebuilding())
     }
 
     fn lag(&self) -> Duration {
@@ -208,8 +234,8 @@ impl State {
         match self.phase {
             _ if self.failure.is_some() => "failing",
             Phase::StandingBy => "standing_by",
-            Phase::Starting if !self.rebuild => "starting",
-            Phase::Projecting if !self.rebuild => "projecting",
+            Phase::Starting if !self.is_rebuilding() => "starting",
+            Phase::Projecting if !self.is_rebuilding() => "projecting",
             _ => "rebuilding",
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use nexus_kernel::{Error, Kind, Result, Revision};
 use nexus_store_api::{CLAIM_EVERY, Claim, Fit, Mark, RecordSource, RecordStore, Update};
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::pace::{BatchTimes, Pace};
@@ -16,21 +17,27 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 /// How often a standby projector polls the progress of the active one.
 const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The store rests if a zone has not changed this soon after it was opened. A node may open
+/// thousands of zones only to read them.
+const FIRST_CHANGE_WITHIN: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
 pub(super) struct Projector {
     pub source: Arc<dyn RecordSource>,
     pub store: Arc<dyn RecordStore>,
     pub progress: Arc<Progress>,
+    /// Held from a claim until its update is applied.
+    pub writing: Arc<Mutex<()>>,
 }
 
 impl Projector {
     pub(super) async fn run(self) {
         let (mut pause, mut times) = (RETRY_AFTER, BatchTimes::default());
+        let mut idle_after = FIRST_CHANGE_WITHIN;
         loop {
             let attempted = Instant::now();
-            let Err(error) = self.round(&mut times).await else {
-                pause = RETRY_AFTER;
+            let Err(error) = self.round(&mut times, idle_after).await else {
+                (pause, idle_after) = (RETRY_AFTER, CLAIM_EVERY);
                 continue;
             };
             // Losing one race with another node or with garbage collection is normal, so report
@@ -38,6 +45,7 @@ impl Projector {
             let is_race = matches!(error.kind(), Kind::Conflict | Kind::NotFound);
             if !is_race || pause > RETRY_AFTER {
                 self.progress.failed(attempted, &error);
+                self.let_store_rest().await;
             }
             self.progress.rest(pause).await;
             pause = (pause * 2).min(RETRY_AFTER_MAX);
@@ -51,7 +59,8 @@ impl Projector {
     /// Runs one round of projection. The position always comes from the database, never from
     /// memory: the database may have been restored or emptied, and a failed update may have been
     /// applied.
-    async fn round(&self, times: &mut BatchTimes) -> Result<()> {
+    async fn round(&self, times: &mut BatchTimes, idle_after: Duration) -> Result<()> {
+        let turn = self.writing.lock().await;
         let began = Instant::now();
         let claim = self.store.claim().await?;
         let newest = self.newest().await?;
@@ -68,9 +77,10 @@ impl Projector {
         };
         self.progress.succeeded(reached >= newest);
         self.progress.found(Phase::Projecting, Some(reached));
+        drop(turn);
         if reached >= newest {
             times.note(began.elapsed());
-            self.gather(reached, times.gathering()).await?;
+            self.gather(reached, times.gathering(), idle_after).await?;
         }
         Ok(())
     }
@@ -89,7 +99,7 @@ impl Projector {
             (true, None) => Phase::Rebuilding,
         };
         self.progress.found(phase, usable.map(|mark| mark.revision));
-        if fit == Fit::Foreign {
+        if fit == Fit::Foreign && !self.progress.is_rebuilding() {
             self.store.release().await;
             return Err(Error::conflict(
                 "the database contains another zone's tables; give this node its own \
@@ -107,33 +117,37 @@ impl Projector {
     ) -> Result<Revision> {
         self.progress.fell_behind();
         let pace = self.pace(newest);
-        let Update { edits, mark } = self.source.update(usable).await?;
+        let update = self.source.update(usable).await?;
+        let reached = update.mark.revision;
+        self.apply(from, update, pace).await?;
+        if usable.is_none() {
+            self.progress.rebuilt();
+        }
+        Ok(reached)
+    }
+
+    pub(super) async fn apply(&self, from: Option<Mark>, update: Update, pace: Pace) -> Result<()> {
+        let Update { edits, mark } = update;
         let edits = stream::try_unfold((edits, pace), |(mut edits, mut pace)| async move {
             pace.pause_if_due().await?;
             Ok(edits.try_next().await?.map(|edit| (edit, (edits, pace))))
         });
         let progress = Arc::clone(&self.progress);
         let edits = edits.inspect_ok(move |_| progress.count_edit());
-        self.store
-            .apply(
-                from,
-                Update {
-                    edits: edits.boxed(),
-                    mark,
-                },
-            )
-            .await?;
-        if usable.is_none() {
-            self.progress.rebuilt();
-        }
-        Ok(mark.revision)
+        let edits = edits.boxed();
+        self.store.apply(from, Update { edits, mark }).await
     }
 
-    /// Waits for a change, then for more changes to accumulate.
-    async fn gather(&self, reached: Revision, time: Duration) -> Result<()> {
+    /// Waits for a change, then for more changes to accumulate. Lets the store rest if there is no
+    /// change within `idle_after`.
+    async fn gather(&self, reached: Revision, time: Duration, idle_after: Duration) -> Result<()> {
         let newest = tokio::select! {
             newest = self.source.changed(reached) => newest?,
-            () = self.progress.rest(CLAIM_EVERY) => return Ok(()),
+            () = self.progress.hurried() => return Ok(()),
+            () = tokio::time::sleep(idle_after) => {
+                self.let_store_rest().await;
+                return Ok(());
+            }
         };
         self.progress.fell_behind();
         let mut pace = self.pace(newest);
@@ -141,7 +155,13 @@ impl Projector {
         pace.yield_to_writers().await
     }
 
-    fn pace(&self, newest: Revision) -> Pace {
+    async fn let_store_rest(&self) {
+        if let Ok(_turn) = self.writing.try_lock() {
+            self.store.rest().await;
+        }
+    }
+
+    pub(super) fn pace(&self, newest: Revision) -> Pace {
         Pace::new(Arc::clone(&self.source), Arc::clone(&self.progress), newest)
     }
 }

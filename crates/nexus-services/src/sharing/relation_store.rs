@@ -124,15 +124,7 @@ impl RowFollower for RelationStore {
 impl WriteLock {
     pub(super) async fn change(self, changes: Vec<Change>) -> Result<Revision> {
         self.relation_store.index()?.validate(&changes)?;
-        let adds = changes
-            .iter()
-            .any(|change| matches!(change, Change::Write(_)));
-        if adds && self.relation_store.index()?.engine().len() >= RELATIONSHIPS_MAX {
-            return Err(
-                Error::limit("the zone has too many relationships; delete some")
-                    .with("most", RELATIONSHIPS_MAX),
-            );
-        }
+        check_room(self.relation_store.index()?.engine().len(), &changes)?;
         let rows = changes.iter().map(row).collect();
         self.commit(rows, move |index, revision| index.apply(revision, &changes))
             .await
@@ -189,6 +181,15 @@ impl WriteLock {
     }
 }
 
+fn check_room(stored: usize, changes: &[Change]) -> Result<()> {
+    let writes = changes.iter().filter(|it| matches!(it, Change::Write(_)));
+    if writes.count() <= RELATIONSHIPS_MAX.saturating_sub(stored) {
+        return Ok(());
+    }
+    let error = Error::limit("the zone has too many relationships; delete some");
+    Err(error.with("most", RELATIONSHIPS_MAX))
+}
+
 pub(super) fn tuple_of(name: &str, value: &[u8]) -> Result<Tuple> {
     format!("{name}{}", String::from_utf8_lossy(value)).parse()
 }
@@ -215,4 +216,19 @@ fn unreadable(why: Error) -> Error {
          metastore from a backup",
     )
     .with("cause", why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_zone_only_loses_relationships() {
+        let tuple = |user| format!("group:g#member@user:{user}").parse().unwrap();
+        let writes = ["ann", "bob"].map(|user| Change::Write(tuple(user)));
+        check_room(9_999_998, &writes).unwrap();
+        let error = check_room(9_999_999, &writes).unwrap_err();
+        assert_eq!(error.fact("most"), Some("10000000"));
+        check_room(10_000_001, &[Change::Delete(tuple("ann"))]).unwrap();
+    }
 }

@@ -1,7 +1,8 @@
 //! The changes to the zone list that restore a zone from a backup.
 //!
 //! A running node restores a zone into new stores, which are listed under a staging name. One commit then swaps
-//! that entry with the zone's own. Whatever is left under the staging name is erased, also after a crash.
+//! that entry with the zone's own. Whatever is left under the staging name is erased, also after a crash,
+//! unless an unfinished job still needs it.
 
 use std::sync::Arc;
 
@@ -42,6 +43,7 @@ impl ZoneList {
         zone.name.clone_from(&name);
         zone.description.clone_from(&ask.description);
         zone.quota = changed(Quota::default(), ask.quota);
+        zone.storage_quota = ask.storage_quota.filter(|most| *most > 0);
         zone.destroyed = true;
         self.zones.put(who, &name, || Ok(zone)).await
     }
@@ -97,7 +99,8 @@ impl ZoneList {
         self.zones.put(&Context::system(), name, || Ok(zone)).await
     }
 
-    fn replaced_by(&self, ask: &ImportZone) -> Result<Option<Arc<ListedZone>>> {
+    /// Validates an import, and returns the entry that it would replace.
+    pub fn replaced_by(&self, ask: &ImportZone) -> Result<Option<Arc<ListedZone>>> {
         if ask.name == ROOT_ZONE {
             return Err(Error::invalid(
                 "the root zone cannot be restored into a running node; use `nexus-node restore` on a new data folder",

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use nexus_driver_sql::{SqlRecordStore, SqliteConfig};
 use nexus_fs::{
     At, ListOptions, LogQuery, NewSnapshot, RetentionLimits, Session, SnapshotQuery, UndoOptions,
     UndoWhat,
 };
 use nexus_kernel::{Durability, Revision};
-use nexus_store_api::{Cell, Fit, QueryLimits, RecordStore, tables};
+use nexus_store_api::{Cell, Edit, Fit, QueryLimits, RecordStore, Update, tables};
 use nexus_test_model::ops::{Draw, Mix};
 use nexus_test_model::subject::{Subject, memory_stores};
 use nexus_test_model::tree::Tree;
@@ -22,7 +22,7 @@ type Rows = Vec<Vec<Cell>>;
 
 /// Once the SQL tables have caught up, they match both the zone and freshly rebuilt tables row by
 /// row. This holds after any changes, undos, forks and garbage collection, however far the tables
-/// had fallen behind.
+/// had fallen behind. It also holds while they are rebuilt in steps, which restore any lost rows.
 #[tokio::test]
 async fn the_tables_say_what_a_walk_of_the_zone_says() {
     for seed in 0..30 {
@@ -38,12 +38,17 @@ async fn the_tables_say_what_a_walk_of_the_zone_says() {
             },
         };
         let mut tree = Tree::new(0);
+        let mut cursor = None;
+        catch_up(&subject, &following).await;
         for step in 1..150 {
             subject.clock.set(step * 10 * SECOND);
             let op = draw.op(&tree);
             _ = tree.apply(&op, step);
             _ = subject.apply(&op).await;
             besides(&subject.session, &mut draw.random, step).await;
+            if seed % 5 == 0 {
+                cursor = rebuild_step(&subject, &following, cursor).await;
+            }
             if draw.random.random_ratio(1, 4) {
                 catch_up(&subject, &following).await;
                 compare(
@@ -56,6 +61,9 @@ async fn the_tables_say_what_a_walk_of_the_zone_says() {
         }
         catch_up(&subject, &following).await;
         catch_up(&subject, &anew).await;
+        if seed % 2 == 0 {
+            empty_and_rebuild(&subject, &anew).await;
+        }
         for table in tables::ALL {
             let all = format!("select * from {}", table.name);
             assert_eq!(
@@ -139,6 +147,32 @@ async fn catch_up(subject: &Subject, store: &SqlRecordStore) {
         .apply(mark, source.update(mark).await.unwrap())
         .await
         .unwrap();
+}
+
+async fn rebuild_step(
+    subject: &Subject,
+    store: &SqlRecordStore,
+    from: Option<String>,
+) -> Option<String> {
+    let source = subject.zone.record_source(&[]);
+    let mark = store.claim().await.unwrap().mark.unwrap();
+    let (update, next) = source.rebuild_step(mark, from.as_deref(), 2).await.unwrap();
+    store.apply(Some(mark), update).await.unwrap();
+    next
+}
+
+async fn empty_and_rebuild(subject: &Subject, store: &SqlRecordStore) {
+    let mark = store.claim().await.unwrap().mark.unwrap();
+    let edits = Vec::from_iter(tables::ALL.iter().map(|table| Ok(Edit::Clear(table))));
+    let edits = stream::iter(edits).boxed();
+    store
+        .apply(Some(mark), Update { edits, mark })
+        .await
+        .unwrap();
+    let mut cursor = rebuild_step(subject, store, None).await;
+    while cursor.is_some() {
+        cursor = rebuild_step(subject, store, cursor).await;
+    }
 }
 
 async fn rows(store: &SqlRecordStore, sql: &str) -> Rows {

@@ -148,6 +148,16 @@ impl Metastore for FaultyMetastore {
         self.inner.sync().await
     }
 
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        self.before()?;
+        self.inner.reclaimable_bytes().await
+    }
+
+    async fn compact(&self) -> Result<u64> {
+        self.before()?;
+        self.inner.compact().await
+    }
+
     async fn scrub(&self) -> Result<Vec<String>> {
         self.before()?;
         self.inner.scrub().await

@@ -131,6 +131,14 @@ impl<W: Watcher> Metastore for WatchedMetastore<W> {
         Ok(durable)
     }
 
+    async fn reclaimable_bytes(&self) -> Result<u64> {
+        self.inner.reclaimable_bytes().await
+    }
+
+    async fn compact(&self) -> Result<u64> {
+        self.inner.compact().await
+    }
+
     async fn scrub(&self) -> Result<Vec<String>> {
         self.inner.scrub().await
     }

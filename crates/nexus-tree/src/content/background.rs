@@ -135,6 +135,13 @@ impl ContentStore {
         self.consolidations.running.lock().await
     }
 
+    /// Returns whether a manifest was stored recently for the next change of a file.
+    pub fn awaits_next_change(&self, manifest: &Etag) -> bool {
+        let files = self.consolidations.files.lock();
+        let mut same = files.iter().filter(|it| it.etag == *manifest);
+        same.any(|it| it.finished.is_none_or(|at| at.elapsed() <= KEPT_FOR))
+    }
+
     async fn consolidate_next(self: &Arc<Self>) -> bool {
         let _running = self.consolidations.running.lock().await;
         let Some((version, etag)) = self.consolidations.next_waiting() else {
@@ -165,6 +172,7 @@ impl ContentStore {
         let counts = manifest_rows(&etag, &pages, &mut txn)?;
         txn.ops
             .extend(counts.into_iter().map(|count| Op::Add(count, 1)));
+        let _unreferenced = self.candidates.lowered_by(&txn.ops);
         // After a conflict the manifest exists already, or the version is gone.
         let committed = self.metastore.commit(txn).await;
         if committed

@@ -61,7 +61,7 @@ pub struct Delta {
     pub parent: (Etag, u32),
     /// The blobs that hold the bytes of the extents. The delta has one reference to each entry.
     pub blobs: Vec<Etag>,
-    pub(super) parent_size: u64,
+    pub parent_size: u64,
     pub(super) size: u64,
     pub(super) level: u32,
     pub(super) extents: Vec<Extent>,
@@ -231,7 +231,8 @@ impl ContentStore {
 
 pub(super) fn damaged(id: &Etag, why: Reason) -> Error {
     Error::corrupt(
-        "a stored change of the file is damaged; restore it from a backup or roll the file back",
+        "a stored change of the file is damaged; restore it from a backup, roll the file back, or \
+         run `nexus-node repair`",
     )
     .with("delta", id)
     .with("why", why)

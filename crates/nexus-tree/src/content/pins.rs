@@ -1,58 +1,124 @@
-//! Protects content from garbage collection until the commit that references it has finished.
+//! Protects content from garbage collection while a writer or a reader needs it.
 //!
 //! A blob looks unused from the moment a writer stores or finds it until the commit that references
-//! it. A writer therefore holds a shared lock on the shard of the blob's hash, from before the
-//! lookup until after the commit. The collector tries to lock the shard exclusively, without
-//! waiting, and skips the blob if that fails.
+//! it. A writer therefore holds a shared lock on the blob's hash, from before the lookup until after
+//! the commit. The collector tries to take that lock exclusively, without waiting, and skips the
+//! blob if that fails.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 use crate::etag::Etag;
 
-const SHARDS: usize = 1024;
+#[derive(Default)]
+pub struct Pins {
+    locks: Mutex<InUse<RwLock<()>>>,
+    readers: Mutex<InUse<()>>,
+    /// Has one more reference for each pin on all contents.
+    all: Arc<()>,
+    /// Notified when a writer gives up its pins without a commit.
+    pub(super) abandoned: Arc<Notify>,
+}
 
-pub struct Pins(Box<[Arc<RwLock<()>>]>);
+/// A value for each content, which exists while somebody refers to it.
+#[derive(Default)]
+struct InUse<T> {
+    values: HashMap<Etag, Weak<T>>,
+    /// The length at which the entries of dropped values are removed.
+    purge_at: usize,
+}
 
-impl Default for Pins {
-    fn default() -> Self {
-        Self((0..SHARDS).map(|_| Arc::default()).collect())
+impl<T: Default> InUse<T> {
+    fn share(&mut self, etag: &Etag) -> Arc<T> {
+        if self.values.len() >= self.purge_at {
+            self.values.retain(|_, value| value.strong_count() > 0);
+            self.purge_at = 2 * self.values.len() + 32;
+            self.values.shrink_to(self.purge_at);
+        }
+        let entry = self.values.entry(*etag).or_default();
+        let value = entry.upgrade().unwrap_or_default();
+        *entry = Arc::downgrade(&value);
+        value
+    }
+
+    fn contains(&self, etag: &Etag) -> bool {
+        self.values
+            .get(etag)
+            .is_some_and(|it| it.strong_count() > 0)
     }
 }
 
-/// The shard locks that a writer holds. They are released on drop.
+/// The locks that a writer holds. They are released on drop.
 #[derive(Default)]
-pub struct Pinned(HashMap<usize, OwnedRwLockReadGuard<()>>);
+pub struct Pinned {
+    locks: Vec<OwnedRwLockReadGuard<()>>,
+    all: Option<Arc<()>>,
+    abandoned: Option<Arc<Notify>>,
+    is_committed: AtomicBool,
+}
+
+impl Pinned {
+    pub(crate) fn committed(&self) {
+        self.is_committed.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Pinned {
+    fn drop(&mut self) {
+        if let (Some(abandoned), false) = (&self.abandoned, *self.is_committed.get_mut()) {
+            abandoned.notify_one();
+        }
+    }
+}
 
 #[nexus_macros::declare_send]
 impl Pins {
-    /// Adds the shard of `etag` to `held`. It waits only while the collector is deleting from that
-    /// shard.
+    /// Adds `etag` to `held`. It waits only while the collector is deleting that content.
     pub async fn pin(&self, held: &mut Pinned, etag: &Etag) {
-        let shard = shard(etag);
-        if let Entry::Vacant(place) = held.0.entry(shard) {
-            place.insert(Arc::clone(&self.0[shard]).read_owned().await);
-        }
+        let lock = self.locks.lock().share(etag);
+        held.locks.push(lock.read_owned().await);
+        held.abandoned
+            .get_or_insert_with(|| Arc::clone(&self.abandoned));
     }
 
-    /// Locks every shard, so that nothing is collected.
+    /// Pins every content, and waits for the deletions that have begun.
     pub async fn pin_all(&self) -> Pinned {
         let mut held = Pinned::default();
-        for (shard, lock) in self.0.iter().enumerate() {
-            held.0.insert(shard, Arc::clone(lock).read_owned().await);
+        held.all = Some(Arc::clone(&self.all));
+        let locks = Vec::from_iter(self.locks.lock().values.values().filter_map(Weak::upgrade));
+        for lock in locks {
+            drop(lock.read().await);
         }
         held
     }
 
-    /// Tries to lock the shard of this content exclusively. Returns `None` if a writer holds it.
+    /// Tries to lock this content exclusively. Returns `None` if it is pinned.
     pub fn lock(&self, etag: &Etag) -> Option<OwnedRwLockWriteGuard<()>> {
-        Arc::clone(&self.0[shard(etag)]).try_write_owned().ok()
+        // The map stays locked, so that `pin_all` either prevents this lock or waits for it.
+        let mut locks = self.locks.lock();
+        if Arc::strong_count(&self.all) > 1 {
+            return None;
+        }
+        locks.share(etag).try_write_owned().ok()
     }
-}
 
-fn shard(etag: &Etag) -> usize {
-    usize::from(u16::from_be_bytes([etag.hash[0], etag.hash[1]])) % SHARDS
+    /// Returns whether this content is pinned or locked at the moment.
+    pub fn is_taken(&self, etag: &Etag) -> bool {
+        Arc::strong_count(&self.all) > 1 || self.locks.lock().contains(etag)
+    }
+
+    /// Marks a manifest or delta as being read until the result is dropped. Background work spares
+    /// such a content. An erasure does not, so a stalled reader cannot prevent one.
+    pub(super) fn read(&self, etag: &Etag) -> Arc<()> {
+        self.readers.lock().share(etag)
+    }
+
+    /// Returns whether a stream is reading this manifest or delta.
+    pub fn is_read(&self, etag: &Etag) -> bool {
+        self.readers.lock().contains(etag)
+    }
 }

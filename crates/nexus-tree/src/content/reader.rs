@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, TryStreamExt};
 use nexus_kernel::{ByteStream, Error, Freshness, Metastore, Result, Scan};
+use nexus_resources::Tenant;
 
 use super::chunk_reader::Page;
 use super::{ContentStore, blob_key};
@@ -70,15 +71,22 @@ impl ContentStore {
         if record.place == place::EXTERNAL {
             return self.stream_from_elsewhere(record, range).await;
         }
-        if record.place == place::DELTA {
-            return Ok(self.layers(record).await?.stream(Arc::clone(self), range));
-        }
-        if record.place != place::CHUNKS {
+        if ![place::CHUNKS, place::DELTA].contains(&record.place) {
             let bytes = self.small(record, &range).await?;
             return Ok(Box::pin(stream::once(async move { Ok(bytes) })));
         }
-        let etag = record.content_etag()?.ok_or_else(|| unreadable("chunks"))?;
-        Ok(self.stream_chunks(self.pages(etag, range.clone()), range))
+        let stored = record
+            .stored_content()?
+            .ok_or_else(|| unreadable("chunks"))?;
+        let reading = self.pins.read(&stored);
+        let body = match record.place {
+            place::DELTA => self.layers(record).await?.stream(Arc::clone(self), range),
+            _ => self.stream_chunks(self.pages(stored, range.clone()), range),
+        };
+        Ok(Box::pin(body.map_ok(move |piece| {
+            let _until_dropped = &reading;
+            piece
+        })))
     }
 
     /// Streams the whole content that these manifest pages list. The pages need not be committed.
@@ -92,7 +100,7 @@ impl ContentStore {
 
     fn stream_chunks(self: &Arc<Self>, pages: ChunkList, range: Range<u64>) -> ByteStream {
         let store = Arc::clone(self);
-        let wanted = range.clone();
+        let (wanted, tenant) = (range.clone(), Tenant::current());
         let chunks = pages.try_filter(move |chunk| {
             std::future::ready(chunk.offset < wanted.end && chunk.end() > wanted.start)
         });
@@ -100,7 +108,8 @@ impl ContentStore {
         let bytes = chunks
             .map_ok(move |chunk| {
                 let (store, range) = (Arc::clone(&store), range.clone());
-                let fetched = tokio::spawn(async move { fetch(&store, chunk, range).await });
+                let fetched =
+                    tokio::spawn(tenant.scope(async move { fetch(&store, chunk, range).await }));
                 async { fetched.await.map_err(interrupted)? }
             })
             .try_buffered(READ_AHEAD);
@@ -206,7 +215,10 @@ impl ContentStore {
             };
             loop {
                 let page = metastore.scan(Scan::forward(keys_left.clone(), 1), Freshness::Linearizable).await?;
-                let Some(entry) = page.entries.into_iter().next() else { return };
+                let entry = match page.entries.into_iter().next() {
+                    Some(entry) => entry,
+                    None => Err(no_manifest(&*metastore, &floor, &etag).await)?,
+                };
                 keys_left.start = keys::next_key(&entry.key);
                 let mut offset = keys::last_number(&entry.key);
                 let manifest: ManifestPage = records::decode(entry.value.bytes)?;

@@ -5,19 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use nexus_kernel::{Commit, Durability, Error, Outcome, Result, Revision, Txn};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedRwLockReadGuard;
 
+use super::quotas::Reserved;
 use super::{Slot, Tx};
 use crate::cache::{Changing, MetaCache};
 use crate::callbacks::Removal;
 use crate::content::Pinned;
 use crate::directory_leases::Changed;
 use crate::keys;
-use crate::quota::{Load, Reservation};
-use crate::records::{DentryRecord, InodeRecord, place, unreadable};
+use crate::quota::Reservation;
+use crate::records::{DentryRecord, InodeRecord, unreadable};
 use crate::tree::Tree;
 use crate::view::View;
 
@@ -41,7 +42,7 @@ impl Tx<'_> {
             Some(interceptor) => Box::pin(self.intercept(&**interceptor, durability)).await?,
             None => Vec::new(),
         };
-        let room = self.reserve()?;
+        let mut room = self.reserve_in_zone().await?;
         self.admit().await?;
         let Some(held) = self.carry_out().await? else {
             return Ok(None);
@@ -63,10 +64,12 @@ impl Tx<'_> {
         let debug = tracing::enabled!(tracing::Level::DEBUG);
         let guards = if debug { txn.guards.clone() } else { vec![] };
         let (view, author) = (self.view, &self.caller.context);
-        let mut effect = self.into_effect(room, unmounts);
-        if may_pause {
-            effect.admitted = Some(mounts.admit_commit().await);
+        let admitted = OptionFuture::from(may_pause.then(|| mounts.admit_commit())).await;
+        if !self.reserve_in_directories(&mut room).await? {
+            return Ok(None);
         }
+        let mut effect = self.into_effect(room, unmounts);
+        effect.admitted = admitted;
         let (answer, effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
         match answer? {
             Commit::Applied(revision) => {
@@ -91,27 +94,26 @@ impl Tx<'_> {
         }
     }
 
-    fn reserve(&self) -> Result<Option<Reservation>> {
-        let Some(meter) = &self.tree().meter else {
-            return Ok(None);
-        };
-        let (mut stored, mut shown) = (Load::default() - self.erased.load, Load::default());
-        let mut fetched = Load::default();
-        for slot in self.inodes.values().filter(|slot| slot.is_changed()) {
-            let before = slot.base.as_ref().map(|(record, _)| record);
-            let change = Load::of(slot.now.as_ref()) - Load::of(before);
-            // Content in an attached store is imported before it is removed or replaced.
-            if before.is_some_and(|record| record.place == place::EXTERNAL) {
-                fetched = fetched + change;
-            }
-            shown = shown + change;
-            stored = stored + change + Load::of(slot.shown());
+    /// Fails as soon as the steps so far cannot fit in one commit. Without this check, a short batch
+    /// of copies could fill the memory before its rows are counted.
+    pub(crate) fn check_rows_so_far(&self) -> Result<()> {
+        let rows_max = self.tree().metastore.limits().txn_items_max;
+        if self.inodes.len() + self.dentries.len() + self.metadata.len() > rows_max {
+            return Err(self.too_large().with("rows_max", rows_max));
         }
-        // In a fork a removal writes rows, but it must succeed even if the quota is full.
-        let removes = shown.is_fewer_files() || self.detaches || !self.orphans.is_empty();
-        meter
-            .reserve(stored, if removes { shown } else { stored - fetched })
-            .map(Some)
+        Ok(())
+    }
+
+    /// Fails if the inline contents of the new files alone are too large for one commit. Copies
+    /// share these bytes only until their rows are encoded.
+    pub(crate) fn check_inline_bytes(&self) -> Result<()> {
+        let bytes_max = self.tree().metastore.limits().txn_bytes_max;
+        let new = self.inodes.values().filter(|slot| slot.base.is_none());
+        let sizes = new.filter_map(|slot| Some(slot.now.as_ref()?.inline.len()));
+        if sizes.sum::<usize>() > bytes_max {
+            return Err(self.too_large().with("commit_bytes_max", bytes_max));
+        }
+        Ok(())
     }
 
     fn check_size(&self, txn: &Txn) -> Result<()> {
@@ -160,7 +162,7 @@ impl Tx<'_> {
             || parents.any(|(before, now)| before != now)
     }
 
-    fn into_effect(self, room: Option<Reservation>, unmounts: bool) -> CommitEffects {
+    fn into_effect(self, room: Reserved, unmounts: bool) -> CommitEffects {
         CommitEffects {
             unmounts,
             admitted: None,
@@ -243,7 +245,7 @@ struct CommitEffects {
     unmounts: bool,
     /// Makes a pause of commits wait for this one.
     admitted: Option<OwnedRwLockReadGuard<()>>,
-    room: Option<Reservation>,
+    room: Reserved,
     /// Protects content from the collector until the outcome is known.
     pinned: Vec<Arc<Pinned>>,
     /// Inodes that lose their last name and were open when the step was applied.
@@ -288,10 +290,13 @@ impl CommitEffects {
     }
 
     fn finalise(&mut self, tree: &Arc<Tree>, changing: Changing, answer: &Result<Commit>) {
-        let room = self.room.take().into_iter();
+        // The rest of `reserved` is released last, when the caches show the outcome.
+        let mut reserved = std::mem::take(&mut self.room);
+        let room = reserved.directories.drain(..).chain(reserved.zone.take());
         match answer {
             Ok(Commit::Applied(revision)) => {
                 room.for_each(Reservation::applied);
+                self.pinned.iter().for_each(|pinned| pinned.committed());
                 self.applied(tree, *revision);
             }
             // The commit may still be applied at any time. Until a restart, its entries stay out of

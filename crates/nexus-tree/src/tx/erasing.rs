@@ -1,6 +1,6 @@
 //! Erases the content of an inode's current state without keeping it in the history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_kernel::{Guard, Op, Result, Revision};
 
@@ -13,8 +13,8 @@ use crate::records::InodeRecord;
 pub(super) struct Erased {
     /// The inodes whose content is erased from every state.
     pub inodes: BTreeSet<u64>,
-    /// The usage that the erasure removes from the quota.
-    pub load: Load,
+    /// The usage that the erasure removes from the quotas, by inode.
+    pub loads: BTreeMap<u64, Load>,
 }
 
 #[nexus_macros::declare_send]
@@ -34,7 +34,8 @@ impl Tx<'_> {
         *base = before.emptied(algorithm);
         slot.now = slot.now.as_ref().map(|now| now.emptied(algorithm));
         if slot.row.is_some() {
-            self.erased.load = self.erased.load + Load::of(Some(&before)) - Load::of(Some(base));
+            *self.erased.loads.entry(ino).or_default() +=
+                Load::of(Some(&before)) - Load::of(Some(base));
             return Ok(Some((before, *since)));
         }
         if !slot.is_changed() {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 
+use super::quotas::Reserved;
 use super::{Manifest, Tx};
 use crate::external::{Held, NameChange, Named};
 use crate::records::{DentryRecord, ManifestPage};
@@ -20,6 +21,13 @@ impl Tx<'_> {
         let changes = self.name_changes();
         if changes.is_empty() {
             return Ok(Some(None));
+        }
+        // The quotas of directories are reserved later, but a refusal must leave the store unchanged.
+        let mut parents = changes.iter().map(|change| change.parent);
+        if parents.any(|parent| external.holds(parent))
+            && !Box::pin(self.reserve_in_directories(&mut Reserved::default())).await?
+        {
+            return Ok(None);
         }
         let carried = external.carry_out(&self.caller.context, &changes).await?;
         self.ops.extend(carried.ops);

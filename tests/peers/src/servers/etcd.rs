@@ -46,7 +46,7 @@ impl Etcd {
             command.args(["--listen-peer-urls", member_url]);
             command.args(["--initial-advertise-peer-urls", member_url]);
             command.args(["--logger", "zap", "--log-level", "error"]);
-            members.push(Process::start(site, &name, &mut command)?);
+            members.push(Process::start(&site.logs(), &name, &mut command)?);
         }
         let mut leader = None;
         for (member, address) in members.iter_mut().zip(for_clients) {

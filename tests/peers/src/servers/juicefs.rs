@@ -27,7 +27,11 @@ impl JuiceFs {
         let mut command = site.installed("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]);
         command.args(["--appendonly", "yes", "--appendfsync", appendfsync]);
-        let mut process = Process::start(site, "redis", command.arg("--dir").arg(folder.path()))?;
+        let mut process = Process::start(
+            &site.logs(),
+            "redis",
+            command.arg("--dir").arg(folder.path()),
+        )?;
         process.wait_until(|_| {
             let mut client = site.installed("redis-cli");
             let setting = output(client.args(["-p", &port, "config", "get", "appendfsync"]))?;

@@ -41,7 +41,7 @@ impl Minio {
             ("MINIO_BROWSER", "off"),
         ]);
         command.args(["server", "--address", &address.to_string()]);
-        let mut process = Process::start(site, "minio", command.arg(folder.path()))?;
+        let mut process = Process::start(&site.logs(), "minio", command.arg(folder.path()))?;
         let create = signed_put(address, &time, &format!("/{BUCKET}"), &[]);
         process.wait_until(|_| Connection::open(address)?.send(&create))?;
         Ok(Self {

@@ -123,7 +123,7 @@ fn start(
         .arg("--listen")
         .arg(address.to_string())
         .args(options);
-    let mut process = Process::start(site, &format!("nexus-node-{index}"), &mut command)?;
+    let mut process = Process::start(&site.logs(), &format!("nexus-node-{index}"), &mut command)?;
     process.wait_until(|process| {
         let is_listening = process.printed().contains("listening on");
         is_listening.then_some(()).context("it does not listen")

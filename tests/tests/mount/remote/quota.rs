@@ -38,3 +38,31 @@ fn a_write_beyond_the_quota_is_refused_as_it_is_made() {
     remote.unmount();
     assert_eq!(ok(&node.cli_with(&key), "cat /file"), "x".repeat(100));
 }
+
+/// A local mount behaves in the same way.
+#[test]
+fn df_shows_the_quota_that_a_write_runs_into() {
+    let check = |root: &std::path::Path| {
+        let [zone, dir] = ["", "d"].map(|name| rustix::fs::statvfs(root.join(name)).unwrap());
+        assert_eq!(zone.f_blocks * zone.f_frsize, 1 << 30);
+        assert_eq!(
+            (dir.f_blocks, dir.f_bavail, dir.f_files, dir.f_ffree),
+            (4, 3, 10, 9)
+        );
+        let refused = fs::write(root.join("d/g"), [0; 16 << 10]).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::QuotaExceeded);
+        fs::remove_file(root.join("d/g")).unwrap();
+    };
+    let home = Home::new();
+    let node = home.start();
+    ok(&node.cli(), "write -p /d/f text");
+    ok(&node.cli(), "quotas set / --storage 1GiB");
+    ok(&node.cli(), "quotas set /d --bytes 16KiB --files 10");
+    let remote = Remote::mount(node.cli());
+    check(&remote.path(""));
+    remote.unmount();
+    node.stop();
+    let local = home.mount_with(&[]);
+    check(local.root());
+    local.unmount();
+}

@@ -11,11 +11,11 @@ use nexus_kernel::{Error, Kind, Result};
 use serde_json::{Value, json};
 use tokio::task::{Id, JoinError};
 
-use super::{Engine, OPEN_MAX};
+use super::Engine;
 use crate::context::{encode, later, read_entry, truncated_to};
 use crate::workflows::catalog::Enabled;
 use crate::workflows::definition::{ARRIVALS, BURST_MAX, Definition, Policy};
-use crate::workflows::run::{ENDED, Failure, OPEN, RUNS, Run, entry, steps_of};
+use crate::workflows::run::{ENDED, Failure, OPEN, Run, entry};
 use crate::workflows::runner::Outcome;
 
 /// An execution is refused if its chain of causes contains this many workflows.
@@ -52,6 +52,7 @@ impl Engine {
             .map_or(Ok(true), |condition| {
                 condition.holds(&run.scope(id, workflow))
             });
+        let cannot_wait = matches!(run.event["kind"].as_str(), Some("schedule" | "after"));
         let refusal = match holds {
             Ok(false) if !was_asked_for => return None,
             Ok(false) => Some("the workflow's `if` condition is false".to_owned()),
@@ -60,10 +61,8 @@ impl Engine {
                  suggests a cycle: {}",
                 run.chain().join(" > ")
             )),
-            // Only executions that are triggered by other executions can reach this limit.
-            Ok(true) if self.open.len() >= 2 * OPEN_MAX => {
-                Some("the zone had too many unfinished workflow executions".to_owned())
-            }
+            // Requests were checked before, and file changes wait in the operation log instead.
+            Ok(true) if cannot_wait && !self.admitted.admits(&run) => Some(FULL.to_owned()),
             Ok(true) => None,
             Err(why) => Some(truncated_to(&why.to_string(), REASON_BYTES_MAX).to_owned()),
         };
@@ -73,21 +72,26 @@ impl Engine {
             return Some(gathering);
         }
         self.progress.made = id;
-        self.edits.put(&entry(OPEN, id), Bytes::new());
         self.bursts
             .extend(run.burst.clone().map(|burst| (burst, id)));
         let due = run.due.filter(|due| *due > self.context.now());
         if let Some(due) = due {
             self.queue.wait(id, &mut run, due);
         }
-        self.open.insert(id, run);
-        self.changed.insert(id);
+        self.admit(id, run);
         match (refusal, due) {
             (Some(reason), _) => self.end(id, RunState::Refused, Some(reason)),
             (None, None) => self.enqueue(id),
             (None, Some(_)) => {}
         }
         Some(id)
+    }
+
+    fn admit(&mut self, id: u64, run: Run) {
+        self.edits.put(&entry(OPEN, id), Bytes::new());
+        self.admitted.charge(id, &run, run.bytes(&encode(&run)));
+        self.open.insert(id, run);
+        self.changed.insert(id);
     }
 
     /// Adds a change to the execution that is waiting for the same burst to end, and returns its
@@ -258,6 +262,7 @@ impl Engine {
             return Ok(());
         };
         self.at_work.remove(&id);
+        self.stopped.push(id);
         let (run, now) = (
             self.open.get_mut(&id).expect("a running execution is open"),
             self.context.now(),
@@ -304,8 +309,10 @@ impl Engine {
         let Some(mut run) = self.open.remove(&id) else {
             return;
         };
+        self.admitted.release(id, &run);
         if let Some(task) = self.at_work.remove(&id) {
             task.abort();
+            self.stopped.push(id);
             self.queue.stopped(&run);
         }
         if let Some(next) = self.queue.leave(id, &run) {
@@ -348,12 +355,11 @@ impl Engine {
                 return Ok(id);
             }
         }
-        // The other half of the capacity is reserved for triggers that cannot be repeated.
-        if self.open.len() >= OPEN_MAX / 2 {
-            return Err(Error::limit(
-                "the zone has too many unfinished workflow executions; wait, or cancel some",
-            ));
-        }
+        self.check_room(&run)?;
+        self.context
+            .zone
+            .check_storage(run.bytes(&encode(&run)))
+            .await?;
         let id = self
             .offer(run, true)
             .ok_or_else(|| Error::conflict(DISABLED))?;
@@ -362,6 +368,13 @@ impl Engine {
             self.keys.insert(key, id);
         }
         Ok(id)
+    }
+
+    fn check_room(&self, run: &Run) -> Result<()> {
+        match self.admitted.admits(run) {
+            true => Ok(()),
+            false => Err(Error::limit(format!("{FULL}; wait, or cancel some"))),
+        }
     }
 
     pub(super) fn cancel(&mut self, id: u64, actor: &str) -> Result<u64> {
@@ -379,7 +392,7 @@ impl Engine {
     pub(super) async fn retry(&mut self, id: u64) -> Result<u64> {
         let stored = Run::get(&self.journal, id)
             .await?
-            .filter(|_| !self.deleted.contains(&id))
+            .filter(|_| !self.deleted.contains_key(&id))
             .ok_or_else(|| Run::missing(id))?;
         let mut run = self
             .open
@@ -401,37 +414,14 @@ impl Engine {
             .filter(|enabled| enabled.how.owner == run.owner);
         run.enabling
             .clone_from(&enabled.ok_or_else(|| Error::conflict(DISABLED))?.how.id);
+        self.check_room(&run)?;
         (run.reason, run.tries) = (None, None);
         self.edits.remove(&entry(ENDED, number));
-        self.edits.put(&entry(OPEN, id), Bytes::new());
+        self.finished.remove(&run.workflow, number);
         self.ended.remove(&id);
-        self.open.insert(id, run);
-        self.changed.insert(id);
+        self.admit(id, run);
         self.enqueue(id);
         Ok(id)
-    }
-
-    /// Deletes the records of these executions, skipping any that no longer exist.
-    pub(super) async fn delete(&mut self, ids: Vec<u64>) -> Result<u64> {
-        if let Some(id) = ids.iter().find(|id| self.open.contains_key(id)) {
-            return Err(Error::conflict(format!(
-                "execution {id} has not finished; cancel it first"
-            )));
-        }
-        for id in ids {
-            let stored = Run::get(&self.journal, id).await?;
-            let Some(run) = self.ended.remove(&id).or(stored) else {
-                continue;
-            };
-            self.edits.remove(&entry(RUNS, id));
-            self.edits.remove_all(&steps_of(id));
-            let ended = run.ended.map(|(_, number)| entry(ENDED, number));
-            for name in ended.iter().chain(&run.key) {
-                self.edits.remove(name);
-            }
-            self.deleted.insert(id);
-        }
-        Ok(0)
     }
 
     pub(super) fn find_orphans(&mut self) {
@@ -465,6 +455,7 @@ impl Engine {
     }
 }
 
+const FULL: &str = "the workflow has too many unfinished executions for its share of the zone";
 const DISABLED: &str = "the workflow was disabled, or was enabled again with a different API key";
 
 /// Returns an execution's concurrency group. Unless the workflow sets `concurrency`, executions for

@@ -71,6 +71,7 @@ pub(crate) async fn send(
 ) -> Result<RestoreReport> {
     let zone = backup.zone.clone();
     (how.name, how.description, how.quota) = (zone.name, zone.description, zone.quota);
+    how.storage_quota = zone.storage_quota;
     let (archive, _) = folder.archive(backup, Contents::Stored)?;
     Box::pin(client.import_zone(how, archive)).await
 }
@@ -92,6 +93,7 @@ impl Source for Node<'_> {
             name: zone.name,
             description: zone.description,
             quota: zone.quota,
+            storage_quota: zone.storage_quota,
             id_in_bucket: None,
         });
         Ok([SourceZone::root()].into_iter().chain(others).collect())

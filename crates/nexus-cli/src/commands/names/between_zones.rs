@@ -276,7 +276,9 @@ async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Resul
         durability: RELAXED,
         ..WriteOptions::default()
     };
-    client.write_stream(&file.to, content.body, options).await?;
+    client
+        .write_announced(&file.to, content.body, Some(content.stat.size), options)
+        .await?;
     copy_attributes(client, file).await
 }
 

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    CreateZone, DescribeZone, DestroyZone, ListZones, Quota, UpdateZone, ZoneInfo, ask,
+    CreateZone, DescribeZone, DestroyZone, ListZones, Quota, ROOT_ZONE, UpdateZone, ZoneInfo, ask,
 };
 use nexus_client::Result;
 
@@ -59,6 +59,9 @@ pub(super) struct Settings {
     /// The maximum total size of the files, such as 10GiB; earlier versions do not count
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     bytes: Option<u64>,
+    /// The maximum size of all that the zone stores, with history, uploads and indexes
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    storage: Option<u64>,
     /// The maximum number of requests per second, for all keys of the zone together
     #[arg(long, value_name = "COUNT")]
     rate: Option<u32>,
@@ -82,6 +85,7 @@ impl Manage {
                 let asked = ask!(CreateZone {
                     at: at.map(|at| at.to_string()),
                     quota: new.quota(),
+                    storage_quota: new.storage,
                     name: new.name,
                     description: new.description
                 });
@@ -99,6 +103,7 @@ impl Manage {
                 client
                     .call(ask!(UpdateZone {
                         quota: new.quota(),
+                        storage_quota: new.storage,
                         name: new.name,
                         description: new.description
                     }))
@@ -130,9 +135,16 @@ fn line(zone: &ZoneInfo) -> String {
         .requests_per_second
         .map(|most| format!(", {most} requests/s"))
         .unwrap_or_default();
-    let unknown = zone.files.map_or(" (not opened yet)", |_| "");
+    let storage = zone.storage_quota.map_or_else(String::new, |most| {
+        format!(", {} stored", part(zone.storage, Some(most), format::size))
+    });
+    let unknown = match zone.files.and(zone.bytes) {
+        Some(_) => "",
+        None if zone.name == ROOT_ZONE => " (only what has a limit is counted)",
+        None => " (not opened yet)",
+    };
     format!(
-        "{:<16}  {files} files, {bytes}{rate}{unknown}  {}",
+        "{:<16}  {files} files, {bytes}{storage}{rate}{unknown}  {}",
         zone.name, zone.description
     )
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use futures::TryStreamExt;
-use nexus_api::{ImportZone, RestoreReport, RestoreZone, ask};
+use nexus_api::{ImportZone, RestoreReport, RestoreZone, StartImport, ask};
 use nexus_backup::Repository;
 use nexus_client::{Client, Error, Result};
 use tokio_util::io::ReaderStream;
@@ -10,6 +10,7 @@ use tokio_util::io::ReaderStream;
 use super::{BUFFER_BYTES, open};
 use crate::app::App;
 use crate::commands::backup::{folder, show_reports};
+use crate::commands::jobs;
 use crate::io::{io_error, is_standard};
 use crate::report;
 use crate::transfer::Progress;
@@ -18,6 +19,7 @@ use crate::transfer::Progress;
 #[command(after_help = "\
 This command needs an admin key of the root zone. Other zones are not affected. A zone that is being
 replaced stays available until the restore is complete, and is unchanged if the restore fails.
+The restore is a job; see `nexus jobs`. From a bucket, it resumes after a restart or a failover.
 
 Examples:
   nexus zones restore acme --from acme.nxz                  Restore from an archive
@@ -37,11 +39,18 @@ pub(super) struct Restore {
     /// Replace the zone if it exists; its later changes are lost
     #[arg(long)]
     replace: bool,
+    /// Print the job instead of waiting for it; the source must be a bucket
+    #[arg(long)]
+    background: bool,
 }
 
 impl Restore {
     pub(super) async fn run(self, app: &mut App) -> Result<()> {
         let client = app.client().await?;
+        if self.background {
+            let job = client.call(self.into_job()?).await?;
+            return app.out.show_value(&job, |style| jobs::details(&job, style));
+        }
         let bar = Progress::spinner(!app.out.is_json());
         bar.say("restoring");
         let replaces = self.replace;
@@ -67,12 +76,28 @@ impl Restore {
         show_reports(app, &[restored], "restored")
     }
 
+    fn into_job(self) -> Result<StartImport> {
+        if folder::local_path(self.source.as_deref())?.is_some() {
+            return Err(Error::invalid(
+                "a local archive or folder is sent by this command, which must keep running; leave \
+                 out --background, or restore from a bucket",
+            ));
+        }
+        Ok(ask!(StartImport {
+            name: self.name,
+            destination: self.source,
+            id: self.backup,
+            replace: self.replace,
+        }))
+    }
+
     async fn restore(self, client: &Client) -> Result<RestoreReport> {
         let Self {
             name,
             source,
             backup: id,
             replace,
+            ..
         } = self;
         let Some(path) = folder::local_path(source.as_deref())? else {
             let destination = source;

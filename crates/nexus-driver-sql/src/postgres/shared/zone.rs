@@ -175,6 +175,12 @@ impl RecordStore for ZoneRecords {
         self.tables.scrub().await
     }
 
+    async fn stored_bytes(&self) -> Result<u64> {
+        let _place = self.shared.writers.acquire().await;
+        let tx = self.begin(&self.login()?).await?;
+        self.tables.size_in(&tx).await
+    }
+
     fn derived(&self, zone: Timestamp) -> Option<Arc<dyn DerivedStore>> {
         let schema = ZoneSchema {
             shared: Arc::clone(&self.shared),

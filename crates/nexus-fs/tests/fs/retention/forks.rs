@@ -369,3 +369,26 @@ async fn what_is_known_of_a_fork_goes_with_the_last_that_needs_it() {
     fork(&kept.files, "/a", "/b").await;
     assert_eq!(kept.rows("wp\0\0\0\0\0\0\0\x03").await, 1);
 }
+
+/// The record of a deleted fork can outlast the history from which the fork inherited.
+#[tokio::test]
+async fn a_file_can_be_erased_while_deleted_forks_are_being_collected() {
+    let kept = Kept::new().await;
+    kept.write("/d/f", "one").await;
+    fork(&kept.files, "/d", "/first").await;
+    fork(&kept.files, "/first", "/second").await;
+    for path in ["/second", "/first"] {
+        kept.files.remove(path, RECURSIVE).await.unwrap();
+    }
+    kept.cleared().await;
+    kept.keep("/**", Some(HOUR), None).await;
+    for _ in 0..4 {
+        kept.pass(2 * HOUR);
+        kept.write("/m/memory", "secret").await;
+        kept.compact().await;
+        let bounds = ["/m".to_owned()];
+        let erased = kept.files.erase("/m/memory", Some(&bounds), None).await;
+        assert_eq!(erased.unwrap().contents.len(), 1);
+    }
+    assert!(kept.problems().await.is_empty());
+}

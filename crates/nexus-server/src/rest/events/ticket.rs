@@ -1,6 +1,6 @@
 //! The route that issues tickets, with which browsers open the change feed.
 
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::response::{IntoResponse, Response};
 use http::header::CACHE_CONTROL;
 use http::{HeaderMap, Uri};
@@ -30,7 +30,7 @@ struct Ticket {
     responses((status = 200, body = Ticket), (status = "default", body = problem::Body)),
 )]
 pub(in crate::rest) async fn events_ticket(
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     headers: HeaderMap,
     uri: Uri,
 ) -> Answer<Response> {

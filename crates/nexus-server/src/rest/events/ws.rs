@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::extract::Extension;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
@@ -46,7 +46,7 @@ const REASON_BYTES_MAX: usize = 123;
 )]
 pub(in crate::rest) async fn events_ws(
     Zone(zone): Zone,
-    State(shared): State<Shared>,
+    Extension(shared): Extension<Shared>,
     Query(params): Query<EventsParams>,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,

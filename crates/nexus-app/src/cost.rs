@@ -1,0 +1,95 @@
+//! Makes costly requests take turns for the CPU, and reserves the memory of bulk work and transfers.
+//!
+//! Work whose cost depends on a file's size, such as an edit, sees to this itself once it knows the size.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt};
+use nexus_api::*;
+use nexus_dispatch::{Answering, AnyRequest};
+use nexus_kernel::{ByteStream, Result};
+use nexus_resources::cpu::offload;
+use nexus_resources::memory::{self, Reservation};
+use parking_lot::Mutex;
+
+/// The memory for the plan of a change to a tree, and for merging one text at a time.
+const PLAN_BYTES: u64 = 32 << 20;
+/// The memory for the chunks that a download reads ahead.
+const DOWNLOAD_BYTES: u64 = 6 << 20;
+/// The memory for the window from which an upload cuts chunks, and for the next one.
+const UPLOAD_BYTES: u64 = 16 << 20;
+/// An upload of up to one of these sizes needs only that much.
+const SMALL_UPLOADS: [u64; 2] = [128 << 10, 1 << 20];
+const LIGHT_BATCH_STEPS_MAX: usize = 64;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Cost {
+    Light,
+    /// The request may go through many rows.
+    Scan,
+    /// The request also keeps what it finds in memory.
+    Plan,
+}
+
+impl Cost {
+    pub(crate) fn of(request: &AnyRequest) -> Self {
+        let operation = request.operation();
+        macro_rules! is {
+            ($($type:ty),*) => { $(operation == std::any::TypeId::of::<$type>())||* };
+        }
+        if is!(Undo, Restore, Merge, DiffTrees, FindDuplicates) {
+            Self::Plan
+        } else if is!(
+            Copy,
+            MeasureUsage,
+            ReadLog,
+            FindByMetadata,
+            FindByTag,
+            TraceLineage
+        ) || request
+            .get()
+            .is_some_and(|list: &ListDirectory| list.recursive)
+            || request
+                .get()
+                .is_some_and(|batch: &Batch| batch.steps.len() > LIGHT_BATCH_STEPS_MAX)
+        {
+            Self::Scan
+        } else {
+            Self::Light
+        }
+    }
+
+    pub(crate) fn charge(self, work: Answering<'static>) -> Answering<'static> {
+        match self {
+            Self::Light => work,
+            Self::Scan => offload(work),
+            Self::Plan => offload(Box::pin(memory::within(PLAN_BYTES, work))),
+        }
+    }
+}
+
+/// Keeps the buffers of a download reserved until its stream is dropped.
+pub(crate) async fn download(body: ByteStream, length: u64) -> Result<ByteStream> {
+    let reserved = memory::reserve(length.min(DOWNLOAD_BYTES)).await?;
+    Ok(Box::pin(body.inspect(move |_| _ = &reserved)))
+}
+
+/// Reserves the buffers of an upload in a few steps as it grows, until its stream is dropped.
+pub(crate) fn upload(body: ByteStream) -> ByteStream {
+    let (kept, mut received) = (Arc::<Mutex<Reservation>>::default(), 0);
+    Box::pin(body.and_then(move |piece| {
+        received += piece.len() as u64;
+        let needed = SMALL_UPLOADS
+            .into_iter()
+            .find(|size| received <= *size)
+            .unwrap_or(UPLOAD_BYTES);
+        let reserved = Arc::clone(&kept);
+        async move {
+            if !reserved.lock().covers(needed) {
+                *reserved.lock() = Reservation::default();
+                *reserved.lock() = memory::reserve_incoming(needed).await?;
+            }
+            Ok(piece)
+        }
+    }))
+}
