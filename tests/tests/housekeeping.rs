@@ -1,4 +1,5 @@
 //! Tests that nodes free space and find damage without being asked.
+#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use std::fs;
 

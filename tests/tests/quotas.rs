@@ -7,18 +7,20 @@ use serde_json::Value;
 use crate::sharing::{ok, refused};
 
 fn part(usage: &Value, name: &str) -> u64 {
-    let mut parts = usage["parts"].as_array().unwrap().iter();
-    parts.find(|it| it["name"] == name).unwrap()["bytes"]
-        .as_u64()
-        .unwrap()
+    let parts = usage["parts"].as_array().into_iter().flatten();
+    let named = parts.filter(|it| it["name"] == name);
+    named.filter_map(|it| it["bytes"].as_u64()).sum()
 }
 
 /// History fills a storage quota, also across a restart, and a zone that exceeds it can free space.
 #[test]
 fn a_storage_quota_counts_history() {
-    const UNCOMPRESSED: &[(&str, &str)] = &[("NEXUS_CONTENT_COMPRESSION", "none")];
+    const SETTINGS: &[(&str, &str)] = &[
+        ("NEXUS_CONTENT_COMPRESSION", "none"),
+        ("NEXUS_HOUSEKEEPING_EVERY", "off"),
+    ];
     let home = Home::new();
-    let node = home.start_with(UNCOMPRESSED);
+    let node = home.start_with(SETTINGS);
     let key = ok(&node.cli(), "zone create a --storage 3500000");
     for version in 0..3 {
         node.http()
@@ -28,7 +30,7 @@ fn a_storage_quota_counts_history() {
     }
     node.kill();
 
-    let node = home.start_with(UNCOMPRESSED);
+    let node = home.start_with(SETTINGS);
     let (a, http) = (node.cli_with(&key), node.http().with_key(&key));
     ok(&a, "quotas set / --storage 1GiB");
     ok(&a, "records wait");

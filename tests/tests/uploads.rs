@@ -58,7 +58,7 @@ fn unfinished_uploads_are_listed_and_cancelled() {
     let home = Home::new();
     let node = home.start();
     let admin = node.cli();
-    let key = admin.ok(["keys", "create", "ada", "--json"]);
+    let key = admin.ok(["keys", "create", "ada", "--rights", "read-write", "--json"]);
     let key: serde_json::Value = serde_json::from_str(&key).expect("it is JSON");
     let key = key["secret"].as_str().expect("a new key has a secret");
     let (ada, http) = (node.cli_with(key), node.http().with_key(key));

@@ -14,8 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::Instrument;
 
-use crate::ServedZone;
-use crate::served_zone::WeakZone;
+use crate::{ServedZone, WeakZone};
 use owner::JobOwner;
 use record::Record;
 use registry::{Entry, Registry};

@@ -50,6 +50,7 @@ pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};
 pub use paging::page_limit;
 pub use read_barrier::{ConsistencyCheck, ConsistencyLevel};
 pub use sandboxes::{Runner, Sandboxes};
+pub(crate) use served_zone::WeakZone;
 pub use served_zone::{ServedZone, ZoneState};
 pub use system_files::SystemFiles;
 pub use tls::Tls;

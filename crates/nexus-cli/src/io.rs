@@ -33,7 +33,11 @@ pub(crate) fn size_of_standard_input() -> Option<u64> {
     #[cfg(windows)]
     let input = std::os::windows::io::AsHandle::as_handle(&std::io::stdin()).try_clone_to_owned();
     let mut file = std::fs::File::from(input.ok()?);
-    let size = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    let size = file
+        .metadata()
+        .ok()
+        .filter(std::fs::Metadata::is_file)?
+        .len();
     size.checked_sub(file.stream_position().ok()?)
 }
 

@@ -36,6 +36,8 @@ struct State {
     failure: Option<Failure>,
     /// The number of callers that are waiting for the backlog to become empty.
     waiting: usize,
+    /// The number of oldest segments that must not wait until the store is idle.
+    urgent: usize,
     /// Whether the store is idle, so that checkpoints do not compete with writes.
     idle: bool,
     closed: bool,
@@ -73,6 +75,13 @@ impl Backlog {
     pub(crate) fn set_idle(&self, idle: bool) {
         let mut state = self.state.lock();
         state.idle = idle;
+        self.wake_if_due(&state);
+    }
+
+    /// Has the segments that are sealed now checkpointed, even while the store is busy.
+    pub(crate) fn make_all_due(&self) {
+        let mut state = self.state.lock();
+        state.urgent = state.sealed.len();
         self.wake_if_due(&state);
     }
 
@@ -138,6 +147,7 @@ impl Backlog {
         state.failure = outcome.err();
         if state.failure.is_none() {
             state.sealed.pop_front();
+            state.urgent = state.urgent.saturating_sub(1);
             state.update_claim();
         }
         drop(state);
@@ -162,8 +172,11 @@ impl State {
     }
 
     fn due(&self, resting_max: usize) -> Option<&Sealed> {
-        let is_due =
-            self.sealed.len() > resting_max || self.idle || self.closed || self.waiting > 0;
+        let is_due = self.sealed.len() > resting_max
+            || self.idle
+            || self.closed
+            || self.waiting > 0
+            || self.urgent > 0;
         self.sealed
             .front()
             .filter(|_| is_due && self.failure.is_none())

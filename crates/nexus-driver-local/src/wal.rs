@@ -28,6 +28,10 @@ mod batch;
 
 use batch::{Batch, Record, Reply, Unlogged};
 
+/// A deleted blob keeps its file until a checkpoint. A busy store starts one after this many idle
+/// timeouts, because deletions and large blobs hardly fill the log.
+const FREE_AFTER_TIMEOUTS: u32 = 10;
+
 #[derive(Debug)]
 pub(crate) struct WalWriter {
     core: Arc<Core>,
@@ -46,6 +50,8 @@ pub(crate) struct WalWriter {
     broken: Option<Failure>,
     /// When the store becomes idle unless a request arrives. `None` if it is idle and has no work left.
     idle_at: Option<Instant>,
+    /// When the oldest deletion that still waits for a checkpoint must get one.
+    free_at: Option<Instant>,
 }
 
 impl WalWriter {
@@ -59,6 +65,7 @@ impl WalWriter {
             must_rotate: false,
             broken: None,
             idle_at: None,
+            free_at: None,
         }
     }
 
@@ -70,6 +77,7 @@ impl WalWriter {
                 Taken::Group(group) => {
                     self.core.backlog.set_idle(false);
                     self.commit(group);
+                    self.free_deleted_if_due();
                     self.idle_at = Some(self.idle_deadline());
                 }
                 Taken::Empty => break,
@@ -84,6 +92,9 @@ impl WalWriter {
             self.core.segments.lock().give_back_spares();
             self.flush_and_rotate_or_warn();
             self.core.backlog.set_idle(true);
+            if self.free_at.take().is_some() {
+                self.core.backlog.make_all_due();
+            }
             let unsettled = self.is_used() || !self.core.is_durable() && self.broken.is_none();
             self.idle_at = unsettled.then(|| self.idle_deadline());
         }
@@ -102,12 +113,23 @@ impl WalWriter {
         }
     }
 
+    fn free_deleted_if_due(&mut self) {
+        if self.free_at.take_if(|at| *at <= Instant::now()).is_some() {
+            self.flush_and_rotate_or_warn();
+            self.core.backlog.make_all_due();
+        }
+    }
+
     fn idle_deadline(&self) -> Instant {
+        Instant::now() + self.idle_timeout()
+    }
+
+    fn idle_timeout(&self) -> Duration {
         /// The factor by which the idle timeout is shortened when space is low, so that deletions
         /// free space sooner.
         const HURRY: u32 = 20;
         let hurry = if self.core.room.is_short() { HURRY } else { 1 };
-        Instant::now() + Duration::from_millis(self.core.config.idle_ms) / hurry
+        Duration::from_millis(self.core.config.idle_ms) / hurry
     }
 
     fn close(&mut self) {
@@ -185,6 +207,9 @@ impl WalWriter {
             },
             Change::Delete { key, modified } => {
                 let existed = self.core.exists(&key)?;
+                if existed && self.free_at.is_none() {
+                    self.free_at = Some(Instant::now() + self.idle_timeout() * FREE_AFTER_TIMEOUTS);
+                }
                 let record = existed.then(|| Record::delete(key, modified));
                 (record.into_iter().collect(), Done::Deleted { existed })
             }

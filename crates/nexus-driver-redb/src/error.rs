@@ -99,7 +99,7 @@ pub(crate) fn corrupt() -> Error {
 pub(crate) fn damaged_wal() -> Error {
     Error::corrupt(
         "the metastore's write-ahead log is damaged; salvage the data folder with \
-         `nexus-node repair`",
+         `nexus-node repair`, or import the latest archive with `nexus-node import-zone`",
     )
 }
 
@@ -113,8 +113,8 @@ pub(crate) fn missing_database() -> Error {
 pub(crate) fn missing_wal() -> Error {
     Error::corrupt(
         "the metastore was not closed, and the `.wal` file with its newest commits is missing; \
-         put that file beside the metastore file, restore a copy of the whole data folder, or \
-         salvage the folder with `nexus-node repair`",
+         put that file beside the metastore file, salvage the data folder with \
+         `nexus-node repair`, or import the latest archive with `nexus-node import-zone`",
     )
 }
 

@@ -8,9 +8,10 @@ use nexus_kernel::{ByteStream, Durability, Error, Kind, Result};
 
 use crate::Etag;
 use crate::attached::is_unsupported_in_store;
-use crate::content::{CONTENT_BYTES_MAX, Stored};
+use crate::content::Stored;
 use crate::lineage::Source;
 use crate::path;
+use crate::quotas::check_file_size;
 use crate::resolve::not_found;
 use crate::session::Session;
 use crate::steps::Step;
@@ -20,13 +21,6 @@ use crate::types::{
 
 /// The maximum number of attempts of a read-modify-write that races with other writers.
 pub(crate) const REWRITES_MAX: usize = 64;
-
-pub(crate) fn check_file_size(size: u64) -> Result<()> {
-    if size <= CONTENT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
-}
 
 /// Additional data that is committed with a write.
 #[derive(Default)]

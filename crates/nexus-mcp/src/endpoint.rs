@@ -93,10 +93,15 @@ impl Endpoint {
     }
 
     async fn evict(&self) {
+        // Each MCP connection takes about 120 KiB, and every zone has endpoints of its own.
+        let most = match nexus_resources::memory::is_under_pressure() {
+            true => SESSIONS_MAX / 10,
+            false => SESSIONS_MAX,
+        };
         let evicted: Vec<SessionId> = {
             let open = self.manager.sessions.read().await;
             let mut sessions = self.sessions.lock();
-            if open.len().max(sessions.count()) <= SESSIONS_MAX {
+            if open.len().max(sessions.count()) <= most {
                 return;
             }
             sessions.retain(|id| open.contains_key(id));
@@ -107,7 +112,7 @@ impl Endpoint {
                     sessions.insert(Arc::clone(id), String::new());
                 }
             }
-            std::iter::from_fn(|| sessions.evict(SESSIONS_MAX)).collect()
+            std::iter::from_fn(|| sessions.evict(most)).collect()
         };
         for id in evicted {
             // The MCP connection is removed even if its worker cannot be notified.

@@ -184,7 +184,11 @@ fn logged(raw: &RawConfig) -> Result<Config> {
 }
 
 fn runtime() -> Result<Runtime> {
+    // A request nests its calls for each mount on its path. The longest path takes less than 1 MiB
+    // of stack in an optimised build, but more than the default of 2 MiB otherwise.
+    let stack_mib = if cfg!(debug_assertions) { 8 } else { 2 };
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(stack_mib << 20)
         .enable_all()
         .build();
     runtime.map_err(|error| {

@@ -55,6 +55,7 @@ impl Work<'_> {
             let (mut record, at) = (row.decode::<LogRecord>()?, row.stamp());
             for key in keys_of_more(at, record.more_rows)? {
                 let Some(more) = self.rows.get(&key)? else {
+                    self.last_cut_record.set(at);
                     return self.rows.remove(&row.key);
                 };
                 let more: LogRecord = more.decode()?;
@@ -98,6 +99,14 @@ impl Work<'_> {
         };
         let key = Note::LoggedInode.of(change.ino);
         let before = self.logged(change.ino)?.unwrap_or_default();
+        // The change that creates a fork does not describe its inode.
+        if change.etag.is_empty()
+            && [DirCreate, DirCopy, DirRename]
+                .map(ChangeKind::code)
+                .contains(&change.kind)
+        {
+            change.file_kind = change.file_kind.max(crate::names::DIRECTORY);
+        }
         if change.parent == 0 {
             change.parent = before.change.parent;
         }
@@ -119,7 +128,7 @@ impl Work<'_> {
     /// Returns whether the log has every operation after a revision.
     pub(crate) fn is_log_whole_after(&self, revision: Revision) -> bool {
         let later = keys::log_between(revision, self.now);
-        self.floor <= revision && !self.doubts_any(&later) && !self.has_gap_among(b"L")
+        self.floor <= revision && !self.doubts_any(&later) && self.last_cut_record.get() <= revision
     }
 
     /// Returns whether history or the log would show it if this inode or name were outdated.

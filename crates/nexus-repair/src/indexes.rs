@@ -15,7 +15,7 @@ const MEANINGS: [(&[u8], FindingKind, &str); 9] = [
         History,
         "earlier states of files, also in snapshots,",
     ),
-    (b"lLu", History, "records of the operation log"),
+    (b"lu", History, "records of the operation log"),
     (b"aA", History, "lineage records"),
     (b"g", Uncertain, "snapshots"),
     (b"x", Uncertain, "custom metadata values"),
@@ -39,6 +39,13 @@ impl Work<'_> {
                     &format!("some {what} may be missing or outdated"),
                 )?;
             }
+        }
+        if let cut @ 1.. = self.last_cut_record.get().0 {
+            self.report(
+                History,
+                None,
+                &format!("some large records of the operation log, up to revision {cut}, are lost"),
+            )?;
         }
         self.mend_metadata()?;
         self.mend_snapshots()?;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{KeyRange, Result, Revision};
-use nexus_tree::forks::{is_forked, part_of};
+use nexus_tree::forks::{PartRecord, is_forked, part_of};
 use nexus_tree::keys;
 use nexus_tree::path::{DEPTH_MAX, NAME_BYTES_MAX, check_name};
 use nexus_tree::records::{DentryRecord, Ended, InodeRecord, decode, encode, kind_code, place};
@@ -16,7 +16,7 @@ use crate::scratch::{Note, Origin, Row, prefix};
 use crate::work::{FIRST, ROOT, Work};
 
 pub(crate) const SYSTEM: &str = "system:system";
-const DIRECTORY: u32 = kind_code(FileKind::Directory);
+pub(crate) const DIRECTORY: u32 = kind_code(FileKind::Directory);
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// A directory, and a name in it.
@@ -34,6 +34,7 @@ pub(crate) fn place_of(row: &Row) -> Place<'_> {
 impl Work<'_> {
     pub(crate) fn mend_names(&self) -> Result<()> {
         let rows = &self.rows;
+        self.name_forks()?;
         rows.each(keys::all_dentries(), |row| self.check_name(&row))?;
         rows.each(Note::LoggedInode.all(), |row| {
             self.revive_logged(&row.decode()?)
@@ -53,13 +54,41 @@ impl Work<'_> {
                 }
             })?;
         }
-        if !self.has_gap_among(b"i") || self.lost_after.is_some() {
+        if !self.has_gap_among(b"iw") || self.lost_after.is_some() {
             return Ok(());
         }
         rows.each(keys::all_inodes(), |row| {
             let is_directory = row.decode::<InodeRecord>()?.is_dir();
             match is_directory && self.has_gap_in(&keys::dentries(row.ino(), None)) {
                 true => self.report_on(Uncertain, row.ino(), "this directory may lack entries"),
+                false => Ok(()),
+            }
+        })
+    }
+
+    /// Rebuilds the names of forks, whose top directories may have no inode rows to record them.
+    fn name_forks(&self) -> Result<()> {
+        let name = |dentry: DentryRecord, place: Place<'_>, row: &Row| {
+            let key = keys::inode(dentry.ino);
+            if self.rows.has(&key)? || !self.is_name_lost(dentry.ino, place, row.revision)? {
+                return Ok(());
+            }
+            // `check_name` decides whether the name is still current.
+            self.rows.put(
+                &keys::dentry(place.0, place.1),
+                &encode(&dentry),
+                row.revision,
+            )
+        };
+        self.rows.each(keys::all_borders(), |row| {
+            let (_, parent) = keys::parse_border(&row.key).unwrap_or_default();
+            name(row.decode()?, (parent, &row.text_from(18)), &row)
+        })?;
+        self.rows.each(keys::all_parts(), |row| {
+            let fork: PartRecord = row.decode()?;
+            let (ino, kind) = (fork.root(), DIRECTORY);
+            match self.doubts(&keys::border(fork.fork(), fork.parent, &fork.name)) {
+                true => name(DentryRecord { ino, kind }, (fork.parent, &fork.name), &row),
                 false => Ok(()),
             }
         })
@@ -113,6 +142,7 @@ impl Work<'_> {
         let (key, place) = (keys::inode(ino), (logged.change.parent, logged.name()));
         let has_ended = logged.is_deleted || self.rows.first(&history_after(&key, at))?.is_some();
         if !has_ended
+            && !self.inode(ino)?.is_some_and(|inherited| inherited.is_dir())
             && !self.rows.has(&key)?
             && (self.child(place.0, place.1)? == Some(ino) || self.is_name_lost(ino, place, at)?)
         {

@@ -38,6 +38,8 @@ pub(crate) struct Work<'a> {
     pub may_be_misplaced: Cell<bool>,
     /// Whether forks may have lost files that the report does not name.
     pub are_forks_uncertain: Cell<bool>,
+    /// The revision of the newest log record that has lost a continuation row.
+    pub last_cut_record: Cell<Revision>,
     pub has_losses: Cell<bool>,
 }
 
@@ -55,6 +57,7 @@ impl<'a> Work<'a> {
             lost_and_found: Cell::default(),
             may_be_misplaced: Cell::default(),
             are_forks_uncertain: Cell::default(),
+            last_cut_record: Cell::default(),
             has_losses: Cell::default(),
         }
     }

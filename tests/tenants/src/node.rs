@@ -26,15 +26,13 @@ pub(crate) struct Program {
     pub(crate) settings: Vec<String>,
 }
 
-impl Program {
-    /// Builds a command that inherits none of the user's settings, and dies with this process.
-    pub(crate) fn command(&self) -> Command {
-        let mut command = Command::new("setpriv");
-        command.env_clear().stdin(Stdio::null());
-        command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        command.args(["--pdeathsig", "KILL"]).arg(&self.node);
-        command
-    }
+/// Builds a command that inherits none of the user's settings, and dies with this process.
+pub(crate) fn command(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.env_clear().stdin(Stdio::null());
+    command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    command.args(["--pdeathsig", "KILL"]).arg(program);
+    command
 }
 
 /// The exclusive use of a folder for results, logs and the data of nodes.
@@ -68,10 +66,18 @@ impl Folder {
             path: self.nodes.join(name),
             is_kept: false,
         };
-        let mut command = program.command();
+        // A node parses documents with the `nexus-node` beside it, which must be the same build.
+        let copy = data.path.join("nexus-node");
+        fs::create_dir_all(&data.path)?;
+        fs::canonicalize(&program.node)
+            .and_then(|node| {
+                fs::hard_link(&node, &copy).or_else(|_| fs::copy(&node, &copy).map(drop))
+            })
+            .with_context(|| format!("could not copy {}", program.node.display()))?;
+        let mut command = command(&copy);
         command
             .args(["--listen", "127.0.0.1:0", "--data"])
-            .arg(&data.path);
+            .arg(data.path.join("data"));
         for setting in settings.iter().chain(&program.settings) {
             command.args(["--set", setting]);
         }
@@ -160,7 +166,7 @@ impl Node {
     /// Returns the allocated bytes of each file, by its path in the data folder. A file that the
     /// node deletes meanwhile is left out.
     pub(crate) fn files(&self) -> BTreeMap<PathBuf, usize> {
-        let (mut files, mut folders) = (BTreeMap::new(), vec![PathBuf::new()]);
+        let (mut files, mut folders) = (BTreeMap::new(), vec![PathBuf::from("data")]);
         while let Some(folder) = folders.pop() {
             for entry in self
                 .data

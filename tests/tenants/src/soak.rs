@@ -20,7 +20,7 @@ use serde_json::json;
 use self::agent::Agent;
 use self::series::{Sample, Series};
 use crate::load::{both, in_parallel, p99, pause_until};
-use crate::node::{Folder, Node, Program};
+use crate::node::{Folder, Node, Program, command};
 
 const AGENTS_PER_ZONE: usize = 2;
 /// The run ends early after this many failed tasks.
@@ -61,7 +61,7 @@ type Done = (Result<()>, Vec<f64>);
 pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = Folder::claim(&options.folder)?;
     let mut settings = vec!["retention.every=10s".to_owned()];
-    if output(options.program.command().args(["config", "show"]))?.contains(UPLOAD_EXPIRY) {
+    if output(command(&options.program.node).args(["config", "show"]))?.contains(UPLOAD_EXPIRY) {
         settings.push(format!("{UPLOAD_EXPIRY}={}s", options.retention));
     } else {
         eprintln!("this node has no setting {UPLOAD_EXPIRY}, so abandoned uploads will pile up");

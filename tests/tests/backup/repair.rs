@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,6 +16,9 @@ mod damage;
 
 /// The SQL tables are not repaired, and only cost time here.
 const SETTINGS: [(&str, &str); 1] = [("NEXUS_RECORD_STORE", "none:")];
+
+/// Each round has one kind of damage for each of two zones.
+const ROUNDS: usize = Damage::ALL.len() / 2;
 
 /// What a zone held before the damage.
 #[derive(Default)]
@@ -215,18 +219,6 @@ fn start_with_a_new_key(home: &Home) -> Node<'_> {
     home.start_with(&SETTINGS)
 }
 
-/// Names the damage and the findings if a round fails.
-struct Round(String);
-
-impl Drop for Round {
-    #[expect(clippy::print_stderr, reason = "it explains a failed test")]
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("{}", self.0);
-        }
-    }
-}
-
 #[test]
 fn after_any_damage_every_file_is_right_or_listed_and_nobody_gains_access() {
     let (home, backups) = (Home::new(), Folder::new());
@@ -234,8 +226,8 @@ fn after_any_damage_every_file_is_right_or_listed_and_nobody_gains_access() {
     let tenant = node.cli().ok(["zones", "create", "acme"]);
     let zones = [("root", node.key()), ("acme", tenant.trim())];
     let mut zones = zones.map(|(name, key)| Truth::before_the_backup(&node, name, key));
-    // A restart moves the rows and the blobs out of the write-ahead logs.
     node.cli().ok(["backup", backups.name()]);
+    // A restart moves the rows and the blobs out of the write-ahead logs.
     node.stop();
     let node = home.start_with(&SETTINGS);
     zones
@@ -250,45 +242,48 @@ fn after_any_damage_every_file_is_right_or_listed_and_nobody_gains_access() {
         .ok();
     node.stop();
 
-    let rounds = Damage::ALL.len() / 2;
-    for seed in 0..widened(rounds) {
-        let random = &mut Random::new(seed as u64);
-        let kinds =
-            [0, 1].map(|nth| Damage::ALL[(2 * seed + nth + seed / rounds) % Damage::ALL.len()]);
-        let was_killed = kinds.contains(&Damage::Wal)
-            || kinds.contains(&Damage::Journal)
-            || random.below(4) == 0;
-        let (damaged, has_backup) = (
-            copy_of(if was_killed { &home } else { &closed }),
-            random.below(2) == 0,
-        );
-        let tenant = fs::read_dir(damaged.data().join("zones")).unwrap().next();
-        kinds[0].apply(&damaged.data(), random);
-        kinds[1].apply(&tenant.unwrap().unwrap().path(), random);
-        let mut round = Round(format!(
-            "seed {seed}: {kinds:?}, killed: {was_killed}, backup: {has_backup}"
-        ));
-        let from = ["--from", backups.name()];
-        let (new, findings) = repaired(&damaged, &SETTINGS, if has_backup { &from } else { &[] });
-        round.0.extend(findings.iter().map(|it| format!("\n{it}")));
-        let node = start_with_a_new_key(&new);
-        for (zone, kind) in zones.iter().zip(kinds) {
-            if kind == Damage::Folder && !node.cli().ok(["zones", "list"]).contains("acme") {
-                // Nothing names a zone that has lost both its folder and its entry in the list.
-                continue;
-            }
-            let wrong = zone.check(&node, &findings);
-            match kind {
-                Damage::Nothing => assert_eq!(wrong, 0),
-                Damage::Header if !was_killed => assert_eq!(wrong, 0),
-                Damage::Leaf => assert!(wrong < zone.files.len() / 2),
-                _ if has_backup => assert!(wrong < zone.files.len() * 3 / 4),
-                _ => {}
-            }
+    let fails = |seed: &usize| {
+        catch_unwind(AssertUnwindSafe(|| {
+            round(*seed, [&closed, &home], &backups, &zones)
+        }))
+        .is_err()
+    };
+    let failed = Vec::from_iter((0..widened(ROUNDS)).filter(fails));
+    assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+}
+
+/// Damages both zones in a copy of the folder of a closed or a killed node, and checks its repair.
+#[expect(clippy::print_stderr, reason = "the findings explain a failed round")]
+fn round(seed: usize, homes: [&Home; 2], backups: &Folder, zones: &[Truth; 2]) {
+    let random = &mut Random::new(seed as u64);
+    let kinds = [0, 1].map(|nth| Damage::ALL[(2 * seed + nth + seed / ROUNDS) % Damage::ALL.len()]);
+    let was_killed =
+        kinds.contains(&Damage::Wal) || kinds.contains(&Damage::Journal) || random.below(4) == 0;
+    let (damaged, has_backup) = (
+        copy_of(homes[usize::from(was_killed)]),
+        random.below(2) == 0,
+    );
+    eprintln!("seed {seed}: {kinds:?}, killed: {was_killed}, backup: {has_backup}");
+    let tenant = fs::read_dir(damaged.data().join("zones")).unwrap().next();
+    kinds[0].apply(&damaged.data(), random);
+    kinds[1].apply(&tenant.unwrap().unwrap().path(), random);
+    let from = ["--from", backups.name()];
+    let (new, findings) = repaired(&damaged, &SETTINGS, if has_backup { &from } else { &[] });
+    findings.iter().for_each(|finding| eprintln!("{finding}"));
+    let node = start_with_a_new_key(&new);
+    for (zone, kind) in zones.iter().zip(kinds) {
+        let wrong = zone.check(&node, &findings);
+        eprintln!("files of {} that are not right: {wrong}", zone.name);
+        match kind {
+            Damage::Nothing => assert_eq!(wrong, 0),
+            Damage::Header if !was_killed => assert_eq!(wrong, 0),
+            Damage::Leaf => assert!(wrong < zone.files.len() / 2),
+            _ if has_backup => assert!(wrong < zone.files.len() * 3 / 4),
+            _ => {}
         }
-        if seed >= rounds {
-            node.cli().ok(["backup", Folder::new().name(), "--check"]);
-        }
+    }
+    if seed >= ROUNDS {
+        node.cli().ok(["backup", Folder::new().name(), "--check"]);
     }
 }
 

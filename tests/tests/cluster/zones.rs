@@ -38,13 +38,17 @@ fn all_zones_outlive_the_node_that_they_began_on() {
     cluster.join(1);
     run(&mut cluster.command(2, &["transfer", &cluster.address(0)]));
     let cli = cluster.cli_at_any();
-    cli.ok("zone create new --files 1".split(' '));
+    cli.ok("zone create new --files 1 --storage 9MiB".split(' '));
     cli.ok("write /zone:new/f of-new".split(' '));
+    cli.ok("quotas set /zone:new/ --bytes 7".split(' '));
     cluster.take(0).kill();
 
     let old = cluster.http(1).with_key(own.trim());
     assert!(ask(&old, "GET", "/api/v2/files/f", b"").ok().body == content);
     assert_eq!(cli.ok(["cat", "/zone:new/f"]), "of-new");
+    let usage = cli.ok(["usage", "/zone:new/"]);
+    assert!(usage.contains(" of 9.0 MiB"), "{usage}");
+    assert!(usage.contains("6 B of 7 B"), "{usage}");
     assert!(
         cli.fails("write /zone:new/g more".split(' '))
             .contains("quota")

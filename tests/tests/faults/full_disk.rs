@@ -209,6 +209,8 @@ fn a_metastore_that_cannot_grow_says_so_and_loses_nothing() {
 #[test]
 fn a_blob_that_cannot_be_written_is_told_and_nothing_else_suffers() {
     let home = Home::new();
+    // A new metastore file has 1 MiB, and closing it trims it to far below the limit.
+    assert!(home.start().stop().success());
     let node = home.start();
     let http = node.http();
     http.write("/kept", "kept").ok();

@@ -161,6 +161,9 @@ impl<'a> Script<'a> {
         let mut stream = super::functions::connect(self.node);
         // The node may refuse the request before it has read all of it.
         _ = write!(stream, "{}\r\n\r\n{body}", lines.join("\r\n"));
+        if method == "GET" {
+            stream.peek(&mut [0]).unwrap();
+        }
         self.held.push(stream);
     }
 

@@ -24,8 +24,7 @@ const LOOK_MAX: Duration = Duration::from_secs(1);
 const CLOSED_WITH_WORK: Duration = Duration::from_hours(1);
 /// The delay before a scrub is repeated that ended early, as in a long outage of a store.
 const SCRUB_RETRY_AFTER: Duration = Duration::from_hours(24);
-const GC: Task = Task::Gc { dry_run: false };
-const TASKS: [Task; 3] = [GC, Task::Compact, Task::Scrub];
+const TASKS: [Task; 3] = [Task::Gc { dry_run: false }, Task::Compact, Task::Scrub];
 
 /// Schedules the housekeeping of one zone.
 #[derive(nexus_macros::SendSync)]
@@ -82,13 +81,7 @@ impl Scheduler {
         if !self.is_due(&task).await? {
             return Ok(());
         }
-        match self.jobs.start_automatic(task.clone()).await {
-            // The disk is too full for the record of a job, so collecting is all the more urgent.
-            Err(error) if error.kind() == Kind::LimitExceeded && task == GC => {
-                self.work.collect(&()).await.map(drop)
-            }
-            started => none_if(Kind::AlreadyExists, started).map(drop),
-        }
+        none_if(Kind::AlreadyExists, self.jobs.start_automatic(task).await).map(drop)
     }
 
     async fn is_due(&self, task: &Task) -> Result<bool> {

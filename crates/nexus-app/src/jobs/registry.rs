@@ -5,14 +5,14 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use nexus_api::{Job, JobState};
+use nexus_api::{Job, JobKind, JobState};
 use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::{Clock, Expect, Settings};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::record::{PREFIXES, Record, cut, finish, setting_of};
-use crate::served_zone::WeakZone;
+use crate::WeakZone;
 
 const PAGE: usize = 200;
 /// The maximum numbers of unfinished and of finished background jobs that administrators started.
@@ -231,7 +231,7 @@ impl Registry {
             false => ENDED_MAX,
         };
         for job in ended.iter().skip(kept - 1) {
-            if let Err(error) = self.settings.put(&setting_of(job), None, Expect::Any).await {
+            if let Err(error) = self.remove_stored(job).await {
                 return tracing::warn!(
                     ?error,
                     job = job.id,
@@ -242,7 +242,28 @@ impl Registry {
         }
     }
 
+    /// Returns whether this is an automatic collection that was never paused. Such a job is not
+    /// stored, so that it runs on a full disk, and a refused write leads to no commit.
+    async fn is_only_in_memory(&self, job: &Job) -> Result<bool> {
+        Ok(job.automatic
+            && job.task == JobKind::Gc.as_str()
+            && job.state != JobState::Pausing
+            && self.settings.get(&setting_of(job)).await?.is_none())
+    }
+
+    async fn remove_stored(&self, job: &Job) -> Result<()> {
+        if !self.is_only_in_memory(job).await? {
+            self.settings
+                .put(&setting_of(job), None, Expect::Any)
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn store(&self, record: Record) -> Result<()> {
+        if self.is_only_in_memory(&record.job).await? {
+            return Ok(());
+        }
         let (name, value) = (setting_of(&record.job), record.encode());
         self.settings.put(&name, Some(value), Expect::Any).await?;
         Ok(())

@@ -382,9 +382,10 @@ impl Engine {
     /// Marks ready executions as running and returns them. An execution whose workflow is no longer
     /// enabled is cancelled instead.
     fn begin_those_ready(&mut self) -> Vec<(u64, Arc<Enabled>)> {
+        let (_, storage_quota) = self.context.zone.byte_limits();
         let mut begun = Vec::new();
         while self.ended.len() < 4 * TURN_RUNS_MAX
-            && let Some(id) = self.queue.take_ready()
+            && let Some(id) = self.queue.take_ready(storage_quota)
         {
             begun.extend(self.begin(id).map(|enabled| (id, enabled)));
         }

@@ -10,6 +10,9 @@ const RUNNING_MAX: usize = 256;
 const RUNNING_OF_ONE_MAX: usize = 64;
 /// The limit for all workflows of one owner, for the same reason.
 const RUNNING_OF_OWNER_MAX: usize = 192;
+/// The storage quota that each running execution of a workflow needs. Its results cannot be purged
+/// before it finishes, so many at once would fill a small zone.
+const QUOTA_PER_RUNNING: u64 = 1 << 20;
 /// One point of priority is equivalent to this much waiting time, in nanoseconds, so that no
 /// execution starves.
 const POINT: i64 = 60_000_000_000;
@@ -85,12 +88,14 @@ impl Queue {
 
     /// Takes the next execution to run. It counts as running until [`stopped`](Self::stopped) is
     /// called.
-    pub(super) fn take_ready(&mut self) -> Option<u64> {
+    pub(super) fn take_ready(&mut self, storage_quota: Option<u64>) -> Option<u64> {
         if self.running >= RUNNING_MAX {
             return None;
         }
+        let fitting = (storage_quota.unwrap_or(u64::MAX) / QUOTA_PER_RUNNING).max(1);
         let free = self.lanes.iter_mut().filter(|((_, owner), lane)| {
             lane.running < RUNNING_OF_ONE_MAX
+                && (lane.running as u64) < fitting
                 && !lane.ready.is_empty()
                 && self
                     .owners

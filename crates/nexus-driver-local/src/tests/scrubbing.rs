@@ -55,3 +55,24 @@ async fn an_idle_store_keeps_no_spare_segment() {
     let settled = tokio::time::timeout(Duration::from_secs(60), settled).await;
     assert!(settled.is_ok(), "{} segments", segments());
 }
+
+#[tokio::test]
+async fn a_store_that_is_never_idle_removes_the_file_of_a_deleted_blob() {
+    let (store, dir) = fresh(|config| config.idle_ms = 50);
+    store
+        .put(&key("a"), body("a"), PutOptions::default())
+        .await
+        .unwrap();
+    store.scrub().await.unwrap();
+    let file = dir.path().join(crate::layout::blob(&key("a")));
+    assert!(file.exists());
+    let busy = async {
+        while file.exists() {
+            store.delete(&key("a")).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), busy)
+        .await
+        .unwrap();
+}

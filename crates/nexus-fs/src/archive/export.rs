@@ -19,7 +19,6 @@ use tokio::time::timeout;
 use super::{PAGE, STALLED_MAX};
 use crate::content::Pinned;
 use crate::etag::{Etag, HashAlgorithm};
-use crate::housekeeping::state::Exporting;
 use crate::keys;
 use crate::maintenance::{DAMAGED_MAX, DamageSearch};
 use crate::manifests::is_zero;
@@ -55,7 +54,7 @@ impl Session {
         let mut held = self.hold_content().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
         let housekeeping = self.zone.housekeeping.get().cloned();
-        held.exporting = housekeeping.map(|it| Exporting(it, snapshot.revision()));
+        held.exporting = housekeeping.map(|it| it.exporting(snapshot.revision()));
         let header = self.header(&*snapshot, options);
         let (writer, first) = Writer::begin(&header)?;
         Ok(self.produce(held, writer, move |mut export| async move {
@@ -155,7 +154,7 @@ impl Session {
 /// The concurrency permit, the memory and the blob pins that an export holds until it ends.
 struct Held {
     /// Declared first, so that it takes over before the pins are released.
-    exporting: Option<Exporting>,
+    exporting: Option<Box<dyn Send + Sync>>,
     _place: OwnedSemaphorePermit,
     _reserved: Reservation,
     _pinned: Pinned,

@@ -18,13 +18,13 @@ use crate::content::{ChunkReader, Stored};
 use crate::locks::is_lost_lease_error;
 use crate::log::ChangeKind;
 use crate::places::gone;
+use crate::quotas::check_file_size;
 use crate::records::InodeRecord;
 use crate::session::Session;
 use crate::shared::Shared;
 use crate::steps::{ATTEMPTS_MAX, replace_content};
 use crate::tx::Tx;
 use crate::types::{At, Ino, Stat};
-use crate::writes::check_file_size;
 
 mod spill;
 

@@ -51,8 +51,14 @@ impl Sweep {
     }
 }
 
-/// A guard that records the end of an export of this revision when it is dropped.
-pub(crate) struct Exporting(pub Arc<State>, pub Revision);
+impl State {
+    /// Returns a guard that records the end of an export of this revision when it is dropped.
+    pub(crate) fn exporting(self: Arc<Self>, revision: Revision) -> Box<dyn Send + Sync> {
+        Box::new(Exporting(self, revision))
+    }
+}
+
+struct Exporting(Arc<State>, Revision);
 
 impl Drop for Exporting {
     fn drop(&mut self) {

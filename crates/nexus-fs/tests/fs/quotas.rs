@@ -157,6 +157,7 @@ fn random_path(random: &mut StdRng) -> String {
 async fn change_at_random(files: Session, seed: u64) {
     let (mut random, sync) = (StdRng::seed_from_u64(seed), Durability::Sync);
     for _ in 0..100 {
+        tokio::task::yield_now().await;
         let [one, two, three] = [(); 3].map(|()| random_path(&mut random));
         let (file, other) = (format!("{one}/f"), format!("{two}/f"));
         let replace = *[Replace::Refuse, Replace::Exchange]
@@ -202,9 +203,9 @@ async fn change_at_random(files: Session, seed: u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn directories_are_tracked_as_a_new_count_finds_them() {
-    for seed in 0..std::env::var("QSEEDS").map_or(8, |it| it.parse().unwrap()) {
+    for seed in 0..8 {
         let stores = memory_stores();
         let zone = open(&stores).await;
         let files = zone.session(Context::system());

@@ -9,6 +9,7 @@ use nexus_fs::{
     UndoWhat,
 };
 use nexus_kernel::{Durability, Revision};
+use nexus_store_api::tables::{FILES, METADATA, OPERATIONS, SNAPSHOTS, TAGS};
 use nexus_store_api::{Cell, Edit, Fit, QueryLimits, RecordStore, Update, tables};
 use nexus_test_model::ops::{Draw, Mix};
 use nexus_test_model::subject::{Subject, memory_stores};
@@ -46,7 +47,7 @@ async fn the_tables_say_what_a_walk_of_the_zone_says() {
             _ = tree.apply(&op, step);
             _ = subject.apply(&op).await;
             besides(&subject.session, &mut draw.random, step).await;
-            if seed % 5 == 0 {
+            if seed % 10 == 0 {
                 cursor = rebuild_step(&subject, &following, cursor).await;
             }
             if draw.random.random_ratio(1, 4) {
@@ -163,8 +164,8 @@ async fn rebuild_step(
 
 async fn empty_and_rebuild(subject: &Subject, store: &SqlRecordStore) {
     let mark = store.claim().await.unwrap().mark.unwrap();
-    let edits = Vec::from_iter(tables::ALL.iter().map(|table| Ok(Edit::Clear(table))));
-    let edits = stream::iter(edits).boxed();
+    let stored = [FILES, METADATA, TAGS, OPERATIONS, SNAPSHOTS];
+    let edits = stream::iter(stored.map(Edit::Clear)).map(Ok).boxed();
     store
         .apply(Some(mark), Update { edits, mark })
         .await

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use nexus_kernel::Result;
 
-use super::quotas::Reserved;
 use super::{Manifest, Tx};
 use crate::external::{Held, NameChange, Named};
 use crate::records::{DentryRecord, ManifestPage};
@@ -25,7 +24,7 @@ impl Tx<'_> {
         // The quotas of directories are reserved later, but a refusal must leave the store unchanged.
         let mut parents = changes.iter().map(|change| change.parent);
         if parents.any(|parent| external.holds(parent))
-            && !Box::pin(self.reserve_in_directories(&mut Reserved::default())).await?
+            && !Box::pin(self.reserve_in_directories(&mut self.nothing_reserved())).await?
         {
             return Ok(None);
         }

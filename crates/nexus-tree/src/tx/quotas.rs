@@ -21,6 +21,8 @@ const ANCESTORS_MAX: usize = 1 << 16;
 /// What a commit holds of the quotas until its outcome is known.
 #[derive(Default)]
 pub(super) struct Reserved {
+    /// Decided before the transaction is assembled, which moves its changes into the log.
+    is_always_allowed: bool,
     pub zone: Option<Reservation>,
     pub directories: Vec<Reservation>,
     storage: Option<StorageHold>,
@@ -46,14 +48,21 @@ impl When {
 
 #[nexus_macros::declare_send]
 impl Tx<'_> {
+    pub(super) fn nothing_reserved(&self) -> Reserved {
+        Reserved {
+            is_always_allowed: self.is_always_allowed(),
+            ..Reserved::default()
+        }
+    }
+
     /// Reserves the quota that was imposed on the zone, and its storage quota.
     pub(super) async fn reserve_in_zone(&self) -> Result<Reserved> {
-        let (tree, mut reserved) = (self.tree(), Reserved::default());
+        let (tree, mut reserved) = (self.tree(), self.nothing_reserved());
         if let Some(meter) = &tree.meter {
             let (stored, judged) = self.zone_load();
             reserved.zone = Some(meter.reserve(stored, judged)?);
         }
-        if tree.quotas.storage.is_on() && !self.is_always_allowed() {
+        if tree.quotas.storage.is_on() && !reserved.is_always_allowed {
             reserved.storage = Some(tree.quotas.storage.reserve(self.row_bytes()).await?);
         }
         Ok(reserved)
@@ -131,7 +140,7 @@ impl Tx<'_> {
                     drop(quotas.turn().await);
                     continue;
                 }
-                reserved.directories = charges.reserve()?;
+                reserved.directories = charges.reserve(reserved.is_always_allowed)?;
             }
             reserved.shared_gate = Some(gate);
             return Ok(true);
@@ -168,7 +177,7 @@ impl Tx<'_> {
         }
         reserved.exclusive_gate = Some(Arc::clone(&quotas.gate).write_owned().await);
         charges.add_inodes().await?;
-        reserved.directories = charges.reserve()?;
+        reserved.directories = charges.reserve(reserved.is_always_allowed)?;
         Ok(true)
     }
 
@@ -303,13 +312,12 @@ impl<'t, 'a> Charges<'t, 'a> {
         })
     }
 
-    fn reserve(self) -> Result<Vec<Reservation>> {
+    fn reserve(self, is_allowed: bool) -> Result<Vec<Reservation>> {
         let (meters, mut reserved) = (&self.marks.meters, Vec::new());
         if let Some(meter) = meters.get(&Ino::ROOT.0) {
             let (stored, judged) = self.tx.zone_load();
             reserved.push(meter.reserve(stored, judged)?);
         }
-        let is_allowed = self.tx.is_always_allowed();
         let reserve = |(dir, load): (u64, Load)| {
             let judged = if is_allowed { Load::default() } else { load };
             meters.get(&dir).map(|meter| meter.reserve(load, judged))

@@ -14,11 +14,14 @@ use nexus_peers::noise::noise;
 use nexus_peers::report::MIB;
 use serde_json::json;
 
-use super::{AGENTS_PER_ZONE, Done};
 use super::mcp::Session;
+use super::{AGENTS_PER_ZONE, Done};
 use crate::client::{Client, Refusal, expect, text};
 use crate::load::{pick, prose};
 
+/// A prime above the sum of the shares. Stepping by it mixes the tasks, and gives each exactly its
+/// share. With random choices, the use of the disk would drift as if it grew.
+const STRIDE: usize = 137;
 const NOTES: usize = 100;
 const MEMORIES: usize = 10;
 const LOG_BYTES_MAX: usize = 64 << 10;
@@ -78,6 +81,7 @@ pub(super) struct Agent {
     is_in_root: bool,
     /// Each task, as many times as its share.
     tasks: Vec<Task>,
+    turn: usize,
     counter: usize,
     /// The note that the current task works on, and all the others.
     note: Note,
@@ -109,6 +113,7 @@ impl Agent {
             is_in_root: index < AGENTS_PER_ZONE,
             home: format!("/{name}"),
             tasks: tasks.flat_map(|task| vec![task; task.1]).collect(),
+            turn: index * 13,
             counter: index << 40,
             note: Note::default(),
             others: Vec::new(),
@@ -131,7 +136,9 @@ impl Agent {
     }
 
     pub(super) fn next_task(&mut self) -> Done {
-        let (task, note) = (self.below(self.tasks.len()), self.below(self.others.len()));
+        self.turn += 1;
+        let task = self.turn * STRIDE % self.tasks.len();
+        let note = self.below(self.others.len());
         std::mem::swap(&mut self.note, &mut self.others[note]);
         self.client.latencies = Some(Vec::new());
         let (name, _, work) = self.tasks[task];
@@ -207,7 +214,7 @@ impl Agent {
     fn large(&mut self) -> Result<()> {
         let path = format!("{}/large.bin", self.home);
         check(&mut self.client, &path, &self.large)?;
-        let content = noise(self.unique(), (MIB / 8) << self.below(7));
+        let content = noise(self.unique(), (MIB / 8) << (self.turn % 7));
         self.client.write(&path, &content)?;
         self.large = content;
         Ok(())

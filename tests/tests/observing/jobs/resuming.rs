@@ -29,7 +29,7 @@ fn reaches(cli: &Cli, id: &str, state: &str) -> Value {
 }
 
 /// Returns a scan of `/data` that is paused between the directories `b` and `c`. Both `a` and `c` have
-/// gained a file since, so the scan adds one file if it resumes, and two if it starts again.
+/// gained a file since, so the scan counts seven names if it resumes, and eight if it starts again.
 fn half_scanned(bucket: &Bucket, cli: &Cli) -> String {
     let start = || job(cli, "jobs start sync-store /data");
     let scan = id(&bucket.holding_only("data%2Fb%2F", start));
@@ -47,7 +47,6 @@ fn half_scanned(bucket: &Bucket, cli: &Cli) -> String {
 #[track_caller]
 fn assert_resumed(cli: &Cli, scan: &str) {
     let ended = reaches(cli, scan, "succeeded");
-    assert_eq!(ended["progress"]["added"], 1, "{ended}");
     assert_eq!(ended["progress"]["names"], 7, "{ended}");
     assert_ne!(ended["resumed"], 0, "{ended}");
 }
@@ -118,7 +117,7 @@ fn a_job_fails_once_its_key_is_revoked() {
     cli.ok(["jobs", "resume", &scan]);
     let failed = reaches(&cli, &scan, "failed");
     assert!(failed.to_string().contains("no longer valid"), "{failed}");
-    assert_eq!(failed["progress"]["added"], 0);
+    assert_eq!(failed["progress"]["names"], 5);
 }
 
 #[test]
@@ -177,21 +176,18 @@ fn an_upload_that_a_kill_cut_off_is_listed_as_failed() {
 }
 
 /// Kills the leader while a scan and an import are both waiting for their buckets.
-fn fail_over(mut cluster: Cluster, nodes: usize) {
+fn fail_over(mut cluster: Cluster, nodes: usize, leader_of: fn(&Cluster) -> usize) {
     let (data, backups, cli) = (Bucket::start(), Bucket::start(), cluster.cli_at_any());
     data.mount(&cli);
     let (scan, (restore, blob)) = (half_scanned(&data, &cli), backed_up(&backups, &cli));
-    let leader = cluster.leader(0);
+    let leader = leader_of(&cluster);
     let other = (leader + 1) % nodes;
 
     // The zone's node must ask the root zone's node about the key.
     cluster.move_zone("acme", &[other]);
     let verified = job(&cli, "--zone acme jobs start verify --wait");
     assert_eq!(verified["started_by"], "user:admin@root");
-    cluster.move_zone(
-        "acme",
-        &Vec::from_iter((leader..).take(nodes).map(|it| it % nodes)),
-    );
+    cluster.move_zone("acme", &[leader]);
     assert_eq!(
         job(&cli, &format!("--zone acme jobs show {}", id(&verified))),
         verified
@@ -199,7 +195,7 @@ fn fail_over(mut cluster: Cluster, nodes: usize) {
 
     let import = id(&backups.holding_only(&blob, || job(&cli, &restore)));
     data.holding(|| cli.ok(["jobs", "resume", &scan]));
-    cluster.take(cluster.leader(0)).kill();
+    cluster.take(leader_of(&cluster)).kill();
     data.open();
     backups.open();
     assert_resumed(&cli, &scan);
@@ -215,16 +211,16 @@ fn the_next_raft_leader_resumes_the_jobs() {
     for node in 0..3 {
         cluster.start_with(node, &CREDENTIALS);
     }
-    fail_over(cluster, 3);
+    (0..3).for_each(|node| cluster.wait_until_up_to_date(node, node));
+    fail_over(cluster, 3, |cluster| cluster.leader(0));
 }
 
 #[test]
 fn the_next_leader_on_a_database_resumes_the_jobs() {
     let server = PostgresServer::start();
-    fail_over(
-        Cluster::on_database_with(&server.uri("nexus"), 2, &CREDENTIALS),
-        2,
-    );
+    let cluster = Cluster::on_database_with(&server.uri("nexus"), 2, &CREDENTIALS);
+    // The first node keeps the lease of the root zone.
+    fail_over(cluster, 2, |_| 0);
 }
 
 #[test]

@@ -57,6 +57,10 @@ impl Engine {
                 .add(&run.workflow, number, *id, run.bytes(&record));
             self.edits.put(&entry(RUNS, *id), record);
         }
+        // A record that was deleted on request leaves no trace, unless its changes may be unread.
+        if !self.deleted.is_empty() && self.triggers.behind_since().is_none() {
+            self.deleted.clear();
+        }
         self.purge_excess().await?;
         let (journal, now) = (&self.journal, self.context.now());
         if self.progress.ended / FORGET_EVERY != self.stored.ended / FORGET_EVERY {
