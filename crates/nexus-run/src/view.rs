@@ -312,6 +312,10 @@ impl View {
 
     fn readable(&mut self, ino: Ino) -> Done<Arc<File>> {
         if let Some(file) = self.open.get(&ino) {
+            // The descriptor shows a change from outside before the watch has reported it.
+            if let Some(read) = &mut self.nodes.get_mut(ino)?.read {
+                *read = Stamp::of(&file.metadata()?);
+            }
             return Ok(Arc::clone(file));
         }
         let (path, shown) = self.of(ino)?;
