@@ -7,11 +7,11 @@ use std::process::{Command, Stdio};
 pub(crate) const SYSTEM_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Returns the path of a workspace binary that was built with the same profile as the tests.
-/// `NEXUS_TEST_NODE` names another build of the node.
+/// `NEXUS_TEST_PROGRAM` names another build of the node.
 #[track_caller]
 #[must_use]
 pub fn binary(name: &str) -> PathBuf {
-    if let Some(node) = std::env::var_os("NEXUS_TEST_NODE").filter(|_| name == "nexus-node") {
+    if let Some(node) = std::env::var_os("NEXUS_TEST_PROGRAM").filter(|_| name == "nexus-node") {
         return node.into();
     }
     let test =

@@ -77,7 +77,7 @@ async fn over_grpc(node: &Node<'_>) {
 #[test]
 fn what_retention_lets_go_is_refused_at_every_protocol() {
     let home = Home::new();
-    let node = home.start();
+    let node = home.start_with(&[("NEXUS_HOUSEKEEPING_EVERY", "off")]);
     let cli = node.cli();
     let large = nexus_tests::Random::new(1).content(20_000);
     cli.ok_with_input(["write", "-p", "/logs/a"], &large);
@@ -112,6 +112,10 @@ fn what_retention_lets_go_is_refused_at_every_protocol() {
     assert!(
         metrics.contains("nexus_collected_rows_total 1"),
         "{metrics}"
+    );
+    assert!(
+        cli.fails("retention set /logs/** --keep-within 7m".split(' '))
+            .contains("months")
     );
     let thinned = cli.ok("retention set /logs/** --keep-within 1d --keep-daily 30".split(' '));
     assert_eq!(

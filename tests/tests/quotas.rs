@@ -86,3 +86,23 @@ async fn an_announced_size_is_refused_before_the_body() {
     ok(&root, "quotas remove /");
     http.write("/f", vec![0; 2 << 20]).ok();
 }
+
+#[test]
+fn an_agent_sees_the_quota_of_its_directory_and_cannot_shed_it() {
+    let home = Home::new();
+    let node = home.start();
+    let admin = node.cli();
+    for directory in ["/mine/work", "/hidden"] {
+        ok(&admin, &format!("mkdir -p {directory}"));
+        ok(&admin, &format!("quotas set {directory} --bytes 1000"));
+    }
+    let agent = node.cli_with(&ok(&admin, "-q keys create scout --prefix /mine"));
+    let listed = ok(&agent, "quotas list");
+    assert!(
+        listed.contains("/mine/work") && !listed.contains("hidden"),
+        "{listed}"
+    );
+    refused(&agent, "rm -r /mine/work", "has a quota");
+    refused(&agent, "mv /mine/work /mine/old", "has a quota");
+    ok(&admin, "rm -r /mine/work");
+}

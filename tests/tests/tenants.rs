@@ -198,3 +198,21 @@ fn stalled_uploads_hold_up_only_their_own_key_and_only_until_they_hang_up() {
     wait_for_reserved(0);
     root.write("/b", content).ok();
 }
+
+#[test]
+fn a_small_request_that_would_take_much_memory_is_refused() {
+    let home = Home::new();
+    let node = home.start_with(&[BUDGET]);
+    let (http, values) = (node.http(), format!("[{}0]", "{},".repeat(200_000)));
+    http.write("/lines", "\n".repeat(5_000_000)).ok();
+    for answer in [
+        http.request("POST", "/mcp").body(values).send(),
+        http.post(
+            "/api/v2/edit",
+            &json!({"path": "/lines", "edits": [{"old": "a", "new": "b"}]}),
+        ),
+    ] {
+        assert_eq!(answer.status, 413);
+        assert!(answer.text().contains("memory.max"), "{}", answer.text());
+    }
+}

@@ -64,7 +64,7 @@ pub(crate) fn limits(cargo: Cargo, program: Option<PathBuf>, items: &[String]) -
         .target_directory
         .join("release/nexus-node");
     let program = std::path::absolute(program.unwrap_or(built))?;
-    let node = format!("NEXUS_TEST_NODE={}", program.display());
+    let node = format!("NEXUS_TEST_PROGRAM={}", program.display());
     let items = format!("NEXUS_LIMITS={}", items.join("|"));
     let options = ["--profile", "long", "--no-capture"];
     build_and_run(

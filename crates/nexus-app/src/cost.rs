@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 
 /// The memory for the plan of a change to a tree, and for merging one text at a time.
 const PLAN_BYTES: u64 = 32 << 20;
+/// The memory for one step of a batch, without its content, and the most for a whole batch.
+const STEP_BYTES: u64 = 4 << 10;
+const COMMIT_BYTES: u64 = 128 << 20;
 /// The memory for the chunks that a download reads ahead.
 const DOWNLOAD_BYTES: u64 = 6 << 20;
 /// The memory for the window from which an upload cuts chunks, and for the next one.
@@ -27,8 +30,8 @@ pub(crate) enum Cost {
     Light,
     /// The request may go through many rows.
     Scan,
-    /// The request also keeps what it finds in memory.
-    Plan,
+    /// The request also keeps what it finds, in about this many bytes.
+    Plan(u64),
 }
 
 impl Cost {
@@ -37,21 +40,29 @@ impl Cost {
         macro_rules! is {
             ($($type:ty),*) => { $(operation == std::any::TypeId::of::<$type>())||* };
         }
-        if is!(Undo, Restore, Merge, DiffTrees, FindDuplicates) {
-            Self::Plan
+        let lists_tree = request
+            .get()
+            .is_some_and(|list: &ListDirectory| list.recursive);
+        if let Some(batch) = request.get() {
+            Self::of_batch(batch)
         } else if is!(
             Copy,
-            MeasureUsage,
-            ReadLog,
-            FindByMetadata,
-            FindByTag,
-            TraceLineage
-        ) || request
-            .get()
-            .is_some_and(|list: &ListDirectory| list.recursive)
-            || request
-                .get()
-                .is_some_and(|batch: &Batch| batch.steps.len() > LIGHT_BATCH_STEPS_MAX)
+            Undo,
+            Restore,
+            Merge,
+            DiffTrees,
+            FindDuplicates,
+            MeasureStorage
+        ) {
+            Self::Plan(PLAN_BYTES)
+        } else if lists_tree
+            || is!(
+                MeasureUsage,
+                ReadLog,
+                FindByMetadata,
+                FindByTag,
+                TraceLineage
+            )
         {
             Self::Scan
         } else {
@@ -59,11 +70,23 @@ impl Cost {
         }
     }
 
+    fn of_batch(Batch { steps, .. }: &Batch) -> Self {
+        let copies = steps
+            .iter()
+            .filter(|step| matches!(step, BatchStep::Copy { .. }));
+        match copies.count() as u64 * PLAN_BYTES {
+            0 if steps.len() <= LIGHT_BATCH_STEPS_MAX => Self::Light,
+            for_copies => {
+                Self::Plan(COMMIT_BYTES.min(for_copies + steps.len() as u64 * STEP_BYTES))
+            }
+        }
+    }
+
     pub(crate) fn charge(self, work: Answering<'static>) -> Answering<'static> {
         match self {
             Self::Light => work,
             Self::Scan => offload(work),
-            Self::Plan => offload(Box::pin(memory::within(PLAN_BYTES, work))),
+            Self::Plan(bytes) => offload(Box::pin(memory::within(bytes, work))),
         }
     }
 }

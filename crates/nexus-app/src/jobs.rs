@@ -77,6 +77,9 @@ impl Jobs {
 
     /// Resumes the stored jobs in the zone that serves them. Only the first call has an effect.
     pub(crate) fn serve(&self, zone: &ServedZone) {
+        if self.registry.zone.get().is_some() {
+            return;
+        }
         let stored = self.registry.unended(|_| true);
         if self.registry.zone.set(zone.downgrade()).is_ok() {
             for entry in stored {

@@ -176,6 +176,7 @@ commands! {
     /// Show what takes the zone's storage, and what would free it
     Usage(quotas::Usage),
     /// List and cancel unfinished uploads
+    #[command(alias = "upload")]
     Uploads(uploads::Uploads),
     /// Register directories as workspaces, and list forks
     #[command(name = "workspaces", alias = "workspace")]

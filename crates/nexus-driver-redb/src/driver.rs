@@ -244,6 +244,12 @@ impl RedbMetastore {
     ) -> Result<T> {
         let done = tokio::task::spawn_blocking(work).await;
         done.map_err(|_| self.queue.why_closed())?
+            .inspect_err(|error| {
+                // redb reports damage only to the first read that meets it, so it must be recorded now.
+                if error.kind() == nexus_kernel::Kind::Corrupt {
+                    drop(self.failed(StorageError::Corrupted(error.to_string())));
+                }
+            })
     }
 
     async fn ask<T>(

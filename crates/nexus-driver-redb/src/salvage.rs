@@ -16,6 +16,9 @@ use crate::memtable::Memtable;
 use crate::open::with_suffix;
 use crate::{RedbConfig, error, restore};
 
+/// Clients may know the revisions of lost commits, so this many are never used again.
+const SKIPPED_REVISIONS: u64 = 1 << 20;
+
 /// The readable parts of a store that may be damaged. This type is internal to Nexus.
 pub struct Salvage {
     /// The highest revision that a reader may have seen, as far as the files say.
@@ -51,7 +54,7 @@ impl Salvage {
             let rows = salvage.rows().flatten();
             let newest = rows.map(|row| row.value.revision).max().unwrap_or_default();
             // Commits that only deleted rows, and reserved revisions, have left no trace.
-            salvage.revision = Revision(newest.0 + (1 << 20));
+            salvage.revision = Revision(newest.0 + SKIPPED_REVISIONS);
             let why = "the metastore is missing, or its description of the last commit is damaged";
             salvage.lost_commits = (!is_certain || wal.exists()).then_some((newest, why));
             return Ok(salvage);
@@ -76,6 +79,9 @@ impl Salvage {
         if !is_certain {
             let why = "the metastore's header, or the page that it refers to, is damaged";
             salvage.lost_commits = Some((complete, why));
+        }
+        if salvage.lost_commits.is_some() {
+            salvage.revision.0 += SKIPPED_REVISIONS;
         }
         Ok(salvage)
     }

@@ -180,8 +180,8 @@ impl Session {
         none_if(Kind::NotFound, self.caller.place_of(Ino(dir)).await)
     }
 
-    /// Returns the quotas that apply to a path, outermost first. For an administrator, those of the
-    /// directories below it follow.
+    /// Returns the quotas that apply to a path, outermost first. For an administrator or a key with
+    /// a prefix, those of the visible directories below it follow.
     ///
     /// # Errors
     ///
@@ -192,7 +192,8 @@ impl Session {
         self.caller.permit_at(Action::Stat, &place).await?;
         let top = place.found()?.ino;
         let mut quotas = self.quotas_along(&place.path, &place.chain).await;
-        if !is_permitted(self.caller.administer().await)? {
+        let is_confined = self.context().principal.prefix.is_some();
+        if !is_confined && !is_permitted(self.caller.administer().await)? {
             return Ok(quotas);
         }
         for dir in self.zone.limited_directories() {

@@ -334,7 +334,7 @@ impl Upload {
             OnFailure::Keep
         };
         let mut upload = self;
-        let adding = tokio::spawn(async move {
+        let adding = tokio::spawn(upload.session.tenant().scope(async move {
             let Some(content) = upload.take_in(body, on_failure).await? else {
                 return Ok((upload, None));
             };
@@ -348,7 +348,7 @@ impl Upload {
             let written = write(content).await?;
             upload.note_written().await;
             Ok((upload, Some(written)))
-        });
+        }));
         Box::pin(async move {
             adding.await.map_err(|why| {
                 Error::unavailable(

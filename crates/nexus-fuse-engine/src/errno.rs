@@ -24,6 +24,7 @@ pub(crate) fn errno(error: &Error) -> Errno {
         Kind::Conflict if has("deadlock") => Errno::EDEADLK,
         Kind::Conflict if has("busy") => Errno::EBUSY,
         Kind::Conflict => Errno::ESTALE,
+        Kind::LimitExceeded if has("needed_memory") => Errno::ENOMEM,
         Kind::LimitExceeded if has("loop") => Errno::ELOOP,
         Kind::LimitExceeded if has("locks_max") => Errno::ENOLCK,
         Kind::LimitExceeded if has("names_max") => Errno::EMLINK,

@@ -87,6 +87,7 @@ impl Opened {
         if self.stat.size <= FIRST_BYTES {
             return Ok(self.first);
         }
+        drop(self.first);
         let file = files.read(&self.path, self.at).await?;
         match file.stat.etag == Some(self.etag) {
             true => Ok(file.bytes),

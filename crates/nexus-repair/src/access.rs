@@ -266,6 +266,10 @@ impl Work<'_> {
         };
         relate(stop)?;
         self.raise_format()?;
+        if self.lost_and_found.get() == Some(directory) {
+            let detail = "only administrators can enter it; keep it closed, because it may hold private files";
+            return self.report_on(Access, directory, detail);
+        }
         let detail = format!(
             "closed to all but administrators; review the roles, then open it with `nexus unshare PATH --with {group}`{lift}"
         );

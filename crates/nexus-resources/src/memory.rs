@@ -117,7 +117,7 @@ impl Pool {
             Err(_) => {
                 REFUSALS.fetch_add(1, Ordering::Relaxed);
                 Err(Error::limit(EXHAUSTED)
-                    .with("bytes", bytes)
+                    .with("needed_memory", bytes)
                     .with("retry_after_ms", 1_000))
             }
         }
@@ -183,7 +183,7 @@ async fn reserve_within(bytes: u64, wait: Duration) -> Result<Reservation> {
         Some((budget, _)) if bytes > budget.max(&BUDGET_MIN) / 2 => Err(Error::limit(
             "the request needs more than half of the node's memory; work on a smaller part, or raise the setting `memory.max`",
         )
-        .with("bytes", bytes)
+        .with("needed_memory", bytes)
         .with("budget", budget)),
         Some((_, pool)) => pool.reserve(bytes, wait).await,
     }

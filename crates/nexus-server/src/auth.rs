@@ -55,6 +55,8 @@ pub(crate) async fn require_key<F: Future<Output = Response>>(
     let (mut parts, mut body) = request.into_parts();
     let context = if needs_no_key(parts.uri.path()) {
         body = Body::new(Limited::new(body, ANONYMOUS_BYTES_MAX));
+        // Memory is reserved for the declared length, which a stranger must not choose.
+        parts.headers.remove(http::header::CONTENT_LENGTH);
         anonymous_context(shared, &parts.headers)
     } else {
         context(shared, &parts).await

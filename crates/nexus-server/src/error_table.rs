@@ -14,6 +14,14 @@ pub(crate) fn retry_after(error: &Error) -> Option<[(HeaderName, u64); 1]> {
     Some([(RETRY_AFTER, ms.div_ceil(1000))])
 }
 
+/// Returns the HTTP status of an error. A limit that applies only for now is 429.
+pub(crate) fn http_status(error: &Error) -> StatusCode {
+    match error.kind() {
+        Kind::LimitExceeded if retry_after(error).is_some() => StatusCode::TOO_MANY_REQUESTS,
+        kind => codes(kind).http,
+    }
+}
+
 /// The codes of one error kind in each protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Codes {

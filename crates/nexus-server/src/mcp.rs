@@ -15,7 +15,7 @@ use nexus_mcp::{Endpoint, Operations, Profile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::error_table::{JSON_RPC_INTERNAL, codes};
+use crate::error_table::{JSON_RPC_INTERNAL, http_status, retry_after};
 use crate::protocol::{self, MCP};
 use crate::rest::whole;
 use crate::shared::Shared;
@@ -54,11 +54,20 @@ async fn answer(index: usize, shared: Shared, request: Request) -> Response {
     let (mut parts, body) = request.into_parts();
     // A session may keep the parts, which must not keep the zone alive.
     parts.extensions.remove::<Shared>();
-    let sent = match whole(&parts.headers, body, &shared).await {
-        Ok(sent) => surrogates::replaced(sent),
+    let received = async {
+        let sent = whole(&parts.headers, body, &shared).await?;
+        let reserved = nexus_resources::memory::reserve(parsed_bytes(&sent)).await?;
+        nexus_kernel::Result::<_>::Ok((surrogates::replaced(sent), reserved))
+    };
+    let (sent, _reserved) = match received.await {
+        Ok(received) => received,
         Err(error) => {
             protocol::log(&error);
-            return refusal(codes(error.kind()).http, None, &error.to_string());
+            return (
+                retry_after(&error),
+                refusal(http_status(&error), None, &error.to_string()),
+            )
+                .into_response();
         }
     };
     let envelope = sent.clone();
@@ -72,6 +81,22 @@ async fn answer(index: usize, shared: Shared, request: Request) -> Response {
     let reason = axum::body::to_bytes(answer.into_body(), REASON_BYTES_MAX).await;
     let reason = reason.unwrap_or_default();
     refusal(status, id_of(&envelope), &String::from_utf8_lossy(&reason))
+}
+
+/// Estimates the memory of the JSON trees that rmcp builds from a message, without their strings.
+fn parsed_bytes(message: &[u8]) -> u64 {
+    const VALUE_BYTES: u64 = 1 << 10;
+    let (mut values, mut is_in_string, mut is_escaped) = (0, false, false);
+    for byte in message {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => is_in_string = !is_in_string,
+            b',' | b'[' | b'{' if !is_in_string => values += 1,
+            _ => {}
+        }
+    }
+    values * VALUE_BYTES
 }
 
 fn is_json(answer: &Response) -> bool {

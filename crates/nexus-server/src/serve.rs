@@ -32,8 +32,11 @@ const PROBE_EVERY: Duration = Duration::from_secs(30);
 const PING_EVERY: Duration = Duration::from_secs(30);
 /// The maximum number of concurrent requests on one HTTP/2 connection.
 pub(crate) const STREAMS_MAX: u32 = 1_000;
-/// The HTTP/2 flow-control window, which is large enough to keep a fast link busy.
+/// The HTTP/2 flow-control window, which is large enough to keep a fast link busy. A small memory
+/// budget lowers it.
 const WINDOW_BYTES: u32 = 4 << 20;
+/// An upload that waits for memory fills its own window, and must not stall the uploads that it waits for.
+const WINDOWS_PER_CONNECTION: u32 = 16;
 /// The largest HTTP/2 frame that a client may send. The default of 16 KiB costs a system call each.
 const FRAME_BYTES_MAX: u32 = 256 << 10;
 /// The pause after `accept` fails, for example because too many files are open.
@@ -164,6 +167,8 @@ impl Port {
 }
 
 pub(crate) fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
+    let affordable = nexus_resources::memory::budget().map_or(u64::MAX, |budget| budget >> 10);
+    let window = affordable.min(WINDOW_BYTES.into()) as u32;
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -175,8 +180,8 @@ pub(crate) fn builder(silence_max: Duration) -> Builder<TokioExecutor> {
         .keep_alive_interval(PING_EVERY)
         .max_concurrent_streams(STREAMS_MAX)
         .max_frame_size(FRAME_BYTES_MAX)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES);
+        .initial_stream_window_size(window)
+        .initial_connection_window_size(WINDOWS_PER_CONNECTION * window);
     builder
 }
 

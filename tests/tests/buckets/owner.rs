@@ -142,7 +142,13 @@ fn a_node_without_the_metadata_does_not_collect_the_contents() {
     prefix.assert_refused(&empty, &[], "another node");
     assert_kept(prefix.start(&empty, &[ADOPT]));
     assert_kept(prefix.start(&empty, &[]));
-    let node = prefix.start(&empty, &[("NEXUS_OBJECT_KEEP_ADOPTED", "false")]);
+    let node = prefix.start(
+        &empty,
+        &[
+            ("NEXUS_OBJECT_KEEP_ADOPTED", "false"),
+            ("NEXUS_HOUSEKEEPING_EVERY", "off"),
+        ],
+    );
     let said = node.cli().ok(["gc", "--dry-run"]);
     assert!(said.contains("20 blobs"), "{said}");
 }

@@ -28,11 +28,16 @@ These metrics are present with any choice of stores.";
 
 /// The beginning of the paths of source files that have `metrics!` lists, with the heading and the
 /// introduction of their section.
-const SECTIONS: [(&str, &str, &str); 12] = [
+const SECTIONS: [(&str, &str, &str); 13] = [
     (
         "crates/nexus-host/src/metrics/machine.rs",
-        "Buffers and the disk",
+        "CPU, memory and the disk",
         "Every node has these metrics.",
+    ),
+    (
+        "crates/nexus-fs/src/housekeeping/housekeeper.rs",
+        "Housekeeping",
+        "These metrics cover all zones of the node.",
     ),
     (
         "crates/nexus-node/src/drivers/raft.rs",

@@ -135,6 +135,12 @@ impl Import {
             // The job was interrupted after the zone had switched to its stores.
             return Ok(());
         }
+        // Without a cursor, the job may come from a restored backup, and must not replace a zone unasked.
+        if self.replace && job.read(|it| it.job.resumed > 0 && it.cursor.is_none()) {
+            return Err(Error::conflict(
+                "the import was interrupted before it began, and the zone is unchanged; start it again",
+            ));
+        }
         zones.job = job.clone();
         requester.report = match (&self.source, requester.upload.take()) {
             (Source::Backup { destination, id }, _) => {

@@ -26,6 +26,7 @@ use crate::context::{NAME_BYTES, Owner, decode, ordinal, read_entry};
 
 pub(super) const PROGRESS: &str = "workflows/progress";
 pub(super) const RUNS: &str = "workflows/runs/";
+/// These two lists are written for members of an earlier release, which read them during an upgrade.
 pub(super) const OPEN: &str = "workflows/open/";
 pub(super) const ENDED: &str = "workflows/ended/";
 /// The prefix of the session name under which an execution's changes are logged.

@@ -78,7 +78,7 @@ impl Quotas {
             Some(Action::Remove { path }) => set(path, [Some(0); 3]).await?,
         };
         if quotas.is_empty() && !app.out.is_json() {
-            note("no quota applies");
+            note("no quota applies to this path; to check another, use `nexus quotas list PATH`");
         }
         app.out.show_each(&quotas, |quota, _| line(quota))
     }

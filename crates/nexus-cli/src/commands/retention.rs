@@ -70,7 +70,7 @@ struct Set {
     #[arg(long, value_name = "COUNT")]
     max_versions: Option<u64>,
     /// Keep every version that was superseded within this time, such as 1d
-    #[arg(long, value_name = "TIME", value_parser = points::length)]
+    #[arg(long, value_name = "TIME", value_parser = unambiguous_length)]
     keep_within: Option<Duration>,
     /// Keep the newest COUNT versions of each file, however old they are
     #[arg(long, value_name = "COUNT")]
@@ -90,6 +90,17 @@ struct Set {
     /// Keep the last version of each of the past COUNT years
     #[arg(long, value_name = "COUNT")]
     keep_yearly: Option<u32>,
+}
+
+/// In restic's option of the same name, `m` means months. Reading it as minutes would delete history.
+fn unambiguous_length(text: &str) -> Result<Duration, &'static str> {
+    let has_m = text
+        .split(|it: char| !it.is_alphabetic())
+        .any(|unit| unit.eq_ignore_ascii_case("m"));
+    match has_m {
+        true => Err("`m` could mean minutes or months; give seconds, hours or days, such as 90d"),
+        false => points::length(text).map_err(|_| "expected a length of time, such as 12h or 30d"),
+    }
 }
 
 impl Retention {
@@ -114,6 +125,11 @@ impl Retention {
                 let policy = client
                     .set_thinning_retention(&set.pattern, limits, keep)
                     .await?;
+                if keep != Thinning::default() && keep.within_ms.is_none() && keep.last.is_none() {
+                    crate::report::note(
+                        "even a recent change may now be impossible to undo; add `--keep-within 1d` to prevent that",
+                    );
+                }
                 show(app, &policy)
             }
             Action::List => {

@@ -20,6 +20,7 @@ use crate::result_set::ResultSet;
 /// The number of virtual machine instructions between two checks of the deadline.
 const STEPS: i32 = 1_000;
 const VALUE_BYTES_MAX: i32 = 1 << 20;
+const ROW_BYTES_MAX: i32 = 16 << 20;
 const COLUMNS_MAX: i32 = 100;
 const PATTERN_BYTES_MAX: i32 = 4_096;
 
@@ -150,6 +151,8 @@ fn rows(connection: &Connection, sql: &str, limits: QueryLimits) -> rusqlite::Re
     if width == 0 || !statement.readonly() {
         return Err(rusqlite::Error::InvalidQuery);
     }
+    let share = ROW_BYTES_MAX / i32::try_from(width).unwrap_or(COLUMNS_MAX);
+    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, share.min(VALUE_BYTES_MAX))?;
     let columns = statement.column_names().map(str::to_owned);
     let mut result_set = ResultSet::new(columns.collect(), limits);
     let mut rows = statement.query([])?;
@@ -184,8 +187,8 @@ fn convert_error(error: rusqlite::Error, limits: QueryLimits) -> Error {
             }
             ffi::SQLITE_ERROR | ffi::SQLITE_MISMATCH => wrong_sql(error),
             ffi::SQLITE_TOOBIG => {
-                Error::limit("a value in the query is too large; select less data in each value")
-                    .with("bytes_max", VALUE_BYTES_MAX)
+                Error::limit("a value in the query is too large; select less data in each value, or fewer columns")
+                    .with("bytes_max", VALUE_BYTES_MAX).with("bytes_max_shared_by_columns", ROW_BYTES_MAX)
             }
             code => of_sqlite(code).with("cause", error),
         },

@@ -224,7 +224,7 @@ impl Session {
             .await?
             .is_some()
         {
-            advice += "; delete snapshots, which keep their versions";
+            advice += "; delete snapshots, each of which keeps the whole zone as it was";
         }
         if self.zone.first_row(keys::all_parts()).await?.is_some() {
             advice += "; delete forks, which keep the state that they began with";

@@ -25,6 +25,7 @@ impl SkippedFiles {
     /// that is not specific to this file is returned instead, which ends the search.
     pub(super) fn note<T: Default>(&self, path: &str, error: Error) -> Result<T> {
         match error.kind() {
+            _ if nexus_resources::memory::is_exhausted(&error) => return Err(error),
             Kind::Corrupt | Kind::NotFound | Kind::LimitExceeded => {}
             _ if error.fact("archived").is_some() => {}
             _ => return Err(error),

@@ -111,6 +111,7 @@ pub(crate) async fn remove_expired(zone: &Arc<Shared>) -> Result<()> {
     while let Some((name, record)) = records.next().await? {
         // Check again under the lock: another request may have extended or removed the upload.
         if record.is_expired(session.now())
+            && !zone.uploads.locks.is_in_use(&name)
             && let Some(upload) = Upload::open(&session, name).await?
             && upload.kept.is_expired(session.now())
         {

@@ -28,6 +28,13 @@ pub(crate) struct UploadGuard {
 }
 
 impl UploadLocks {
+    pub(crate) fn is_in_use(&self, name: &str) -> bool {
+        self.0
+            .lock()
+            .get(name)
+            .is_some_and(|line| line.strong_count() > 0)
+    }
+
     /// Signals the current holder to stop, and waits until it has released the lock.
     pub(crate) async fn take(&self, name: &str) -> UploadGuard {
         let line = self.line(name);

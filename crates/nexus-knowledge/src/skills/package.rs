@@ -73,7 +73,13 @@ impl Package {
         let source = self.source.as_deref().unwrap_or(&self.path);
         for (name, (bytes, _)) in &mut self.files {
             if wanted(name) {
-                *bytes = files.read(&join(source, name), at.clone()).await?.bytes;
+                // The copy ends the reservation of this read, so that the next does not wait for it.
+                *bytes = files
+                    .read(&join(source, name), at.clone())
+                    .await?
+                    .bytes
+                    .to_vec()
+                    .into();
             }
         }
         Ok(())

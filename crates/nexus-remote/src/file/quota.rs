@@ -30,7 +30,11 @@ impl Extent {
             Piece::Append(bytes) => self.size.saturating_add(bytes.len() as u64),
             Piece::Truncate(size) => *size,
         };
-        if let Some(most) = self.size_max.filter(|most| size > self.size.max(*most)) {
+        // A zone whose storage is full allows the size 0, and takes no change to a file at all.
+        if let Some(most) = self
+            .size_max
+            .filter(|most| size > self.size.max(*most) || (*most == 0 && self.size > 0))
+        {
             return Err(Error::limit(
                 "the write would exceed a quota; free space, or ask an administrator to raise the quota",
             )

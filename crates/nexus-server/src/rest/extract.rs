@@ -218,8 +218,7 @@ pub(crate) async fn whole(headers: &HeaderMap, body: Body, shared: &Shared) -> R
         }
         if !reserved.covers(bytes as u64) {
             drop(reserved);
-            // A large body of unknown length may grow to the limit.
-            reserved = pool.reserve_incoming(limit as u64).await?;
+            reserved = pool.reserve_incoming(limit.min(4 * bytes) as u64).await?;
         }
         whole.extend_from_slice(&piece);
     }

@@ -10,7 +10,7 @@ use nexus_kernel::{Error, Kind, Outcome};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::error_table::{codes, retry_after};
+use crate::error_table::{http_status, retry_after};
 use crate::protocol::{self, ERROR_HEADER};
 
 /// An error returned by a REST handler.
@@ -108,10 +108,7 @@ impl Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let wait = retry_after(&self.0);
-        let status = match self.0.kind() {
-            Kind::LimitExceeded if wait.is_some() => StatusCode::TOO_MANY_REQUESTS,
-            kind => codes(kind).http,
-        };
+        let status = http_status(&self.0);
         (wait, self.with_status(status)).into_response()
     }
 }

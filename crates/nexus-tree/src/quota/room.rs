@@ -7,6 +7,9 @@ use super::{Load, Meter, refusal};
 use crate::tree::Tree;
 use crate::types::{At, Ino};
 
+/// The rows that even an empty version adds to the history.
+const EMPTY_VERSION_BYTES: u64 = 512;
+
 /// What the quotas left for one file at one moment. Nothing is reserved.
 pub struct Room {
     quotas: Vec<QuotaUse>,
@@ -35,6 +38,11 @@ impl Room {
 
     /// Returns the size to which the file can grow, if bytes are limited.
     pub fn size_max(&self) -> Option<u64> {
+        let is_full =
+            |it: &QuotaUse| it.kind == QuotaKind::Storage && it.available() < EMPTY_VERSION_BYTES;
+        if self.quotas.iter().any(is_full) {
+            return Some(0);
+        }
         let of_bytes = self.quotas.iter().filter(|it| it.kind != QuotaKind::Files);
         let available = of_bytes.map(QuotaUse::available).min()?;
         Some(self.size.saturating_add(available))

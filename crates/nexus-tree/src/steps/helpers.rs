@@ -1,8 +1,9 @@
 //! Helpers that all steps share: checking permissions, finding the parent of a new name, creating
 //! an inode, and logging a change.
 
-use nexus_kernel::{Result, Timestamp};
+use nexus_kernel::{Error, Result, Timestamp};
 use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
 
 use super::make;
 use crate::errors::{not_a_directory, not_found};
@@ -28,7 +29,20 @@ impl Tx<'_> {
 
     /// Checks that the caller may perform `action` on a resolved path.
     pub async fn permit(&self, action: Action, place: &ResolvedPath<'_>) -> Result<()> {
-        self.caller.permit_at(action, place).await
+        self.caller.permit_at(action, place).await?;
+        // A directory that is created in its place would have no quota.
+        if matches!(action, Action::Delete)
+            && let End::Found(entry) = &place.end
+            && entry.is_dir()
+            && !self.tree().quotas_of(entry.ino).is_empty()
+            && !is_permitted(self.caller.administer().await)?
+        {
+            return Err(Error::denied(
+                "only an administrator can remove or move a directory that has a quota; remove its contents instead",
+            )
+            .with("path", &place.path));
+        }
+        Ok(())
     }
 
     /// Checks `action` on everything below a resolved path, if it is a directory.
