@@ -96,7 +96,10 @@ fn an_agent_sees_the_quota_of_its_directory_and_cannot_shed_it() {
         ok(&admin, &format!("mkdir -p {directory}"));
         ok(&admin, &format!("quotas set {directory} --bytes 1000"));
     }
-    let agent = node.cli_with(&ok(&admin, "-q keys create scout --prefix /mine"));
+    let agent = node.cli_with(&ok(
+        &admin,
+        "-q keys create scout --rights read-write --prefix /mine",
+    ));
     let listed = ok(&agent, "quotas list");
     assert!(
         listed.contains("/mine/work") && !listed.contains("hidden"),
