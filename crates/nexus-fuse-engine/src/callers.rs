@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -23,9 +23,10 @@ const SESSION_BYTES_MAX: usize = 128;
 const KNOWN_FOR: Duration = Duration::from_millis(100);
 /// The maximum number of cached processes.
 const KNOWN_MAX: usize = 1024;
-/// The timeout for identifying a process. `/proc` responds immediately unless the process is
-/// blocked in a request to this mount.
+/// How long, and how often, to wait for the identity of a process. `/proc` responds immediately unless
+/// the process is blocked in a request to this mount, but a busy machine may not run the reader at once.
 const PROC_TIMEOUT: Duration = Duration::from_millis(50);
+const PROC_WAITS_MAX: usize = 40;
 const STATUS_BYTES_MAX: u64 = 4 << 10;
 const ENVIRONMENT_BYTES_MAX: u64 = 256 << 10;
 
@@ -73,14 +74,32 @@ impl Callers {
 /// Identifies a process on a blocking thread. Its environment cannot be read while its memory map
 /// is being changed, and that change may be waiting for this mount.
 async fn identify(pid: u32) -> Caller {
-    let read = spawn_blocking(move || caller(pid));
-    match timeout(PROC_TIMEOUT, read).await {
-        Ok(Ok(caller)) => caller,
-        failed => {
-            tracing::debug!(pid, ?failed, "cannot identify the calling program");
-            Caller::default()
+    let reader = Arc::new(OnceLock::new());
+    let started = Arc::clone(&reader);
+    let mut reading = spawn_blocking(move || {
+        _ = started.set(own_thread());
+        caller(pid)
+    });
+    for _ in 0..PROC_WAITS_MAX {
+        match timeout(PROC_TIMEOUT, &mut reading).await {
+            Ok(Ok(caller)) => return caller,
+            Err(_) if !reader.get().copied().flatten().is_some_and(is_blocked) => {}
+            _ => break,
         }
     }
+    tracing::debug!(pid, "cannot identify the calling program");
+    Caller::default()
+}
+
+fn own_thread() -> Option<u32> {
+    let folder = std::fs::read_link("/proc/thread-self").ok()?;
+    folder.file_name()?.to_str()?.parse().ok()
+}
+
+/// Returns whether a thread waits inside the kernel, as it does for another process's memory map.
+fn is_blocked(thread: u32) -> bool {
+    read(thread, "status", STATUS_BYTES_MAX)
+        .is_ok_and(|status| String::from_utf8_lossy(&status).contains("State:\tD"))
 }
 
 /// Reads the name and session of a process. Either may be missing, because the process may have
