@@ -2,15 +2,12 @@
 //!
 //! Work whose cost depends on a file's size, such as an edit, sees to this itself once it knows the size.
 
-use std::sync::Arc;
-
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::*;
 use nexus_dispatch::{Answering, AnyRequest};
 use nexus_kernel::{ByteStream, Result};
 use nexus_resources::cpu::offload;
-use nexus_resources::memory::{self, Reservation};
-use parking_lot::Mutex;
+use nexus_resources::memory::{self, Growing};
 
 /// The memory for the plan of a change to a tree, and for merging one text at a time.
 const PLAN_BYTES: u64 = 32 << 20;
@@ -99,19 +96,16 @@ pub(crate) async fn download(body: ByteStream, length: u64) -> Result<ByteStream
 
 /// Reserves the buffers of an upload in a few steps as it grows, until its stream is dropped.
 pub(crate) fn upload(body: ByteStream) -> ByteStream {
-    let (kept, mut received) = (Arc::<Mutex<Reservation>>::default(), 0);
+    let (kept, mut received) = (Growing::default(), 0);
     Box::pin(body.and_then(move |piece| {
         received += piece.len() as u64;
         let needed = SMALL_UPLOADS
             .into_iter()
             .find(|size| received <= *size)
             .unwrap_or(UPLOAD_BYTES);
-        let reserved = Arc::clone(&kept);
+        let reserved = kept.clone();
         async move {
-            if !reserved.lock().covers(needed) {
-                *reserved.lock() = Reservation::default();
-                *reserved.lock() = memory::reserve_incoming(needed).await?;
-            }
+            reserved.raise(needed, memory::reserve_incoming).await?;
             Ok(piece)
         }
     }))

@@ -20,7 +20,7 @@ pub use nexus_tree::types::parts::record_in_parts;
 const PAGE: usize = 32;
 /// The maximum number of records in one page of the log.
 pub const LOG_LIMIT_MAX: usize = 10_000;
-/// The maximum number of records examined for one page. The page then ends early, with a cursor.
+/// The maximum number of changes examined for one page. The page then ends early, with a cursor.
 const LOOK_MAX: usize = 50_000;
 
 /// Selects records of the operation log. A record must satisfy all given conditions. It matches if
@@ -162,6 +162,7 @@ impl Session {
             let mut rows = rows.into_iter();
             while let Some(row) = rows.next() {
                 let revision = row.record.revision;
+                looked += row.record.changes.len().max(1);
                 if let Some(record) = self.matching(filter, row).await? {
                     let record = rest.unread(record);
                     bytes += parts::bytes(&record);
@@ -172,7 +173,6 @@ impl Session {
                     found.records.push(record);
                 }
                 rest.goes_on_after(revision);
-                looked += 1;
                 found.reach(revision);
                 let full = found.records.len() >= limit || bytes >= PAGE_BYTES_MAX;
                 if full || looked >= LOOK_MAX {

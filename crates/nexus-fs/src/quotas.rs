@@ -243,7 +243,7 @@ impl Session {
     ///
     /// `LimitExceeded` with the fact `quota_files` or `quota_bytes`, or if no file can be so large.
     pub async fn check_announced(&self, request: &CheckSpace) -> Result<Vec<QuotaUse>> {
-        check_file_size(request.size)?;
+        crate::content::check_file_size(request.size)?;
         let view = self.view(At::Latest).await?;
         let place = resolve(&view, &request.path, true).await?;
         self.caller.permit_at(Action::Stat, &place).await?;
@@ -282,11 +282,4 @@ impl Session {
         let room = self.zone.room_for(nearest.unwrap_or(Ino::ROOT.0)).await?;
         Ok(self.committed_base().await?.is_none().then_some(room))
     }
-}
-
-pub(crate) fn check_file_size(size: u64) -> Result<()> {
-    if size <= crate::content::CONTENT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
 }

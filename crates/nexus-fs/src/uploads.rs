@@ -18,7 +18,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Expect, Setting, Settings};
 use serde::{Deserialize, Serialize};
 
-use crate::content::CONTENT_BYTES_MAX;
+use crate::content::{CONTENT_BYTES_MAX, check_file_size};
 use crate::keys;
 use crate::path;
 use crate::records::unreadable;
@@ -202,11 +202,7 @@ impl Session {
 }
 
 fn check_sizes(size: u64, about: &str) -> Result<()> {
-    if size > CONTENT_BYTES_MAX {
-        return Err(
-            Error::limit("a file cannot be larger than 64 GiB; split it").with("size", size),
-        );
-    }
+    check_file_size(size)?;
     if about.len() > ABOUT_BYTES_MAX {
         return Err(Error::limit(
             "the metadata of an upload cannot be larger than 16 KiB; shorten it",

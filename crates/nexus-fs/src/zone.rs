@@ -9,7 +9,6 @@ use async_trait::async_trait;
 use nexus_api::Quota;
 use nexus_kernel::{Error, Guard, Result, Revision, Timestamp};
 use nexus_macros::compile_once;
-use nexus_resources::memory::shrinking;
 use nexus_service_api::{Authorizer, Context, Places, Settings};
 use nexus_store_api::{RecordSource, ServiceTable};
 use nexus_tree::intercept::Interceptor;
@@ -302,7 +301,7 @@ async fn open_shared(
         retention: RetentionInMemory::new(
             tree.moments.newest().unwrap_or_else(|| config.clock.now()),
         ),
-        tree: shrinking(tree),
+        tree: Arc::new(tree),
         config,
         handles,
         rewriting: PathLocks::default(),

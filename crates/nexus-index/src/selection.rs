@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use blake3::{Hash, Hasher};
 use nexus_kernel::Result;
-use nexus_resources::memory::{Shrink, every_other};
+use nexus_resources::memory;
 use quick_cache::Weighter;
 use roaring::RoaringBitmap;
 
@@ -16,19 +16,13 @@ pub(crate) const FEW: u64 = 64;
 
 /// A cache of selections, which any number of indexes can share. Segments never change, so no entry
 /// becomes stale.
-pub struct Cache(quick_cache::sync::Cache<Hash, Arc<Selection>, BySize>);
-
-impl Shrink for Cache {
-    fn shrink(&self) {
-        self.0.retain(every_other());
-    }
-}
+pub struct Cache(Arc<memory::Cache<Hash, Arc<Selection>, BySize>>);
 
 impl Cache {
     /// Creates a cache of about this size.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
-        Self(quick_cache::sync::Cache::with_weighter(256, bytes, BySize))
+        Self(memory::Cache::new(256, bytes, BySize))
     }
 }
 

@@ -13,7 +13,6 @@ use nexus_fs::{Session, Zone};
 use nexus_index::{Cache, Storage};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
-use nexus_resources::memory::shrinking;
 use nexus_service_api::{Entropy, LanguageModel, ServiceRows};
 use nexus_store_api::DerivedStore;
 use parking_lot::Mutex;
@@ -90,8 +89,8 @@ impl Dependencies {
             parser: Arc::new(Parser::new(parser)),
             reranker: None,
             memory_bytes,
-            cache: shrinking(Cache::new(memory_bytes / 32)),
-            vectors: shrinking(VectorCache::new(memory_bytes / 32)),
+            cache: Arc::new(Cache::new(memory_bytes / 32)),
+            vectors: Arc::new(VectorCache::new(memory_bytes / 32)),
             entropy,
         }
     }

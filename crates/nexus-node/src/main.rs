@@ -14,6 +14,10 @@ impl Shrink for FreedPages {
     fn shrink(&self) {
         mimalloc::collect(true);
     }
+
+    fn expire(&self) {
+        self.shrink();
+    }
 }
 
 fn main() -> std::process::ExitCode {

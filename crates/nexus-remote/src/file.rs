@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_client::{Finish, Inodes, Opened, Piece, Stat, Written};
 use nexus_kernel::{Durability, Error, Kind, Result, Timestamp};
-use nexus_types::{CONTENT_BYTES_MAX, Ino};
+use nexus_types::{Ino, check_file_size};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -197,9 +197,9 @@ impl OpenFile {
             ));
         }
         if let Piece::Put(offset, bytes) = &write {
-            check_size(offset.saturating_add(bytes.len() as u64))?;
+            check_file_size(offset.saturating_add(bytes.len() as u64))?;
         } else if let Piece::Truncate(size) = &write {
-            check_size(*size)?;
+            check_file_size(*size)?;
         }
         self.shared.open.make_room().await?;
         let mut state = self.state.lock().await;
@@ -478,13 +478,6 @@ fn put(wal: &mut WriteAheadLog, mut offset: u64, mut bytes: Bytes) {
         wal.put(offset, call);
         offset += length;
     }
-}
-
-fn check_size(size: u64) -> Result<()> {
-    if size <= CONTENT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::limit("a file cannot be larger than 64 GiB").with("size", size))
 }
 
 fn changed(ino: u64) -> Error {

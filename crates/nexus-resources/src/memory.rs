@@ -4,19 +4,22 @@
 //! eighth](Pool::for_bodies). A request reserves for its body first, so neither pool waits for the other
 //! in a circle. Caches have the rest, and [shrink](on_pressure) when that is full.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_kernel::{Error, Result};
+use parking_lot::Mutex;
 
 use crate::{Capacity, FairSemaphore, Load, Permit};
 
+mod cache;
 mod pressure;
 pub(crate) mod system;
 
-pub use pressure::{Shrink, every_other, is_under_pressure, on_pressure, shrinking};
+pub use cache::Cache;
+pub use pressure::{Shrink, is_under_pressure, on_pressure, shrinking};
 pub use system::{in_use, limit};
 
 /// The smallest budget that can be configured.
@@ -124,10 +127,7 @@ impl Pool {
     }
 }
 
-/// Keeps memory reserved until it is dropped.
-///
-/// To get more, drop the reservation and make a larger one. Requests that waited for more while
-/// holding some could block each other.
+/// Keeps memory reserved until it is dropped. Work whose need grows uses [`Growing`].
 #[derive(Default)]
 #[must_use]
 pub struct Reservation {
@@ -149,6 +149,25 @@ impl Reservation {
             Some(_permit) => Bytes::from_owner(Attached { bytes, _permit }),
             None => bytes,
         }
+    }
+}
+
+/// A reservation that its clones share, and that grows with the work.
+#[derive(Clone, Default)]
+pub struct Growing(Arc<Mutex<Reservation>>);
+
+impl Growing {
+    /// Raises the reservation to `bytes`, with [`reserve`] or [`reserve_incoming`].
+    pub async fn raise<F>(&self, bytes: u64, reserve: fn(u64) -> F) -> Result<()>
+    where
+        F: Future<Output = Result<Reservation>>,
+    {
+        if !self.0.lock().covers(bytes) {
+            // Requests that waited for more while holding some could block each other.
+            *self.0.lock() = Reservation::default();
+            *self.0.lock() = reserve(bytes).await?;
+        }
+        Ok(())
     }
 }
 

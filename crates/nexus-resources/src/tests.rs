@@ -122,6 +122,17 @@ async fn caches_shrink_when_the_process_is_large() {
 }
 
 #[test]
+fn a_cached_entry_expires_unless_it_is_read() {
+    let cache = memory::Cache::new(100, 100, quick_cache::UnitWeighter);
+    cache.insert("read", 1);
+    cache.insert("unread", 2);
+    for entries in [2, 1, 1] {
+        cache.expire();
+        assert_eq!((cache.entries(), cache.get(&"read")), (entries, Some(1)));
+    }
+}
+
+#[test]
 fn the_lowest_limit_of_a_cgroup_and_its_ancestors_applies() {
     let mounts = tempfile::tempdir().unwrap();
     for (file, text) in [

@@ -12,10 +12,9 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
 
 use nexus_kernel::Revision;
-use nexus_resources::memory::every_other;
+use nexus_resources::memory::Cache;
 use parking_lot::Mutex;
-use quick_cache::sync::Cache;
-use quick_cache::{Equivalent, Weighter};
+use quick_cache::{Equivalent, UnitWeighter, Weighter};
 
 use crate::records::{DentryRecord, InodeRecord};
 
@@ -85,9 +84,9 @@ struct Shard {
 }
 
 pub struct MetaCache {
-    dentries: Cache<NameKey, CachedDentry, ByBytes>,
-    inodes: Cache<u64, Arc<CachedInode>, ByBytes>,
-    times: Cache<u64, i64>,
+    dentries: Arc<Cache<NameKey, CachedDentry, ByBytes>>,
+    inodes: Arc<Cache<u64, Arc<CachedInode>, ByBytes>>,
+    times: Arc<Cache<u64, i64>>,
     shards: Box<[Mutex<Shard>]>,
     hasher: RandomState,
 }
@@ -97,19 +96,14 @@ impl MetaCache {
     pub fn new(bytes: u64) -> Self {
         let entries = |bytes: u64| usize::try_from(bytes / 300).unwrap_or(usize::MAX);
         let (inodes, dentries) = (bytes / 3 * 2, bytes / 3);
+        let times = entries(bytes / 4).max(64);
         Self {
-            dentries: Cache::with_weighter(entries(dentries), dentries, ByBytes),
-            inodes: Cache::with_weighter(entries(inodes), inodes, ByBytes),
-            times: Cache::new(entries(bytes / 4).max(64)),
+            dentries: Cache::new(entries(dentries), dentries, ByBytes),
+            inodes: Cache::new(entries(inodes), inodes, ByBytes),
+            times: Cache::new(times, times as u64, UnitWeighter),
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             hasher: RandomState::new(),
         }
-    }
-
-    pub(crate) fn shrink(&self) {
-        self.dentries.retain(every_other());
-        self.inodes.retain(every_other());
-        self.times.retain(every_other());
     }
 
     pub fn dentry(&self, parent: u64, name: &str) -> Option<CachedDentry> {
@@ -214,7 +208,7 @@ impl MetaCache {
     }
 
     pub fn entries(&self) -> usize {
-        self.dentries.len() + self.inodes.len()
+        self.dentries.entries() + self.inodes.entries()
     }
 
     fn insert_dentry(&self, parent: u64, name: &str, dentry: CachedDentry) {

@@ -18,11 +18,10 @@ use nexus_kernel::{
     Blob, Durability, Error, FlushBarrier, Kind, Metastore, ObjectKey, ObjectStore, PutMode,
     PutOptions, Result,
 };
-use nexus_resources::memory::every_other;
-pub use nexus_types::CONTENT_BYTES_MAX;
+use nexus_resources::memory::Cache;
+pub use nexus_types::{CONTENT_BYTES_MAX, check_file_size};
 use parking_lot::Mutex;
 use quick_cache::Weighter;
-use quick_cache::sync::Cache;
 
 use crate::etag::{Etag, HashAlgorithm};
 use crate::external::External;
@@ -97,8 +96,8 @@ pub struct ContentStore {
     damaged: Mutex<HashSet<Etag>>,
     relaxed: Arc<RelaxedPuts>,
     metastore: Arc<dyn Metastore>,
-    cache: Cache<Etag, Bytes, ByBytes>,
-    deltas: Cache<Etag, Arc<Delta>, delta::ByMemory>,
+    cache: Arc<Cache<Etag, Bytes, ByBytes>>,
+    deltas: Arc<Cache<Etag, Arc<Delta>, delta::ByMemory>>,
     outlines: outline::RecentOutlines,
     consolidations: background::Consolidations,
     compression: compression::Compression,
@@ -129,8 +128,8 @@ impl ContentStore {
             objects,
             damaged: Mutex::default(),
             metastore,
-            cache: Cache::with_weighter(entries, bytes, ByBytes),
-            deltas: Cache::with_weighter(entries, bytes / DELTA_CACHE_SHARE, delta::ByMemory),
+            cache: Cache::new(entries, bytes, ByBytes),
+            deltas: Cache::new(entries, bytes / DELTA_CACHE_SHARE, delta::ByMemory),
             outlines: outline::RecentOutlines::default(),
             consolidations: background::Consolidations::default(),
             compression: compression::Compression::default(),
@@ -161,9 +160,7 @@ impl ContentStore {
     /// Returns a whole, verified blob from the cache or the object store. Concurrent requests for
     /// the same blob share one read.
     pub async fn blob(&self, etag: &Etag) -> Result<Bytes> {
-        self.cache
-            .get_or_insert_async(etag, self.read_blob(etag))
-            .await
+        self.cache.get_or_load(etag, self.read_blob(etag)).await
     }
 
     /// Reads a whole blob from the object store and verifies its hash.
@@ -247,11 +244,6 @@ impl ContentStore {
         content.ok_or_else(|| {
             lost("stored content is damaged; restore it from a backup, roll the file back, or run `nexus-node repair`")
         })
-    }
-
-    pub(crate) fn shrink(&self) {
-        self.cache.retain(every_other());
-        self.deltas.retain(every_other());
     }
 
     /// Evicts a blob from the in-memory cache.

@@ -363,10 +363,3 @@ fn empty_zone(config: &TreeConfig) -> Txn {
         durability: Durability::Sync,
     }
 }
-
-impl nexus_resources::memory::Shrink for Tree {
-    fn shrink(&self) {
-        self.cache.shrink();
-        self.content.shrink();
-    }
-}

@@ -24,6 +24,18 @@ pub const CONTENT_BYTES_MAX: u64 = 64 << 30;
 /// about a file.
 pub const FACT_KEYS: &str = "nexus.";
 
+/// Refuses a file size above [`CONTENT_BYTES_MAX`].
+pub fn check_file_size(size: u64) -> Result<()> {
+    if size <= CONTENT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(
+        Error::limit("a file cannot be larger than 64 GiB; split it")
+            .with("size", size)
+            .with("bytes_max", CONTENT_BYTES_MAX),
+    )
+}
+
 /// An inode number. It identifies a file, directory or link for as long as it exists, even across
 /// renames, and is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

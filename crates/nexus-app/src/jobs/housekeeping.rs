@@ -104,8 +104,10 @@ impl Scheduler {
     }
 
     fn last(&self, task: &Task) -> Option<Job> {
-        let mut jobs = self.jobs.list().into_iter();
-        jobs.find(|job| job.automatic && job.task == task.name_and_kind().0)
+        let name = task.name_and_kind().0;
+        self.jobs
+            .registry
+            .newest(|job| job.automatic && job.task == name)
     }
 
     fn is_scrubbing(&self) -> bool {

@@ -144,6 +144,13 @@ impl Registry {
         jobs
     }
 
+    pub(super) fn newest(&self, is_wanted: impl Fn(&Job) -> bool) -> Option<Job> {
+        let entries = self.entries.lock();
+        let wanted = entries.values().filter(|it| is_wanted(&it.borrow().job));
+        let newest = wanted.min_by_key(|it| Reverse(it.borrow().job.started));
+        newest.map(|it| it.borrow().job.clone())
+    }
+
     pub(super) fn unended(&self, is_wanted: impl Fn(&Record) -> bool) -> Vec<Entry> {
         let entries = self.entries.lock();
         let unended = entries.values().filter(|entry| {

@@ -16,8 +16,10 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use nexus_kernel::Revision;
+use nexus_resources::memory::is_under_pressure;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::Segment;
 use super::slots::FeedSlots;
@@ -27,6 +29,8 @@ mod tests;
 
 /// The approximate maximum memory of the ring.
 const WEIGHT_MAX: usize = 32 << 20;
+/// The ring drops older segments, because readers that keep up have long passed them.
+const AGE_MAX: Duration = Duration::from_secs(30);
 /// How long the shared task pauses after publishing, for each open feed. Waking every feed for
 /// every commit would cost more than the commit itself.
 const PAUSE_EACH: Duration = Duration::from_micros(15);
@@ -57,7 +61,8 @@ pub(super) struct AwaitedRange {
 /// Consecutive segments, oldest first.
 #[derive(Debug, Default)]
 struct Ring {
-    segments: VecDeque<Arc<Segment>>,
+    /// Each segment with the time at which it was added.
+    segments: VecDeque<(Arc<Segment>, Instant)>,
     /// The revision at which the first segment begins.
     start: Revision,
     /// The revision at which the last segment ends.
@@ -80,19 +85,27 @@ impl Ring {
         if after < self.start {
             return Found::Behind;
         }
-        let at = self.segments.partition_point(|one| one.until <= after);
-        self.segments
-            .get(at)
-            .map_or(Found::AtEnd, |segment| Found::Segment(Arc::clone(segment)))
+        let at = self.segments.partition_point(|(one, _)| one.until <= after);
+        self.segments.get(at).map_or(Found::AtEnd, |(segment, _)| {
+            Found::Segment(Arc::clone(segment))
+        })
     }
 
     fn push(&mut self, segment: Segment) {
         debug_assert_eq!(segment.after, self.end, "a gap in the ring");
         self.end = segment.until;
         self.weight += segment.weight;
-        self.segments.push_back(Arc::new(segment));
-        while self.weight > WEIGHT_MAX && self.segments.len() > 1 {
-            let oldest = self.segments.pop_front().expect("there is more than one");
+        let now = Instant::now();
+        self.segments.push_back((Arc::new(segment), now));
+        let weight_max = if is_under_pressure() {
+            WEIGHT_MAX / 32
+        } else {
+            WEIGHT_MAX
+        };
+        while self.segments.len() > 1
+            && (self.weight > weight_max || now - self.segments[0].1 > AGE_MAX)
+        {
+            let (oldest, _) = self.segments.pop_front().expect("there is more than one");
             self.weight -= oldest.weight;
             self.start = oldest.until;
         }

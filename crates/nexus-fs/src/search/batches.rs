@@ -7,8 +7,7 @@ use std::sync::Arc;
 use async_stream::try_stream;
 use futures::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use nexus_kernel::{Error, Result};
-use nexus_resources::memory::{self, Reservation};
-use parking_lot::Mutex;
+use nexus_resources::memory::{self, Growing};
 
 use super::GrepQuery;
 use super::lines::{Batch, Piece, Plan};
@@ -43,7 +42,7 @@ pub(super) fn batches(
     plan: Arc<Plan>,
     query: GrepQuery,
     missed: Arc<SkippedFiles>,
-    reserved: Arc<Mutex<Reservation>>,
+    reserved: Growing,
 ) -> BoxStream<'static, Result<Batch>> {
     Box::pin(try_stream! {
         let mut pieces = Box::pin(pieces(session, plan, query, missed, reserved));
@@ -65,7 +64,7 @@ fn pieces(
     plan: Arc<Plan>,
     query: GrepQuery,
     missed: Arc<SkippedFiles>,
-    reserved: Arc<Mutex<Reservation>>,
+    reserved: Growing,
 ) -> impl Stream<Item = Result<Piece>> {
     try_stream! {
         let view = session.view(query.at.clone()).await?;
@@ -118,7 +117,7 @@ struct Reader<'a> {
     plan: &'a Plan,
     bytes_max: u64,
     missed: &'a SkippedFiles,
-    reserved: &'a Mutex<Reservation>,
+    reserved: &'a Growing,
 }
 
 struct File {
@@ -156,11 +155,7 @@ impl<'a> Reader<'a> {
 
     /// Raises the search's reservation to `bytes`.
     async fn reserve(&self, bytes: u64) -> Result<()> {
-        if !self.reserved.lock().covers(bytes) {
-            *self.reserved.lock() = Reservation::default();
-            *self.reserved.lock() = memory::reserve(bytes).await?;
-        }
-        Ok(())
+        self.reserved.raise(bytes, memory::reserve).await
     }
 
     async fn inodes(&self, entries: &[DirEntry]) -> Result<Vec<Option<Arc<CachedInode>>>> {

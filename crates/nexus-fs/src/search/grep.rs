@@ -26,9 +26,9 @@ pub(super) fn grep(
         let plan = Arc::new(Plan::new(&query, all_is_text)?);
         let missed = Arc::new(SkippedFiles::default());
         let mut quota = Quota::new(plan.max_per_file);
-        let reserved = Arc::default();
+        let reserved = nexus_resources::memory::Growing::default();
         let batches =
-            batches(session, Arc::clone(&plan), query, Arc::clone(&missed), Arc::clone(&reserved));
+            batches(session, Arc::clone(&plan), query, Arc::clone(&missed), reserved.clone());
         let mut searched =
             batches.map(|batch| search(Arc::clone(&plan), batch)).buffered(PARALLEL);
         while let Some(found) = searched.next().await {

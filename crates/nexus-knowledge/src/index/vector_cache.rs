@@ -6,9 +6,8 @@ use nexus_index::{Entry, Ids};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_ranking::Vectors;
-use nexus_resources::memory::{Shrink, every_other};
+use nexus_resources::memory::Cache;
 use quick_cache::Weighter;
-use quick_cache::sync::Cache;
 
 use super::Index;
 use super::catalog::{ORDER, hash_value};
@@ -17,7 +16,7 @@ use super::content::{Content, PASSAGES};
 /// Hashes of the store with its model and of the content, and the number of passages.
 type CacheKey = [u64; 3];
 
-pub(crate) struct VectorCache(Cache<CacheKey, Arc<Vectors>, BySize>);
+pub(crate) struct VectorCache(Arc<Cache<CacheKey, Arc<Vectors>, BySize>>);
 
 #[derive(Clone)]
 struct BySize;
@@ -28,15 +27,9 @@ impl Weighter<CacheKey, Arc<Vectors>> for BySize {
     }
 }
 
-impl Shrink for VectorCache {
-    fn shrink(&self) {
-        self.0.retain(every_other());
-    }
-}
-
 impl VectorCache {
     pub(crate) fn new(bytes: u64) -> Self {
-        Self(Cache::with_weighter(256, bytes, BySize))
+        Self(Cache::new(256, bytes, BySize))
     }
 }
 
@@ -91,6 +84,6 @@ impl Index {
 
     pub(super) fn drop_cached_vectors(&self) {
         let place = hash_value(self.state.borrow().vectors.place.as_bytes());
-        self.dependencies.vectors.0.retain(|key, _| key[0] != place);
+        self.dependencies.vectors.0.retain(|key| key[0] != place);
     }
 }

@@ -1,15 +1,15 @@
 //! Watches the memory of the process, and makes caches shrink when it is short.
 
-use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nexus_kernel::{Error, Result};
 use parking_lot::Mutex;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+const EXPIRE_EVERY: Duration = Duration::from_mins(5);
 
 static CACHES: Mutex<Vec<Weak<dyn Shrink>>> = Mutex::new(Vec::new());
 static IS_UNDER_PRESSURE: AtomicBool = AtomicBool::new(false);
@@ -19,6 +19,9 @@ pub trait Shrink: Send + Sync {
     /// Frees a good part of that memory. It is called outside the async runtime, and again for as long
     /// as memory is short.
     fn shrink(&self);
+
+    /// Frees what has not been used since the previous call, which was a few minutes ago.
+    fn expire(&self) {}
 }
 
 /// Makes a cache shrink whenever memory is short.
@@ -43,17 +46,16 @@ pub fn is_under_pressure() -> bool {
     IS_UNDER_PRESSURE.load(Ordering::Relaxed)
 }
 
-/// Returns a filter that keeps half of a cache's entries.
-pub fn every_other<K, V>() -> impl Fn(&K, &V) -> bool {
-    let keeps = Cell::new(false);
-    move |_, _| keeps.replace(!keeps.get())
-}
-
 pub(super) fn watch(budget: u64) -> Result<()> {
     let watcher = thread::Builder::new().name("memory".into()).spawn(move || {
+        let mut expired = Instant::now();
         loop {
             thread::park_timeout(LOOK_EVERY);
             look(budget);
+            if expired.elapsed() >= EXPIRE_EVERY {
+                expired = Instant::now();
+                caches().for_each(|cache| cache.expire());
+            }
         }
     });
     watcher.map(drop).map_err(|error| {
@@ -67,12 +69,12 @@ fn look(budget: u64) {
     let is_short = used.saturating_sub(super::load().held) > budget / 2 || used > budget / 4 * 3;
     IS_UNDER_PRESSURE.store(is_short, Ordering::Relaxed);
     if is_short {
-        let caches = CACHES.lock().clone();
-        // The allocator registers first, and must come last to return what the others have freed.
-        caches
-            .iter()
-            .rev()
-            .filter_map(Weak::upgrade)
-            .for_each(|cache| cache.shrink());
+        caches().for_each(|cache| cache.shrink());
     }
+}
+
+fn caches() -> impl Iterator<Item = Arc<dyn Shrink>> {
+    let caches = CACHES.lock().clone();
+    // The allocator registers first, and must come last to return what the others have freed.
+    caches.into_iter().rev().filter_map(|it| it.upgrade())
 }

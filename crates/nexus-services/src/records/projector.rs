@@ -17,9 +17,28 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 /// How often a standby projector polls the progress of the active one.
 const STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The store rests if a zone has not changed this soon after it was opened. A node may open
-/// thousands of zones only to read them.
-const FIRST_CHANGE_WITHIN: Duration = Duration::from_millis(50);
+/// The store rests this soon after a zone was opened, or after an isolated change. A node may use
+/// thousands of zones in turn, and each store that is not resting has a thread.
+const REST_SOON: Duration = Duration::from_millis(50);
+
+/// Decides how long the store stays ready for the next change.
+#[derive(Default)]
+struct Activity {
+    /// The revision of the tables, and when they reached it.
+    last: Option<(Revision, Instant)>,
+}
+
+impl Activity {
+    fn idle_after(&mut self, reached: Revision) -> Duration {
+        if self.last.is_some_and(|(known, _)| known == reached) {
+            return CLAIM_EVERY;
+        }
+        match self.last.replace((reached, Instant::now())) {
+            Some((_, before)) if before.elapsed() < CLAIM_EVERY => CLAIM_EVERY,
+            _ => REST_SOON,
+        }
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct Projector {
@@ -33,11 +52,11 @@ pub(super) struct Projector {
 impl Projector {
     pub(super) async fn run(self) {
         let (mut pause, mut times) = (RETRY_AFTER, BatchTimes::default());
-        let mut idle_after = FIRST_CHANGE_WITHIN;
+        let mut activity = Activity::default();
         loop {
             let attempted = Instant::now();
-            let Err(error) = self.round(&mut times, idle_after).await else {
-                (pause, idle_after) = (RETRY_AFTER, CLAIM_EVERY);
+            let Err(error) = self.round(&mut times, &mut activity).await else {
+                pause = RETRY_AFTER;
                 continue;
             };
             // Losing one race with another node or with garbage collection is normal, so report
@@ -59,7 +78,7 @@ impl Projector {
     /// Runs one round of projection. The position always comes from the database, never from
     /// memory: the database may have been restored or emptied, and a failed update may have been
     /// applied.
-    async fn round(&self, times: &mut BatchTimes, idle_after: Duration) -> Result<()> {
+    async fn round(&self, times: &mut BatchTimes, activity: &mut Activity) -> Result<()> {
         let turn = self.writing.lock().await;
         let began = Instant::now();
         let claim = self.store.claim().await?;
@@ -72,6 +91,12 @@ impl Projector {
                 self.progress.rest(STANDBY_POLL_INTERVAL).await;
                 return Ok(());
             }
+            // The next step of the running rebuild replaces the tables.
+            None if self.progress.is_rebuilding() && !self.progress.wants_rebuild() => {
+                drop(turn);
+                self.progress.rest(STANDBY_POLL_INTERVAL).await;
+                return Ok(());
+            }
             Some(mark) if mark.revision >= newest => mark.revision,
             usable => self.advance(claim.mark, usable, newest).await?,
         };
@@ -80,7 +105,8 @@ impl Projector {
         drop(turn);
         if reached >= newest {
             times.note(began.elapsed());
-            self.gather(reached, times.gathering(), idle_after).await?;
+            self.gather(reached, times.gathering(), activity.idle_after(reached))
+                .await?;
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ impl ContentStore {
                 collect(body, (end - begin) as usize).await
             };
             let name = Etag::of(self.algorithm, &name);
-            let block = self.cache.get_or_insert_async(&name, fetched).await?;
+            let block = self.cache.get_or_load(&name, fetched).await?;
             let part = (at - begin) as usize..(range.end.min(end) - begin) as usize;
             if part.end > block.len() {
                 return Err(cut_short(record));

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use nexus_kernel::{Durability, Result};
 
+use super::check_file_size;
 use super::chunker::Chunk;
 use super::delta::{Delta, damaged};
 use super::extents::{Change, Source};
 use super::layers::{DEPTH_MAX, Layers};
 use super::plan::{Merge, Plan};
 use super::rehash::Rehashed;
-use super::upload::check_size;
 use super::{ChunkReader, ContentStore, Pinned, Placement, Stored};
 use crate::Compiled;
 use crate::etag::Etag;
@@ -57,7 +57,7 @@ impl ContentStore {
         durability: Durability,
     ) -> Compiled<'a, Option<Stored>> {
         Box::pin(async move {
-            check_size(change.size)?;
+            check_file_size(change.size)?;
             let is_small = usize::try_from(change.size).is_ok_and(|size| self.is_inline(size));
             // An attached store needs the whole content for every version.
             let is_base = record.stored_content()?.is_some() && record.external.is_none();

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
 use futures::stream::{FuturesUnordered, TryStreamExt};
-use nexus_kernel::{ByteStream, Durability, Error, Guard, Op, Result, Txn};
+use nexus_kernel::{ByteStream, Durability, Guard, Op, Result, Txn};
 
 use super::chunker::{Chunk, cut};
 use super::delta::Delta;
 use super::outline::{Outline, OutlineHasher, groups_before};
 use super::pins::Pinned;
 use super::windows::Windows;
-use super::{CONTENT_BYTES_MAX, ContentStore};
+use super::{ContentStore, check_file_size};
 use crate::compute::compute;
 use crate::etag::Etag;
 use crate::keys;
@@ -189,7 +189,7 @@ impl Upload {
                 .sum::<u64>();
             self.pinned.push(Arc::new(pinned));
         }
-        check_size(self.size)?;
+        check_file_size(self.size)?;
         Ok(chunks)
     }
 
@@ -206,7 +206,7 @@ impl Upload {
         let chunks = self.push(store, rest.clone()).await?;
         rest.advance(chunks.iter().map(|chunk| chunk.bytes.len()).sum());
         let size = self.size + rest.len() as u64;
-        check_size(size)?;
+        check_file_size(size)?;
         let (whole, last, mut pinned) = self.put_chunks(store, rest, true).await?;
         if let Some(Chunk { etag, bytes }) = last.last() {
             // An append needs the last chunk again, so cache it.
@@ -251,13 +251,6 @@ impl Upload {
         store.put_all(&chunks).await?;
         Ok((whole, chunks, pinned))
     }
-}
-
-pub(super) fn check_size(size: u64) -> Result<()> {
-    if size <= CONTENT_BYTES_MAX {
-        return Ok(());
-    }
-    Err(Error::limit("a file can be at most 64 GiB; split it").with("bytes_max", CONTENT_BYTES_MAX))
 }
 
 /// Divides a chunk list into pages. Each page has the hashes of the groups that begin within it.

@@ -45,3 +45,14 @@ fn the_newest_segment_stays_however_large() {
     assert!(matches!(ring.find(Revision(0)), Found::Behind));
     assert!(matches!(ring.find(Revision(5)), Found::Segment(_)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_ring_that_is_not_full_drops_old_segments() {
+    let mut ring = Ring::default();
+    for after in 0..3 {
+        ring.push(segment(after, after + 1, 1));
+        tokio::time::advance(AGE_MAX).await;
+    }
+    assert!(matches!(ring.find(Revision(0)), Found::Behind));
+    assert!(matches!(ring.find(Revision(1)), Found::Segment(_)));
+}
