@@ -179,6 +179,8 @@ pub use projection::{Barriers, NameChange, NameChanges, NamedFile};
 pub use quotas::QUOTAS_MAX;
 pub use read::READ_WHOLE_BYTES_MAX;
 pub use retained::RetainedContents;
+#[doc(hidden)]
+pub use retention::decode_retention_policy;
 pub use retention::{
     CompactReport, RETENTION_AGE_MAX, RETENTION_AGE_MIN, RETENTION_DEFAULT, RETENTION_POLICIES_MAX,
     RetentionLimits, RetentionPolicy, Thinning,

@@ -236,13 +236,20 @@ impl Shared {
         let page = view
             .scan(keys::all_retention(), 2 * RETENTION_POLICIES_MAX)
             .await?;
-        let policies = page.entries.into_iter().map(|entry| {
-            let pattern = String::from_utf8_lossy(&entry.key[1..]).into_owned();
-            let record: PolicyRecord = records::decode(entry.value.bytes)?;
-            Ok(record.into_policy(pattern))
-        });
-        policies.collect()
+        let rows = page.entries.into_iter();
+        rows.map(|row| decode_retention_policy(&row.key, row.value.bytes))
+            .collect()
     }
+}
+
+/// Decodes the row of a retention policy.
+///
+/// # Errors
+///
+/// Returns `Corrupt` if the value is not a policy.
+pub fn decode_retention_policy(key: &[u8], value: Bytes) -> Result<RetentionPolicy> {
+    let record: PolicyRecord = records::decode(value)?;
+    Ok(record.into_policy(String::from_utf8_lossy(&key[1..]).into_owned()))
 }
 
 /// Checks that a row is a valid policy, and returns the reason if it is not. `pattern` is the row

@@ -20,11 +20,13 @@ const KEYS: &str = "r\x01keys\0";
 const LINKS: &str = "r\x01links\0";
 const USERS: &str = "r\x01users\0";
 const AGENTS: &str = "r\0agents\0";
+const PLUGINS: &str = "r\0plugins\0";
 const RELATIONS: &str = "r\0relations\0";
 /// The services whose rows let somebody in, or send data out.
-const GRANTING: [&str; 9] = [
+const GRANTING: [&str; 10] = [
     KEYS,
     LINKS,
+    PLUGINS,
     "r\x01credentials\0",
     "r\x01exporters\0",
     "r\x01peerkeys\0",
@@ -34,8 +36,9 @@ const GRANTING: [&str; 9] = [
     "r\0references\0",
 ];
 /// The services for which a missing or outdated row can widen the access of an existing key.
-const RESTRICTING: [&str; 7] = [
+const RESTRICTING: [&str; 8] = [
     AGENTS,
+    PLUGINS,
     RELATIONS,
     USERS,
     "r\x01hooks\0",

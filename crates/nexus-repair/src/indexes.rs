@@ -54,13 +54,11 @@ impl Work<'_> {
         }
         // An outdated or incomplete set of policies could delete history that should be kept.
         self.report(Uncertain, None, "any retention policies must be set again")?;
-        self.rows.each(keys::all_retention(), |policy| {
-            self.rows.remove(&policy.key)?;
-            self.report(
-                Lost,
-                None,
-                &format!("the retention policy for {}", policy.text_from(1)),
-            )
+        self.rows.each(keys::all_retention(), |row| {
+            self.rows.remove(&row.key)?;
+            let policy = nexus_fs::decode_retention_policy(&row.key, row.bytes)?;
+            let detail = format!("the retention policy {}", serde_json::json!(policy));
+            self.report(Lost, None, &detail)
         })
     }
 

@@ -189,6 +189,36 @@ fn gc_keeps_what_a_backup_refers_to_until_that_backup_is_pruned() {
 }
 
 #[test]
+fn automatic_gc_frees_only_what_no_backup_refers_to() {
+    let (s3, home) = (S3::start(), Home::new());
+    let node = home.start_with(&s3.settings(&[]));
+    let cli = node.cli();
+    cli.ok_with_input(["write", "/large"], &large(1));
+    cli.ok(["backup"]);
+    cli.ok_with_input(["write", "/large"], &large(2));
+    remove_for_good(&cli);
+    cli.ok_with_input(["write", "/live"], &large(3));
+    // The restart ends the five minutes for which an export protects all contents.
+    node.stop();
+
+    let node = home.start_with(&s3.settings(&[("NEXUS_HOUSEKEEPING_EVERY", "1s")]));
+    let cli = node.cli();
+    let collected = || -> u64 {
+        let jobs = json_lines(&cli, &["jobs", "list"]);
+        let automatic = jobs.iter().filter(|job| job["automatic"] == true);
+        automatic
+            .filter_map(|job| job["progress"]["blobs"].as_u64())
+            .sum()
+    };
+    Polling::by_process().until("the sweep", || collected() > 0);
+    assert_eq!(collected(), 1);
+    cli.ok(["backup", "prune", "--keep", "0"]);
+    Polling::by_process().until("the backup's blob to be freed", || collected() == 2);
+    assert!(cli.run(["cat", "/live"]).stdout == large(3));
+    cli.ok(["verify"]);
+}
+
+#[test]
 fn the_schedule_collects_what_gc_had_to_leave_once_its_backups_are_gone() {
     let (s3, home) = (S3::start(), Home::new());
     let schedule = [("NEXUS_BACKUP_EVERY", "1s"), ("NEXUS_BACKUP_KEEP", "1000")];

@@ -296,6 +296,27 @@ fn copy_of(home: &Home) -> Home {
 }
 
 #[test]
+fn after_lost_commits_the_report_has_the_retention_rules_and_doubts_the_plugins() {
+    let home = Home::new();
+    let node = home.start_with(&SETTINGS);
+    let policy = "retention set /logs/** --max-versions 5 --keep-daily 30";
+    node.cli().ok(policy.split(' '));
+    node.stop();
+    Damage::Header.apply(&home.data(), &mut Random::new(0));
+    let (_, findings) = repaired(&home, &SETTINGS, &[]);
+    let detail_after = |start: &str| {
+        let mut all = findings.iter();
+        all.find_map(|it| it["detail"].as_str()?.strip_prefix(start))
+            .unwrap_or_else(|| panic!("{findings:?}"))
+    };
+    let removed: Value = detail_after("the retention policy ").parse().unwrap();
+    assert_eq!(removed["pattern"], "/logs/**");
+    assert_eq!(removed["max_versions"], 5);
+    assert_eq!(removed["keep"]["daily"], 30);
+    assert!(detail_after("restrictions may be lost").contains("plugins"));
+}
+
+#[test]
 fn a_lost_restriction_closes_the_zone_unless_a_backup_and_the_log_confirm_the_roles() {
     let (home, backups) = (Home::new(), Folder::new());
     let node = home.start_with(&SETTINGS);

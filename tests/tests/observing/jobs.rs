@@ -60,12 +60,13 @@ impl Bucket {
     /// A node that has it mounted on `/data`, with a file in each of three directories.
     fn mounted_in<'home>(&self, home: &'home Home) -> Node<'home> {
         let node = home.start_with(&CREDENTIALS);
-        self.mount(&node.cli());
+        self.mount(&node.cli(), "");
         node
     }
 
-    fn mount(&self, cli: &Cli) {
-        cli.ok(["mount-store", &uri(self.address, "data"), "/data"]);
+    fn mount(&self, cli: &Cli, options: &str) {
+        let store = uri(self.address, "data") + options;
+        cli.ok(["mount-store", &store, "/data"]);
         for path in ["/data/a/1", "/data/b/2", "/data/c/3"] {
             cli.ok(["write", "-p", path, "text"]);
         }

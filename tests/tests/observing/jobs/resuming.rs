@@ -1,5 +1,6 @@
 //! Tests that jobs resume from their checkpoints after a kill, a move and a failover.
 
+use nexus_test_s3::{ACCESS_KEY, SECRET};
 use nexus_testkit::postgres_server::PostgresServer;
 use nexus_tests::{Cli, Cluster, Home, Polling, Process, Random, WAIT_MAX};
 use serde_json::Value;
@@ -178,7 +179,7 @@ fn an_upload_that_a_kill_cut_off_is_listed_as_failed() {
 /// Kills the leader while a scan and an import are both waiting for their buckets.
 fn fail_over(mut cluster: Cluster, nodes: usize, leader_of: fn(&Cluster) -> usize) {
     let (data, backups, cli) = (Bucket::start(), Bucket::start(), cluster.cli_at_any());
-    data.mount(&cli);
+    data.mount(&cli, "");
     let (scan, (restore, blob)) = (half_scanned(&data, &cli), backed_up(&backups, &cli));
     let leader = leader_of(&cluster);
     let other = (leader + 1) % nodes;
@@ -202,16 +203,39 @@ fn fail_over(mut cluster: Cluster, nodes: usize, leader_of: fn(&Cluster) -> usiz
     assert_restored(&cli, &import);
 }
 
+/// Moves a zone to another member while its scan is waiting for the bucket.
+fn move_during_a_scan(cluster: &Cluster, bucket: &Bucket) {
+    let key = cluster.cli_at_any().ok(["zone", "create", "team"]);
+    cluster.move_zone("team", &[0]);
+    let cli = Cli::new(&cluster.url(), key.trim());
+    let secret = format!("aws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {SECRET}\n");
+    cli.ok_with_input(["credentials", "set", "ours"], secret.as_bytes());
+    bucket.mount(&cli, "&credentials=ours");
+    let scan = half_scanned(bucket, &cli);
+    bucket.holding_only("data%2Fc%2F", || cli.ok(["jobs", "resume", &scan]));
+    cluster.move_zone("team", &[1]);
+    bucket.open();
+    assert_resumed(&cli, &scan);
+}
+
 #[test]
 fn the_next_raft_leader_resumes_the_jobs() {
+    let (bucket, master) = (Bucket::start(), "k".repeat(32));
+    let mountable = format!("s3://,http://{}", bucket.address);
+    let own = [
+        ("NEXUS_MASTER_KEY", "env:MASTER"),
+        ("MASTER", &*master),
+        ("NEXUS_MOUNTABLE", &*mountable),
+    ];
     let mut cluster = Cluster::of(3);
     for node in 0..3 {
         cluster.take(node).kill();
     }
     for node in 0..3 {
-        cluster.start_with(node, &CREDENTIALS);
+        cluster.start_with(node, &[&CREDENTIALS[..], &own].concat());
     }
     (0..3).for_each(|node| cluster.wait_until_up_to_date(node, node));
+    move_during_a_scan(&cluster, &bucket);
     fail_over(cluster, 3, |cluster| cluster.leader(0));
 }
 
