@@ -74,6 +74,12 @@ impl Folder {
                 fs::hard_link(&node, &copy).or_else(|_| fs::copy(&node, &copy).map(drop))
             })
             .with_context(|| format!("could not copy {}", program.node.display()))?;
+        // The disk may still be busy freeing the data of the previous node.
+        let synced = Command::new("sync")
+            .arg("--file-system")
+            .arg(&copy)
+            .status()?;
+        anyhow::ensure!(synced.success(), "could not flush {}", data.path.display());
         let mut command = command(&copy);
         command
             .args(["--listen", "127.0.0.1:0", "--data"])

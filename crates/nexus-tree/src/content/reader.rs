@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::{self, TryStreamExt};
 use nexus_kernel::{ByteStream, Error, Freshness, Metastore, Result, Scan};
 use nexus_resources::Tenant;
+use nexus_resources::cpu::compute;
 
 use super::chunk_reader::Page;
 use super::{ContentStore, blob_key};
@@ -19,6 +20,8 @@ use crate::records::{self, ChunkRecord, InodeRecord, ManifestPage, place, unread
 
 /// The number of chunks to prefetch.
 const READ_AHEAD: usize = 3;
+const LARGE_BUFFER_BYTES: usize = 2 << 20;
+const SMALL_PIECE_BYTES: usize = 128 << 10;
 
 /// A chunk and its offset in the content.
 #[derive(Clone, Copy)]
@@ -252,22 +255,28 @@ pub async fn collect(mut body: ByteStream, size: usize) -> Result<Bytes> {
     let Some(first) = body.try_next().await? else {
         return Ok(Bytes::new());
     };
-    if first.len() >= size {
-        return match body.try_next().await? {
-            None => Ok(first),
-            Some(second) => gather(body, size, &[first, second]).await,
-        };
-    }
-    gather(body, size, &[first]).await
-}
-
-async fn gather(mut body: ByteStream, size: usize, head: &[Bytes]) -> Result<Bytes> {
-    let mut bytes = BytesMut::with_capacity(size);
-    head.iter().for_each(|piece| bytes.extend_from_slice(piece));
+    let Some(second) = body.try_next().await? else {
+        return Ok(first);
+    };
+    let mut bytes = append(BytesMut::with_capacity(size), first).await?;
+    bytes = append(bytes, second).await?;
     while let Some(piece) = body.try_next().await? {
-        bytes.extend_from_slice(&piece);
+        bytes = append(bytes, piece).await?;
     }
     Ok(bytes.freeze())
+}
+
+/// Filling a large new buffer is heavy work, because the kernel must first prepare each page.
+async fn append(mut bytes: BytesMut, piece: Bytes) -> Result<BytesMut> {
+    let is_heavy = bytes.capacity() > LARGE_BUFFER_BYTES && piece.len() > SMALL_PIECE_BYTES;
+    let copy = move || {
+        bytes.extend_from_slice(&piece);
+        bytes
+    };
+    match is_heavy {
+        true => compute(copy).await,
+        false => Ok(copy()),
+    }
 }
 
 fn slice(bytes: &Bytes, range: &Range<u64>) -> Bytes {
