@@ -7,6 +7,7 @@
 //! and gRPC method.
 #![deny(missing_docs)]
 
+mod activity;
 mod audit;
 mod backups;
 mod changes;
@@ -64,6 +65,7 @@ mod workflows;
 mod workspaces;
 mod zones;
 
+pub use activity::*;
 pub use audit::*;
 pub use backups::*;
 pub use changes::*;

@@ -94,3 +94,9 @@ impl PathField for Option<String> {
         self.as_ref()?.within(directory)
     }
 }
+
+impl PathField for Vec<String> {
+    fn within(&self, directory: &str) -> Option<&str> {
+        self.iter().find_map(|path| path.within(directory))
+    }
+}

@@ -1,6 +1,8 @@
 //! Looks up the policy of an operation for callers that have only its descriptor, a [`Row`].
 
-use crate::{Policy, Retry, Row, changes, compare, files, history, metadata, quotas, search};
+use crate::{
+    Policy, Retry, Row, activity, changes, compare, files, history, metadata, quotas, search,
+};
 
 impl Row {
     /// Returns whether the operation takes an idempotency key, and so may be resent if its response
@@ -22,6 +24,7 @@ impl Row {
     /// Returns the declared policy, if this is an operation on files.
     fn policy(&self) -> Option<Policy> {
         let groups = [
+            activity::OPERATIONS,
             changes::OPERATIONS,
             compare::OPERATIONS,
             files::OPERATIONS,

@@ -224,6 +224,10 @@ pub struct Undo {
     /// reported in `kept` by a dry run.
     #[serde(default)]
     pub discard: Vec<String>,
+    /// Only undo changes at or below these paths, at most 10,000. A file that was moved to or from
+    /// one of them is included under its other names too. An empty list selects all changes.
+    #[serde(default)]
+    pub paths: Vec<String>,
     /// Only undo changes at or below this path.
     pub path_prefix: Option<String>,
     /// When the change is acknowledged: once it is durable (`sync`, the default), or as soon as it

@@ -23,6 +23,7 @@ operations! { "workspaces":
     MakeFork => Changed: "fork", Post "/api/v2/forks", "Workspaces/Fork" [Paths(from, to)];
     ListForks => ForkPage: "list_forks", Get "/api/v2/forks", "Workspaces/ListForks" [Zone];
     Merge => MergeReport: "merge", Post "/api/v2/merge", "Workspaces/Merge" [Paths(fork, into)];
+    MergeTexts => MergedText: "merge_texts", Post "/api/v2/merge/texts", "Files/MergeTexts", reading [Zone];
 }
 
 /// A directory that is registered as a workspace.
@@ -353,6 +354,10 @@ pub struct Merge {
     /// `markers`, `ours` or `theirs`.
     #[serde(default)]
     pub strategy: MergeStrategy,
+    /// How to resolve the conflicts at individual paths. Other conflicts follow `strategy`. The
+    /// merge fails with `conflict` if one of these paths has no conflict.
+    #[serde(default)]
+    pub resolutions: Vec<MergeResolution>,
     /// Report what would happen without changing anything.
     #[serde(default)]
     pub dry_run: bool,
@@ -361,4 +366,55 @@ pub struct Merge {
     #[serde_as(as = "Acknowledged")]
     #[serde(default)]
     pub durability: Durability,
+}
+
+/// How to resolve the conflicts of a merge at one path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MergeResolution {
+    /// The path, as listed in the report's `conflicts`.
+    pub path: String,
+    /// The version to keep: `into`, `fork` or `content`.
+    pub take: MergeChoice,
+    /// With `take: content`, the new text of the file, at most 4 MiB.
+    pub content: Option<String>,
+    /// Fail with `conflict` unless the target's file has this etag.
+    pub if_match: Option<String>,
+}
+
+/// The version that resolves a conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum MergeChoice {
+    /// Keep the target's version.
+    Into,
+    /// Take the fork's version. This does not resolve a conflict of names or file types.
+    Fork,
+    /// Write the given text. This resolves only a conflict between two contents.
+    Content,
+}
+
+/// Merge two versions of a text line by line, without changing any file.
+///
+/// Each text may have at most 4 MiB.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MergeTexts {
+    /// The text from which both versions were made.
+    pub base: String,
+    /// One version, which comes first in a conflict.
+    pub ours: String,
+    /// The other version.
+    pub theirs: String,
+}
+
+/// The result of merging two versions of a text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct MergedText {
+    /// The merged text, with conflict markers as the merge strategy `markers` writes them.
+    pub text: String,
+    /// The number of conflicts.
+    pub conflicts: u64,
 }

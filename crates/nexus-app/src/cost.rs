@@ -47,6 +47,9 @@ impl Cost {
             Undo,
             Restore,
             Merge,
+            MergeTexts,
+            ListActivity,
+            ReviewSession,
             DiffTrees,
             FindDuplicates,
             MeasureStorage
@@ -56,6 +59,7 @@ impl Cost {
             || is!(
                 MeasureUsage,
                 ReadLog,
+                ListLastChanges,
                 FindByMetadata,
                 FindByTag,
                 TraceLineage

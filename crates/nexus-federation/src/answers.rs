@@ -83,6 +83,11 @@ outward! {
     Edited { diff diff, part stat }
     FileBytes { part stat }
     Version { name author }
+    ActivityPage { part sessions }
+    SessionSummary { name actor, name other_actors, name on_behalf_of, path directory, path paths }
+    SessionReview { part summary, part files }
+    ChangedFile { path path, path old_path }
+    LastChange { path path, name actor, name on_behalf_of }
     CurrentRevision {}
     FileDiff { diff text, part old, part new }
     TreeDiffPage { part changes }

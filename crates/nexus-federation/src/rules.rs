@@ -237,6 +237,9 @@ fn history(rules: &mut Rules) {
         ListVersions => p.enters([&mut r.path]);
         ListVersionSources => p.enters([&mut r.path]);
         Rollback => p.enters([&mut r.path]).durability(r.durability);
+        ListActivity => p.searches(r.path_prefix.get_or_insert_default()).names(&mut r.actor);
+        ReviewSession => p.searches(r.path_prefix.get_or_insert_default()).names(&mut r.actor);
+        ListLastChanges => p.entries(&mut r.paths).at(&r.at);
         ReadLog => p.log(r);
         Items<ReadLog> => p.log(&mut r.0);
         DiffFiles => match &r.from {
@@ -245,7 +248,8 @@ fn history(rules: &mut Rules) {
         };
         DiffTrees => p.enters([&mut r.path]).enters(&mut r.to_path).at(&r.from);
         TraceLineage => p.enters([&mut r.path]).at(&r.at);
-        Undo => p.enters(&mut r.path_prefix).entries(&mut r.discard).names(&mut r.actor).durability(r.durability);
+        Undo => p.enters(&mut r.path_prefix).entries(&mut r.discard).entries(&mut r.paths)
+            .names(&mut r.actor).durability(r.durability);
         Restore => {
             let absolute = r.paths.iter_mut().filter(|path| path.starts_with('/'));
             p.enters([&mut r.path]).enters(absolute).at(&r.at).durability(r.durability)

@@ -57,6 +57,7 @@
 //! }
 //! ```
 
+mod activity;
 mod archive;
 mod attached;
 mod based_on;
@@ -207,7 +208,7 @@ pub use types::{
 };
 pub use undo::{
     OnConflict, RestoreOptions, UNDO_DISCARD_MAX, UNDO_OPERATIONS_MAX, UndoConflict, UndoEffect,
-    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoReport, UndoWhat,
+    UndoKind, UndoLines, UndoMerged, UndoOptions, UndoReport, UndoWhat, check_undo_paths,
 };
 pub use uploads::{UPLOAD_AGE_MAX, UPLOADS_BYTES_MAX, UPLOADS_MAX, Upload};
 pub use workspaces::{

@@ -225,6 +225,51 @@ impl Session {
     }
 }
 
+/// Reads the first row of each record in a part of the log, without checking permissions.
+pub(crate) struct Heads {
+    rest: Remaining,
+    rows: std::vec::IntoIter<Head>,
+    more: bool,
+}
+
+impl Heads {
+    /// Selects the records after `after` and up to `until`, of one session if it is given.
+    pub(crate) fn newest_first(session: Option<String>, after: Revision, until: Revision) -> Self {
+        let rest = Remaining {
+            session,
+            after,
+            until,
+            backward: true,
+            turned: false,
+            goes_on: false,
+            within: None,
+        };
+        Self {
+            rest,
+            rows: Vec::new().into_iter(),
+            more: after < until,
+        }
+    }
+
+    pub(crate) fn oldest_first(after: Revision, until: Revision) -> Self {
+        let mut heads = Self::newest_first(None, after, until);
+        heads.rest.backward = false;
+        heads
+    }
+
+    pub(crate) async fn read(&mut self, files: &Session) -> Result<Option<Head>> {
+        if self.more && self.rows.as_slice().is_empty() {
+            files.caller.check_may_continue()?;
+            let (rows, more) = files.log_rows(&self.rest).await?;
+            if let Some(last) = rows.last() {
+                self.rest.goes_on_after(last.record.revision);
+            }
+            (self.rows, self.more) = (rows.into_iter(), more);
+        }
+        Ok(self.rows.next())
+    }
+}
+
 /// The records collected for one page.
 #[derive(Default)]
 struct Found {

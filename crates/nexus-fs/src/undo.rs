@@ -19,6 +19,7 @@ use crate::steps::ATTEMPTS_MAX;
 use crate::types::At;
 
 mod apply;
+mod chosen;
 mod classify;
 mod collect;
 mod conflicts;
@@ -48,6 +49,7 @@ mod version_chain;
 mod visibility;
 mod work;
 
+pub use chosen::check_undo_paths;
 pub use discard::UNDO_DISCARD_MAX;
 pub use nexus_api::{OnConflict, UndoConflict, UndoLines, UndoMerged};
 pub use restore::RestoreOptions;

@@ -26,6 +26,7 @@ mod memories;
 mod people;
 mod quotas;
 mod records;
+mod review;
 mod sharing;
 mod skills;
 mod stores;
@@ -355,6 +356,7 @@ lists! {
     Subscription = ListWebhooksResponse { webhooks };
     Workflow = ListWorkflowsResponse { workflows };
     WorkflowTool = ListWorkflowToolsResponse { tools };
+    LastChange = ListLastChangesResponse { changes };
     Version = VersionsResponse { versions };
     Duplicates = DuplicatesResponse { sets };
     RetentionPolicy = ListRetentionResponse { policies };

@@ -2,7 +2,8 @@
 
 use futures::StreamExt;
 use nexus_api::{
-    DiffFiles, DiffTrees, GetRevision, ListVersions, ReadLog, Rollback, Sync, TraceLineage, convert,
+    DiffFiles, DiffTrees, GetRevision, ListActivity, ListLastChanges, ListVersions, ReadLog,
+    ReviewSession, Rollback, Sync, TraceLineage, convert,
 };
 use nexus_dispatch::Items;
 use nexus_dispatch::requests::ListVersionSources;
@@ -52,6 +53,20 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, _: GetRevision| async move { call.files.revision().await.map(Into::into) });
     table.serve(|call, _: Sync| async move { call.files.sync().await.map(Into::into) });
+    serve_comparisons(table);
+}
+
+fn serve_comparisons(table: &mut Table) {
+    table.serve(
+        |call, request: ListActivity| async move { call.files.list_activity(request).await },
+    );
+    table.serve(
+        |call, request: ReviewSession| async move { call.files.review_session(request).await },
+    );
+    table.serve(|call, request: ListLastChanges| async move {
+        let at = At::try_from(&request.at)?;
+        call.files.last_changes(&request.paths, at).await
+    });
     table.serve(|call, request: DiffFiles| async move {
         let (from, to) = (side(request.from)?, side(request.to)?);
         let to_path = request.to_path.as_deref().unwrap_or(&request.path);

@@ -13,7 +13,9 @@ pub(super) fn serve(table: &mut Table) {
             what: what(&request)?,
             ..request.{dry_run, on_conflict, path_prefix, durability}
         });
-        let undone = call.files.undo_discarding(options, &request.discard);
+        let undone = call
+            .files
+            .undo_paths(options, &request.paths, &request.discard);
         undone.await.map(Into::into)
     });
     table.serve(|call, request: Restore| async move {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_api::{
-    GetWorkspace, ListForks, ListWorkspaces, MakeFork, Merge, RegisterWorkspace,
+    GetWorkspace, ListForks, ListWorkspaces, MakeFork, Merge, MergeTexts, RegisterWorkspace,
     UnregisterWorkspace, convert,
 };
 use nexus_fs::{ForkOptions, MergeOptions, NewWorkspace};
@@ -44,10 +44,13 @@ pub(super) fn serve(table: &mut Table) {
             .forks(request.of.as_deref(), limit, request.cursor.as_deref());
         page.await.map(Into::into)
     });
+    table.serve(
+        |call, request: MergeTexts| async move { call.files.merge_given_texts(request).await },
+    );
     table.serve(|call, request: Merge| async move {
         let options = convert!(MergeOptions { ..request.{into, strategy, dry_run, durability} });
         call.files
-            .merge(&request.fork, options)
+            .merge_resolving(&request.fork, options, &request.resolutions)
             .await
             .map(Into::into)
     });

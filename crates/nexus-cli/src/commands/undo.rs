@@ -5,9 +5,9 @@ mod last;
 use std::collections::HashSet;
 
 use clap::{ArgGroup, Args};
+use nexus_api::{ListLastChanges, Undo as UndoRequest, ask};
 use nexus_client::{
-    Kind, OnConflict, Result, Revision, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoOptions,
-    UndoReport, UndoWhat,
+    Kind, OnConflict, Result, Revision, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoReport,
 };
 
 use crate::app::App;
@@ -75,6 +75,10 @@ pub struct Undo {
     /// Undo only the changes at or below this path
     #[arg(long)]
     path: Option<RemotePath>,
+    /// Undo only the changes to this file or directory, following its renames; may be given more
+    /// than once
+    #[arg(long, value_name = "PATH", conflicts_with = "last")]
+    only: Vec<RemotePath>,
     /// What to do with files that have conflicting later changes: abort, skip or force
     #[arg(long, value_name = "CHOICE", default_value = "abort")]
     on_conflict: OnConflict,
@@ -102,23 +106,19 @@ impl Undo {
             last::announce(app, &record)?;
             self.revision = Some(record.revision);
         }
-        let options = UndoOptions {
-            what: self.what(app)?,
-            dry_run: self.dry_run,
-            on_conflict: self.on_conflict,
-            path_prefix: self.path.as_ref().map(|path| path.as_str().to_owned()),
-            durability: self.durability.into(),
-        };
-        let discard = self.discard.iter().map(|path| path.as_str().to_owned());
-        let discard: Vec<String> = discard.collect();
-        let undone = client.undo_discarding(options.clone(), discard.clone());
-        match undone.await {
+        let mut request = self.request(app)?;
+        // A node or peer from before `--only` would ignore it and undo every file. It refuses this.
+        for path in &request.paths {
+            client
+                .call(ask!(ListLastChanges {
+                    paths: vec![path.clone()]
+                }))
+                .await?;
+        }
+        match client.call(request.clone()).await {
             Err(error) if error.kind() == Kind::Conflict && !self.dry_run => {
-                let dry_run = UndoOptions {
-                    dry_run: true,
-                    ..options
-                };
-                let told = client.undo_discarding(dry_run, discard).await?;
+                request.dry_run = true;
+                let told = client.call(request).await?;
                 show_conflicts(app, &told)?;
                 Err(error)
             }
@@ -126,23 +126,30 @@ impl Undo {
         }
     }
 
-    fn what(&self, app: &App) -> Result<UndoWhat> {
+    fn request(&self, app: &App) -> Result<UndoRequest> {
         let since = self.since.as_deref();
         let since = since.map(|text| points::since(text, app.now));
         let until = self.until.as_deref();
         let until = until.map(|text| points::at(text, app.now));
-        Ok(match (self.revision, &self.session, &self.actor) {
-            (Some(from), _, _) => match self.to {
-                Some(to) => UndoWhat::Range { from, to },
-                None => UndoWhat::Operation(from),
-            },
-            (None, Some(session), _) => UndoWhat::OfSession(session.clone()),
-            (None, None, actor) => UndoWhat::OfActor {
-                actor: actor.clone().unwrap_or_default(),
-                since: since.transpose()?,
-                until: until.transpose()?,
-            },
-        })
+        let text = |path: &RemotePath| path.as_str().to_owned();
+        let mut request = ask!(UndoRequest {
+            dry_run: self.dry_run,
+            on_conflict: self.on_conflict,
+            path_prefix: self.path.as_ref().map(text),
+            paths: self.only.iter().map(text).collect(),
+            discard: self.discard.iter().map(text).collect(),
+            durability: self.durability.into(),
+        });
+        match (self.revision, self.to, &self.session) {
+            (Some(from), Some(to), _) => (request.from, request.to) = (Some(from.0), Some(to.0)),
+            (Some(revision), None, _) => request.operation = Some(revision.0),
+            (None, _, Some(session)) => request.session = Some(session.clone()),
+            (None, _, None) => {
+                request.actor.clone_from(&self.actor);
+                (request.since, request.until) = (since.transpose()?, until.transpose()?);
+            }
+        }
+        Ok(request)
     }
 }
 

@@ -82,6 +82,7 @@ fn is_about_the_caller(request: &AnyRequest) -> bool {
         Whoami,
         Heartbeat,
         GetRevision,
+        MergeTexts,
         Sync,
         GetUpload,
         DeleteUpload,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use nexus_api::path::is_within;
+use nexus_api::path::{below, is_within};
 use nexus_api::{
     At, CurrentRevision, MountUndo, OnConflict, StatPath, Sync, Undo, UndoReport, ask,
 };
@@ -23,9 +23,15 @@ struct Step {
 }
 
 impl Step {
-    /// Returns the step for a mounted zone, and takes the paths that it may discard out of `whole`.
-    fn below(point: Point, whole: &mut Undo) -> Self {
+    /// Returns the step for a mounted zone, and takes that zone's paths out of `whole`. Returns
+    /// `None` if the undo is limited to the `chosen` paths, and none of them reaches the zone.
+    fn below(point: Point, whole: &mut Undo, chosen: &[String]) -> Option<Self> {
         let mut undo = whole.clone();
+        let covers_zone =
+            chosen.is_empty() || chosen.iter().any(|path| below(&point.path, path).is_some());
+        undo.paths
+            .retain_mut(|path| !covers_zone && rebase(path, &point.path, "/"));
+        whole.paths.retain(|path| !is_within(path, &point.path));
         undo.path_prefix = Some("/".to_owned());
         undo.discard
             .retain_mut(|path| rebase(path, &point.path, "/"));
@@ -34,7 +40,7 @@ impl Step {
             *bound = bound.as_ref().and_then(at_beyond);
         }
         let point = Some(point);
-        Self { point, undo }
+        (covers_zone || !undo.paths.is_empty()).then_some(Self { point, undo })
     }
 
     fn path(&self) -> &str {
@@ -66,11 +72,15 @@ impl Router {
             return self.in_one_zone(caller, undo).await;
         }
         let is_dry_run = undo.dry_run;
+        let chosen = undo.paths.clone();
+        nexus_fs::check_undo_paths(&chosen)?;
         let mut steps: Vec<Step> = points
             .into_iter()
-            .map(|point| Step::below(point, &mut undo))
+            .filter_map(|point| Step::below(point, &mut undo, &chosen))
             .collect();
-        steps.insert(0, Step { point: None, undo });
+        if chosen.is_empty() || !undo.paths.is_empty() {
+            steps.insert(0, Step { point: None, undo });
+        }
         let (mut planned, mut nothing) = (Vec::new(), None);
         for step in steps {
             match self.plan(caller, &step).await {

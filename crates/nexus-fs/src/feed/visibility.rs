@@ -12,7 +12,7 @@ use crate::types::Ino;
 #[compile_once]
 impl Session {
     /// Returns whether this caller may see every change in the zone.
-    pub(super) async fn sees_all(&self) -> Result<bool> {
+    pub(crate) async fn sees_all(&self) -> Result<bool> {
         let root = Target {
             path: "/",
             inodes: &[Ino::ROOT.0],

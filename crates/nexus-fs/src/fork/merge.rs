@@ -6,6 +6,7 @@
 //! merged. Files are matched by inode, so a file that has since moved in the target is still found.
 //! The whole merge is one atomic commit.
 
+use nexus_api::MergeResolution;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_tree::Compiled;
 
@@ -24,6 +25,7 @@ mod names;
 mod new_entry;
 mod places;
 mod plan;
+mod resolutions;
 mod sides;
 mod text;
 
@@ -167,16 +169,35 @@ impl Session {
     /// [`MERGE_CHANGES_MAX`] changes. Returns `PermissionDenied` unless the caller may read the
     /// fork and make the changes.
     pub fn merge<'a>(&'a self, fork: &'a str, options: MergeOptions) -> Compiled<'a, MergeReport> {
+        self.merge_resolving(fork, options, &[])
+    }
+
+    /// Works like [`merge`](Self::merge), but resolves the conflicts at some paths individually.
+    ///
+    /// # Errors
+    ///
+    /// Returns `InvalidArgument` for a malformed resolution, and `Conflict` if its path has no such
+    /// conflict or its `if_match` is out of date. Otherwise fails as `merge` does.
+    pub fn merge_resolving<'a>(
+        &'a self,
+        fork: &'a str,
+        options: MergeOptions,
+        resolutions: &'a [MergeResolution],
+    ) -> Compiled<'a, MergeReport> {
         Box::pin(async move {
+            let chosen = resolutions::by_path(resolutions)?;
             let mut texts = contents::Texts::default();
             for attempt in 0..ATTEMPTS_MAX {
                 let mut tx = Tx::begin(&self.caller, attempt);
                 tx.depends_on_path();
-                let (sides, mut plan) =
-                    match sides_and_plan(self, &mut tx, fork, &options, &mut texts).await {
-                        Err(_) if tx.is_torn() && attempt < crate::steps::TORN_MAX => continue,
-                        planned => planned?,
-                    };
+                let (sides, mut plan) = match sides_and_plan(
+                    self, &mut tx, fork, &options, &chosen, &mut texts,
+                )
+                .await
+                {
+                    Err(_) if tx.is_torn() && attempt < crate::steps::TORN_MAX => continue,
+                    planned => planned?,
+                };
                 let decided = plan.conflicts.iter().all(|conflict| conflict.resolved);
                 let mut report = MergeReport {
                     fork: sides.fork_path.clone(),
@@ -215,9 +236,11 @@ async fn sides_and_plan<'t>(
     tx: &mut Tx<'t>,
     fork: &str,
     options: &MergeOptions,
+    resolutions: &resolutions::Resolutions<'_>,
     texts: &mut contents::Texts,
 ) -> Result<(sides::Sides<'t>, plan::Plan)> {
     let sides = sides::Sides::find(tx, fork, options.into.as_deref()).await?;
-    let plan = plan::Plan::make(session, tx, &sides, options, texts).await?;
+    let plan = plan::Plan::make(session, tx, &sides, options, resolutions, texts).await?;
+    resolutions::check_current(tx, resolutions, &plan.conflicts).await?;
     Ok((sides, plan))
 }

@@ -40,7 +40,7 @@ pub(super) struct Operations {
     /// again reverts whatever the first undo left.
     pub marks: BTreeMap<Revision, Revision>,
     /// For each operation, the inodes of the changes that were filtered out.
-    hidden: BTreeMap<Revision, BTreeSet<u64>>,
+    pub hidden: BTreeMap<Revision, BTreeSet<u64>>,
 }
 
 /// The rows that the operations may have touched, each with the first revision that may have

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use nexus_kernel::{Error, Result, Revision};
 
 use super::apply::{apply, is_dir_there};
+use super::chosen::check_undo_paths;
 use super::classify::{Classified, Classifier, ForeignWrites};
 use super::collect::DeletedTree;
 use super::conflicts::{Cause, ConflictPolicy, Conflicts, LostWork, displaced, row_conflicts};
@@ -66,7 +67,24 @@ impl Session {
         options: UndoOptions,
         discard: &'a [String],
     ) -> Compiled<'a, UndoReport> {
+        self.undo_paths(options, &[], discard)
+    }
+
+    /// Works like [`undo_discarding`](Self::undo_discarding), but undoes only the changes at or
+    /// below `paths`, unless that list is empty. A file that was moved to or from one of the paths
+    /// is included under its other names too.
+    ///
+    /// # Errors
+    ///
+    /// Fails as `undo_discarding` and [`check_undo_paths`] do.
+    pub fn undo_paths<'a>(
+        &'a self,
+        options: UndoOptions,
+        paths: &'a [String],
+        discard: &'a [String],
+    ) -> Compiled<'a, UndoReport> {
         Box::pin(async move {
+            check_undo_paths(paths)?;
             let discard = normalized(discard)?;
             let mut texts = Texts::default();
             let prefix = options.path_prefix.as_deref().map(path::normalize);
@@ -74,6 +92,7 @@ impl Session {
             let mut trees: Vec<DeletedTree> = Vec::new();
             for attempt in 0..ATTEMPTS_MAX {
                 let operations = self.operations(&options, prefix.as_deref()).await?;
+                let operations = operations.limited_to(paths)?;
                 let first = operations.first().ok_or_else(nothing_to_undo)?;
                 self.check_reaches_back_to(first).await?;
                 let touched = operations.touched();

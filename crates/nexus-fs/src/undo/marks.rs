@@ -13,7 +13,7 @@ use crate::tx::Tx;
 
 impl Session {
     /// Returns those of the operations that are already undone, each with the commit that undid it.
-    pub(super) async fn marks(
+    pub(crate) async fn marks(
         &self,
         revisions: impl Iterator<Item = &Revision>,
     ) -> Result<BTreeMap<Revision, Revision>> {

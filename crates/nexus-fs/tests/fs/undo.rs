@@ -12,5 +12,6 @@ mod oracle;
 mod random;
 mod redo;
 mod restores;
+mod review;
 mod rights;
 mod shared;

@@ -89,7 +89,7 @@ requests! {
     ListWorkspaces = ListWorkspacesRequest { limit, cursor, }
     MakeFork = ForkRequest { from, to, parents, durability, }
     ListForks = ListForksRequest { of, limit, cursor, }
-    Merge = MergeRequest { fork, into, strategy, dry_run, durability, }
+    Merge = MergeRequest { fork, into, strategy, resolutions, dry_run, durability, }
     CreateCursor = CreateCursorRequest { name, position, }
     ListCursors = ListCursorsRequest { owner, all, limit, cursor, }
     GetCursor = GetCursorRequest { name, }

@@ -52,6 +52,7 @@ impl Wire for Undo {
             path_prefix: self.path_prefix,
             durability: self.durability.give(),
             discard: self.discard,
+            paths: self.paths,
         }
     }
 
@@ -62,6 +63,7 @@ impl Wire for Undo {
             path_prefix: message.path_prefix,
             durability: Field::take(message.durability)?,
             discard: message.discard,
+            paths: message.paths,
         });
         match message.what {
             None => {}

@@ -1,5 +1,6 @@
 //! Plans how a merge applies each addition, removal or modification in the fork to the target.
 
+use nexus_api::MergeChoice;
 use nexus_kernel::Result;
 
 use super::apply::{Addition, Destination, Placement};
@@ -9,6 +10,7 @@ use super::names::RemovedDirectory;
 use super::new_entry::NewEntry;
 use super::places::{DirectoryRef, Location, TargetDirectories, by_inode, name_in_fork};
 use super::plan::Plan;
+use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{MergeChangeKind, MergeConflictKind, MergeStrategy};
 use crate::diff_tree::TreeChange;
@@ -23,6 +25,7 @@ pub(super) struct Planner<'p, 'a> {
     pub sides: &'p Sides<'a>,
     pub places: TargetDirectories,
     pub strategy: MergeStrategy,
+    pub resolutions: &'p Resolutions<'p>,
     pub dry_run: bool,
     pub texts: &'p mut Texts,
     pub plan: Plan,
@@ -200,7 +203,12 @@ impl Planner<'_, '_> {
     }
 
     pub(super) fn conflict(&mut self, kind: MergeConflictKind, path: String) -> bool {
-        self.plan.conflict(self.strategy, kind, path)
+        let strategy = match self.resolutions.get(&path).map(|one| one.take) {
+            Some(MergeChoice::Into) => MergeStrategy::Ours,
+            Some(MergeChoice::Fork) => MergeStrategy::Theirs,
+            Some(MergeChoice::Content) | None => self.strategy,
+        };
+        self.plan.conflict(strategy, kind, path)
     }
 
     /// Finds the target's counterpart of a file or directory in the fork's base. The candidates

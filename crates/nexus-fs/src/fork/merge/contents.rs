@@ -62,7 +62,18 @@ impl Planner<'_, '_> {
         theirs: &InodeRecord,
         ours: &TargetEntry,
     ) -> Result<()> {
-        let Some(text) = self.merged_text(before, theirs, &ours.record).await? else {
+        let resolution = self.resolutions.get(&ours.path).copied();
+        let text = self.merged_text(before, theirs, &ours.record).await?;
+        let Some(text) = text.filter(|text| !text.is_marked || resolution.is_none()) else {
+            if let Some(given) = resolution.and_then(|one| one.content.clone()) {
+                self.plan.mark(ours.path.clone());
+                self.plan.note(MergeChangeKind::Merged, ours.path.clone());
+                let content = self.stored(given).await?;
+                if let Some(content) = content {
+                    self.write(path, source, content, ours);
+                }
+                return Ok(());
+            }
             let kind = match before {
                 Some(_) => MergeConflictKind::Content,
                 None => MergeConflictKind::Added,

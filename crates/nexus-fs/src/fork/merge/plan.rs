@@ -11,6 +11,7 @@ use super::contents::Texts;
 use super::in_place::{InPlaceAction, InPlaceChange};
 use super::names::{RemovedDirectory, of_kind};
 use super::places::TargetDirectories;
+use super::resolutions::Resolutions;
 use super::sides::Sides;
 use super::{
     MERGE_CHANGES_MAX, MergeChange, MergeChangeKind, MergeConflict, MergeConflictKind,
@@ -51,6 +52,7 @@ impl Plan {
         tx: &mut Tx<'a>,
         sides: &Sides<'a>,
         options: &MergeOptions,
+        resolutions: &Resolutions<'_>,
         texts: &mut Texts,
     ) -> Result<Self> {
         let differences = differences(session, sides).await?;
@@ -59,6 +61,7 @@ impl Plan {
             sides,
             places: TargetDirectories::default(),
             strategy: options.strategy,
+            resolutions,
             dry_run: options.dry_run,
             texts,
             plan: Self::default(),
@@ -114,7 +117,7 @@ impl Plan {
         });
     }
 
-    /// Records a content conflict that was resolved with conflict markers.
+    /// Records a content conflict that was resolved with conflict markers or a given text.
     pub(super) fn mark(&mut self, path: String) {
         self.conflicts.push(MergeConflict {
             kind: MergeConflictKind::Content,
