@@ -7,6 +7,8 @@ use serde_json::json;
 
 use crate::sharing::{key, ok, refused};
 
+mod browsers;
+
 const PASSWORD: &str = "sesame öffne dich";
 
 fn add_ann(node: &Node<'_>) {

@@ -18,6 +18,10 @@ pub(crate) fn run(cargo: Cargo, arguments: &[String]) -> Result<()> {
         [first, options @ ..] if first == "scaling" => {
             return nemesis::run(cargo, "scale", options);
         }
+        [first] if first == "console" => {
+            build_unless_given(cargo, &["--node"], &[])?;
+            return crate::console::measure();
+        }
         _ => {}
     }
     cargo.run("build --release -p nexus-node -p nexus-cli -p nexus-bench --features nexus-node/driver-raft,nexus-node/driver-postgres")?;

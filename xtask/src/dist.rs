@@ -132,6 +132,10 @@ fn lay_out(from: &Path, usr: &Path) -> Result<()> {
         &documents.join("copyright"),
         fs::read(root().join("LICENSE"))?,
     )?;
+    write(
+        &documents.join("console-licenses.txt"),
+        fs::read(root().join(crate::console::VENDOR).join("LICENSES.txt"))?,
+    )?;
     run(
         "cp",
         [

@@ -9,6 +9,7 @@
 mod bench;
 mod ci;
 mod conformance;
+mod console;
 mod dist;
 mod docs;
 mod nemesis;
@@ -58,6 +59,9 @@ enum Command {
     Tidy,
     /// Regenerate the reference pages of commands, settings, errors and metrics in docs/reference.
     Docs,
+    /// Work on the web console. Needs npm.
+    #[command(subcommand)]
+    Console(console::Task),
     /// List the guarantees with the tests that prove them, or only those that contain all of the given words.
     Promises { words: Vec<String> },
     /// Run the benchmarks of docs/PERFORMANCE.md in release builds. They take a few minutes after the build.
@@ -65,6 +69,7 @@ enum Command {
         /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
         /// `scaling` measures how a cluster grows, which is also the last step of `cluster`.
         /// `tenants` measures a quiet tenant beside noisy ones, very large zones and many zones.
+        /// `console` measures the web console in Chromium.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -172,6 +177,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),
         Command::Upgrade { arguments } => nemesis::run(cargo, "upgrade", &arguments),
+        Command::Console(task) => console::perform(cargo, &task),
         Command::Tidy => tidy::check(),
         Command::Docs => docs::write(cargo),
         Command::Promises { words } => promises::list(&words),

@@ -102,6 +102,7 @@ pub(crate) fn install() -> Result<()> {
     for (name, version) in TYPESCRIPT_GENERATOR {
         npm_package(&tools, name, version).context(generating)?;
     }
+    crate::console::install().context("a tool that the tests of the console need is missing")?;
     if can_mount() {
         mount_tools(&tools).context("a tool that the mount tests need is missing")?;
     }
@@ -357,7 +358,7 @@ fn suite(tools: &Path, name: &str, version: &str) -> Result<()> {
     cargo_install(tools, &["--debug", &format!("{name}@{version}")])
 }
 
-fn installed_program(name: &str) -> Result<()> {
+pub(crate) fn installed_program(name: &str) -> Result<()> {
     if succeeds(name, ["--version"]) {
         println!("{name}: already installed");
         return Ok(());

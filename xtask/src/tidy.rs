@@ -18,6 +18,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
+use crate::console::VENDOR;
 use crate::shell::{output, root};
 use crate::workspace::Workspace;
 
@@ -26,7 +27,7 @@ pub(crate) fn check() -> Result<()> {
     let tree = Tree::read(&root())?;
     let packages = Workspace::read()?.packages;
     let mut findings: Vec<Finding> = Vec::new();
-    for file in &tree.files {
+    for file in tree.files.iter().filter(|it| !it.path.starts_with(VENDOR)) {
         findings.extend(text::findings(file));
         findings.extend(protocols::findings(file));
         findings.extend(audience::finding(file));

@@ -21,6 +21,7 @@ mod federation;
 mod handles;
 mod jobs;
 mod local;
+mod logins;
 #[doc(hidden)]
 pub mod member;
 mod observability;
@@ -45,7 +46,7 @@ pub use local::Local;
 pub use nexus_federation::{
     Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential, keep_revocations,
 };
-pub use nexus_services::identity::{csrf_token, zone_of_key};
+pub use nexus_services::identity::{LOGIN_LINK_SECONDS, LoginStep, csrf_token, zone_of_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};
 pub use paging::page_limit;
 pub use read_barrier::{ConsistencyCheck, ConsistencyLevel};

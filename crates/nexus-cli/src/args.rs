@@ -5,12 +5,12 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, cluster, completions, context, copy, credentials, cursors, delegate, diff,
-    edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp, memories,
-    metadata, models, mount, mount_store, names, passages, playbooks, profile, quotas, read,
-    records, refusals, relations, retention, runs, search, sessions, sharing, skills, snapshot,
-    sql, subscriptions, trajectories, undo, uploads, users, watch, workflow, workspace, write,
-    zone,
+    agents, archive, cluster, completions, console, context, copy, credentials, cursors, delegate,
+    diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp,
+    memories, metadata, models, mount, mount_store, names, passages, playbooks, profile, quotas,
+    read, records, refusals, relations, retention, runs, search, sessions, sharing, skills,
+    snapshot, sql, subscriptions, trajectories, undo, uploads, users, watch, workflow, workspace,
+    write, zone,
 };
 use crate::connection::Connection;
 
@@ -249,6 +249,8 @@ commands! {
     Profile(profile::ProfileCommand),
     /// Show which node and key are in use, and check the connection
     Status(profile::Status),
+    /// Open the node's web console in your browser, signed in
+    Console(console::Console),
     /// Show the identity and the rights of your API key
     Whoami(maintenance::Whoami),
     /// Check that the node responds

@@ -25,7 +25,7 @@ const TOPICS: [Topic; 8] = [
     Topic {
         name: "setup",
         heading: "Getting started",
-        everyday: "run status mount mcp",
+        everyday: "run status console mount mcp",
         others: "umount login profile whoami health completions",
     },
     Topic {

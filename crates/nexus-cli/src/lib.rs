@@ -7,6 +7,7 @@
 mod app;
 pub mod archive;
 mod args;
+mod browser;
 mod commands;
 mod connection;
 mod etag;

@@ -64,7 +64,8 @@ pub(crate) enum Record {
     Notice {
         text: String,
     },
-    /// Entries that hold on to the state of a git repository, or let go of it. They change nothing.
+    /// Entries that hold on to the state of a git repository, or let go of it or of dropped changes.
+    /// No process in the run made these updates.
     Pinned {
         sets: Vec<Set>,
     },

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use nexus_kernel::{Error, Result};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::failure::Context;
 use crate::file_state::{Body, is_directory};
@@ -21,7 +21,7 @@ use crate::rules::settings::Settings;
 use crate::run::{Keep, Run, Selection};
 use crate::stage::Change;
 
-mod file_groups;
+pub(crate) mod file_groups;
 mod picking;
 mod plan;
 mod steps;
@@ -31,7 +31,8 @@ use plan::{PendingChange, Plan, Policy};
 use wishes::Wishes;
 
 /// What to do if a path changed both in the run and outside it, and the changes cannot be merged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum OnConflict {
     /// Change nothing.
     #[default]

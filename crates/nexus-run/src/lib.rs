@@ -19,6 +19,7 @@
 //! | `network`, `controls` | rules for hosts, secrets and published ports; these and the limits as flags |
 //! | `summary`, `review`, `diff`, `log` | reports of the changes |
 //! | `keep` | writing changes to the real files, and undoing that |
+//! | `dropping`, `reviewer` | discarding some changes; reviewing a run file by file |
 //! | `git` | a consistent view of git repositories, and merging them |
 #![deny(missing_docs)]
 
@@ -26,6 +27,7 @@ mod clock;
 mod control;
 mod controls;
 mod diff;
+mod dropping;
 mod failure;
 mod file_state;
 mod files;
@@ -37,6 +39,7 @@ mod network;
 mod paths;
 mod requests;
 mod review;
+mod reviewer;
 mod rules;
 mod run;
 mod runs;
@@ -49,6 +52,7 @@ mod view;
 
 pub use controls::{Controls, Limits};
 pub use diff::FileDiff;
+pub use dropping::Dropped;
 pub use journal::{Fork, Process};
 pub use keep::{Conflict, KeepOptions, OnConflict, Outcome};
 pub use log::Event;
@@ -59,6 +63,7 @@ pub use network::traffic::Traffic;
 pub use paths::{AnyPath, Places};
 pub use requests::{Reply, Request};
 pub use review::{DiffOptions, Omitted, Review};
+pub use reviewer::{Overview, Reviewer};
 pub use rules::{Access, Rule};
 pub use run::{Point, Run};
 pub use runs::{Listed, Runs, State};

@@ -135,7 +135,7 @@ impl<'a> Filter<'a> {
         }
     }
 
-    fn omitted(self) -> Vec<Omitted> {
+    pub(crate) fn omitted(self) -> Vec<Omitted> {
         let group = |((path, reason), files): ((PathBuf, &str), u64)| Omitted {
             path: self.run.shown(&path),
             files,
@@ -163,12 +163,7 @@ impl Run {
             .changes()
             .filter(|change| selection.has(&change.path));
         for change in self.effective_changes(selected)? {
-            let is_file = change
-                .from
-                .iter()
-                .chain(&change.to)
-                .any(|it| it.git_mode().is_some());
-            if is_file && filter.shows(&change.path) {
+            if change.is_of_file() && filter.shows(&change.path) {
                 review.files.extend(self.diffs(
                     &change.path,
                     sides(&self.contents, &change),
@@ -256,7 +251,7 @@ impl Run {
 }
 
 impl Review {
-    fn add_commits(&mut self, run: &Run, label: &str) {
+    pub(crate) fn add_commits(&mut self, run: &Run, label: &str) {
         let labelled = |lines: Vec<String>| lines.into_iter().map(|line| format!("{label}{line}"));
         match run
             .commits()

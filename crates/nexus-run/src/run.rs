@@ -1,6 +1,6 @@
 //! [`Run`]: one run, with the state that is rebuilt by replaying its journal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -388,9 +388,13 @@ impl Run {
 
     /// Converts paths that the user typed to absolute paths. Each must contain a change.
     pub(crate) fn selection(&self, typed: &[PathBuf]) -> Result<Selection> {
-        let mut tops = Vec::new();
+        let mut tops = BTreeSet::new();
         for typed in typed {
-            let top = self.places.whole(&self.state.project, typed);
+            // A staged path is exact, even below a real link that the run has replaced.
+            let top = match self.state.stage.get(typed) {
+                Some(_) => typed.clone(),
+                None => self.places.whole(&self.state.project, typed),
+            };
             let is_in = |pin: &Pin| pin.checkouts.iter().any(|it| it.work_tree == top);
             let stage = &self.state.stage;
             if stage.below(&top).next().is_none() && !stage.pins().any(|(_, pin)| is_in(pin)) {
@@ -398,18 +402,18 @@ impl Run {
                      prints it";
                 return Err(Error::not_found(message).with("path", typed.display()));
             }
-            tops.push(top);
+            tops.insert(top);
         }
         Ok(Selection(tops))
     }
 }
 
 /// A set of subtrees. An empty selection matches every path.
-pub(crate) struct Selection(pub(crate) Vec<PathBuf>);
+pub(crate) struct Selection(pub(crate) BTreeSet<PathBuf>);
 
 impl Selection {
     pub(crate) fn has(&self, path: &Path) -> bool {
-        self.0.is_empty() || self.0.iter().any(|top| path.starts_with(top))
+        self.0.is_empty() || path.ancestors().any(|top| self.0.contains(top))
     }
 
     pub(crate) fn widened(self, wider: fn(&Path) -> &Path) -> Self {
@@ -417,6 +421,7 @@ impl Selection {
     }
 
     pub(crate) fn leads_through(&self, directory: &Path) -> bool {
-        self.0.iter().any(|top| top.starts_with(directory))
+        let next = self.0.range::<PathBuf, _>(directory.to_owned()..).next();
+        next.is_some_and(|top| top.starts_with(directory))
     }
 }

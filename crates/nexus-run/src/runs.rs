@@ -204,7 +204,7 @@ impl Runs {
         Ok(run)
     }
 
-    fn journal(&self, name: &str) -> Result<PathBuf> {
+    pub(crate) fn journal(&self, name: &str) -> Result<PathBuf> {
         if !self.has(name) {
             let message = "there is no such run; `nexus run list` lists the runs";
             return Err(Error::not_found(message).with("run", name.escape_debug()));

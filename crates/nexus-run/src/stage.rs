@@ -79,6 +79,14 @@ pub(crate) struct Change {
 }
 
 impl Change {
+    /// Returns whether the path was or is a file or a link.
+    pub(crate) fn is_of_file(&self) -> bool {
+        self.from
+            .iter()
+            .chain(&self.to)
+            .any(|it| it.git_mode().is_some())
+    }
+
     pub(crate) fn creation(path: &Path, to: FileState) -> Self {
         Self {
             path: path.to_owned(),

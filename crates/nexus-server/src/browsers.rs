@@ -6,25 +6,54 @@ use axum::extract::{Extension, FromRequest, Request};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, SET_COOKIE};
-use http::{HeaderMap, HeaderName, StatusCode};
-use nexus_app::csrf_token;
+use http::{HeaderMap, HeaderName, StatusCode, Uri};
+use nexus_api::{ROOT_ZONE, SignIn, ask};
+use nexus_app::{
+    LOGIN_LINK_SECONDS, LoginStep, ROOT_ADMINISTRATOR_SUFFIX, csrf_token, zone_of_key,
+};
 use nexus_kernel::{Error, Result};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::credential::{ATTEMPT, CALLBACK, LOGIN, OIDC, SESSION, bearer, cookie, session};
-use crate::rest::{Answer, Json, Query, Zone};
+use crate::credential::{
+    ATTEMPT, CALLBACK, LOGIN, METHODS, OIDC, SESSION, bearer, cookie, session,
+};
+use crate::rest::{Answer, Json, Query, Zone, refuse_query};
 use crate::shared::Shared;
+use crate::{console, protocol};
 
 const ABOUT: &str = "/auth/session";
+/// Begins the cookie of a sign-in attempt that should end at the console.
+const FROM_CONSOLE: &str = "console-";
 
 pub(crate) fn router() -> Router {
     Router::new()
         .route(LOGIN, post(login))
+        .route(METHODS, get(methods))
+        .route("/auth/link", post(create_link))
         .route(OIDC, get(to_provider))
         .route(CALLBACK, get(from_provider))
         .route(ABOUT, get(about))
         .route("/auth/logout", post(logout))
+}
+
+async fn methods(Extension(shared): Extension<Shared>) -> Response {
+    let (password, oidc) = match &shared.services.people {
+        Some(people) => (people.has_passwords(), people.has_provider()),
+        None => (false, false),
+    };
+    let body = json!({ "password": password, "oidc": oidc });
+    ([(CACHE_CONTROL, "no-store")], Json(body)).into_response()
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Credentials {
+    user: Option<String>,
+    password: Option<String>,
+    key: Option<String>,
+    link: Option<String>,
 }
 
 async fn login(Extension(shared): Extension<Shared>, request: Request) -> Answer<Response> {
@@ -32,21 +61,87 @@ async fn login(Extension(shared): Extension<Shared>, request: Request) -> Answer
     // another user.
     let kind = request.headers().get(CONTENT_TYPE);
     if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/json")) {
-        return Err(Error::invalid(
-            "send `user` and `password` with Content-Type: application/json",
-        )
-        .into());
+        return Err(
+            Error::invalid("send the credentials with Content-Type: application/json").into(),
+        );
     }
-    let Json(sign_in) = Json::from_request(request, &()).await?;
-    let key = shared.services.people()?.sign_in(sign_in).await?;
-    let login_response = login_response(&key.info.id, &key.info.zone, &key.secret);
-    Ok(([set_cookie(&shared, SESSION, &key.secret)], login_response).into_response())
+    let Json(sent) = Json::<Credentials>::from_request(request, &()).await?;
+    let (step, secret) = match (sent.user, sent.password, sent.key, sent.link) {
+        (Some(user), Some(password), None, None) => {
+            let sign_in = ask!(SignIn { user, password });
+            let key = shared.services.people()?.sign_in(sign_in).await?;
+            return Ok(new_login(&shared, key.info.id, &key.secret));
+        }
+        (None, None, Some(key), None) => (LoginStep::WithKey, key),
+        (None, None, None, Some(link)) => (LoginStep::WithLink, link),
+        _ => {
+            return Err(
+                Error::invalid("send either `user` and `password`, or `key`, or `link`").into(),
+            );
+        }
+    };
+    let login = shared.browser_login(step, secret.trim()).await?;
+    Ok(new_login(&shared, login.user, &login.secret))
 }
 
-async fn to_provider(Extension(shared): Extension<Shared>) -> Answer<Response> {
-    let (address, kept) = shared.services.people()?.send_to_provider().await?;
-    let attempt = set_cookie(&shared, ATTEMPT, &kept);
+/// Sets the cookie, and names the user and the zone as later requests to this URL will see them.
+fn new_login(shared: &Shared, mut user: String, secret: &str) -> Response {
+    let mut zone = zone_of_key(secret).unwrap_or(ROOT_ZONE);
+    if zone == ROOT_ZONE && !shared.is_root() {
+        user += ROOT_ADMINISTRATOR_SUFFIX;
+        zone = shared.app.zone_id.as_str();
+    }
+    let response = login_response(&user, zone, secret);
+    ([set_cookie(shared, SESSION, secret)], response).into_response()
+}
+
+async fn create_link(
+    Extension(shared): Extension<Shared>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Answer<Response> {
+    refuse_query(&uri)?;
+    let key = bearer(&headers).ok_or_else(|| {
+        Error::invalid("a login cookie cannot create a sign-in link; send an API key")
+    })?;
+    let link = shared.browser_login(LoginStep::CreateLink, key).await?;
+    // A browser does not send the fragment, so the secret appears in no proxy's log.
+    let url = format!(
+        "{}#login={}",
+        console::path(&shared.app.zone_id),
+        link.secret
+    );
+    let body = json!({ "url": url, "expires_in": LOGIN_LINK_SECONDS });
+    Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
+}
+
+/// The parameters of `/auth/oidc`. Others are allowed, because a provider that starts a sign-in adds
+/// its own.
+#[derive(Deserialize)]
+struct Start {
+    #[serde(default)]
+    console: bool,
+}
+
+async fn to_provider(
+    Extension(shared): Extension<Shared>,
+    Query(start): Query<Start>,
+) -> Answer<Response> {
+    let (address, kept) = match shared.services.people()?.send_to_provider().await {
+        Err(error) if start.console => return Ok(show_in_console(&shared, &error)),
+        sent => sent?,
+    };
+    let mark = if start.console { FROM_CONSOLE } else { "" };
+    let attempt = set_cookie(&shared, ATTEMPT, &format!("{mark}{kept}"));
     Ok(([attempt], Redirect::to(&address)).into_response())
+}
+
+fn show_in_console(shared: &Shared, error: &Error) -> Response {
+    protocol::log(error);
+    let message = utf8_percent_encode(error.message(), NON_ALPHANUMERIC);
+    let url = format!("{}#error={message}", console::path(&shared.app.zone_id));
+    let kind = [(protocol::ERROR_HEADER, error.kind().as_str())];
+    (kind, Redirect::to(&url)).into_response()
 }
 
 /// The parameters of the authorisation response (RFC 6749, section 4.1.2).
@@ -62,13 +157,28 @@ async fn from_provider(
     Query(back): Query<Returned>,
     headers: HeaderMap,
 ) -> Answer<Response> {
+    let kept = cookie(&headers, ATTEMPT);
+    let Some(kept) = kept.and_then(|kept| kept.strip_prefix(FROM_CONSOLE)) else {
+        return Ok(finish_attempt(&shared, back, kept, ABOUT).await?);
+    };
+    let target = console::path(&shared.app.zone_id);
+    let finished = finish_attempt(&shared, back, Some(kept), &target).await;
+    Ok(finished.unwrap_or_else(|error| show_in_console(&shared, &error)))
+}
+
+async fn finish_attempt(
+    shared: &Shared,
+    back: Returned,
+    kept: Option<&str>,
+    target: &str,
+) -> Result<Response> {
     let (code, state) = back.code.zip(back.state).ok_or_else(|| {
         Error::unauthenticated(
             "the identity provider did not sign you in; start again at /auth/oidc",
         )
         .with("error", back.error.unwrap_or_default().escape_debug())
     })?;
-    let kept = cookie(&headers, ATTEMPT).ok_or_else(|| {
+    let kept = kept.ok_or_else(|| {
         Error::unauthenticated(
             "this browser has not started a sign-in on this node; start at /auth/oidc under \
              the node's `public_url`, with cookies enabled",
@@ -77,10 +187,10 @@ async fn from_provider(
     let people = shared.services.people()?;
     let key = people.back_from_provider(kept, &state, &code).await?;
     let cookies = [
-        set_cookie(&shared, SESSION, &key.secret),
-        set_cookie(&shared, ATTEMPT, ""),
+        set_cookie(shared, SESSION, &key.secret),
+        set_cookie(shared, ATTEMPT, ""),
     ];
-    Ok((AppendHeaders(cookies), Redirect::to(ABOUT)).into_response())
+    Ok((AppendHeaders(cookies), Redirect::to(target)).into_response())
 }
 
 async fn about(Zone(zone): Zone, headers: HeaderMap) -> Answer<Response> {
@@ -88,15 +198,9 @@ async fn about(Zone(zone): Zone, headers: HeaderMap) -> Answer<Response> {
     Ok(login_response(&who.id, &who.zone, signed_in(&headers)?))
 }
 
-async fn logout(
-    Extension(shared): Extension<Shared>,
-    Zone(zone): Zone,
-    headers: HeaderMap,
-) -> Answer<Response> {
-    signed_in(&headers)?;
-    let who = zone.context();
-    let key_id = who.principal.key_id.as_deref().unwrap_or_default();
-    shared.app.keys.revoke(who, key_id).await?;
+async fn logout(Extension(shared): Extension<Shared>, headers: HeaderMap) -> Answer<Response> {
+    let secret = signed_in(&headers)?;
+    shared.browser_login(LoginStep::SignOut, secret).await?;
     Ok((StatusCode::NO_CONTENT, [set_cookie(&shared, SESSION, "")]).into_response())
 }
 

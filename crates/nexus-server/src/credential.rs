@@ -14,6 +14,7 @@ use nexus_kernel::{Error, Result};
 use crate::protocol::Protocol;
 
 pub(crate) const LOGIN: &str = "/auth/login";
+pub(crate) const METHODS: &str = "/auth/methods";
 pub(crate) const OIDC: &str = "/auth/oidc";
 pub(crate) const CALLBACK: &str = "/auth/callback";
 pub(crate) const AUTHZEN_CONFIGURATION: &str = "/.well-known/authzen-configuration";
@@ -32,6 +33,8 @@ const CSRF: &str = "x-csrf-token";
 pub(crate) fn needs_no_key(path: &str) -> bool {
     let open = [
         LOGIN,
+        METHODS,
+        "/console",
         OIDC,
         CALLBACK,
         AUTHZEN_CONFIGURATION,
@@ -40,6 +43,7 @@ pub(crate) fn needs_no_key(path: &str) -> bool {
     open.contains(&path)
         || path.strip_prefix("/nexus.v1.") == Some(SignIn::ROW.method)
         || path.starts_with(ZONE_API)
+        || path.starts_with("/console/")
         || path.starts_with(LINKS)
         || path.starts_with(TRIGGERS)
 }

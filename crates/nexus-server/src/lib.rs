@@ -13,6 +13,7 @@ mod authzen;
 mod base64;
 mod browsers;
 mod checksums;
+mod console;
 mod credential;
 mod cross_origin;
 pub mod error_table;

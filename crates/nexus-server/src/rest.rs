@@ -32,6 +32,7 @@ mod problem;
 pub(crate) mod range;
 pub(crate) mod triggers;
 mod uploads;
+mod zip;
 
 pub(crate) use conditions::{not_modified, refuse_conditions};
 pub(crate) use extract::{Json, Name, Query, Zone, refuse_query, whole, whole_body};
@@ -95,6 +96,7 @@ fn routes() -> OpenApiRouter {
         .routes(routes!(events::events_ws))
         .routes(routes!(events::events_ticket))
         .routes(routes!(archive::archive))
+        .routes(routes!(zip::download_zip))
         .merge(uploads())
 }
 

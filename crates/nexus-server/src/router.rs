@@ -6,7 +6,7 @@ use axum::Router;
 use axum::extract::{Extension, Request};
 use axum::handler::Handler;
 use axum::middleware::{Next, from_fn};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use futures::{FutureExt, TryFutureExt};
 use http::header::{ACCEPT_ENCODING, ACCEPT_RANGES, CONTENT_TYPE};
 use http::{Extensions, HeaderMap, Method, StatusCode};
@@ -20,7 +20,7 @@ use crate::observe::observe;
 use crate::rest::Problem;
 use crate::shared::Shared;
 use crate::{App, Services};
-use crate::{authzen, browsers, cross_origin, grpc, health, mcp, rest, rpc};
+use crate::{authzen, browsers, console, cross_origin, grpc, health, mcp, rest, rpc};
 use nexus_app::encoded::catalog;
 
 /// Returns a router that serves all protocols for `app`.
@@ -63,6 +63,7 @@ fn routes() -> Router {
         .layer(from_fn(with_key::<false>));
     let observed = from_fn(without_key);
     let public = health::router()
+        .merge(console::router())
         .merge(rest::described())
         .merge(rpc::described())
         .layer(observed.clone());
@@ -104,11 +105,17 @@ async fn without_key(
     observe(&shared, request, |request| next.run(request)).await
 }
 
-async fn unknown(uri: http::Uri) -> Problem {
-    Problem(
-        Error::not_found("there is no such route; see /api/v2/openapi.json")
-            .with("address", uri.path()),
-    )
+async fn unknown(
+    Extension(shared): Extension<Shared>,
+    method: Method,
+    uri: http::Uri,
+    headers: HeaderMap,
+) -> Response {
+    if console::is_wanted(&method, &uri, &headers) {
+        return Redirect::to(&console::path(&shared.app.zone_id)).into_response();
+    }
+    let error = Error::not_found("there is no such route; see /api/v2/openapi.json");
+    Problem(error.with("address", uri.path())).into_response()
 }
 
 async fn wrong_method(method: Method) -> Response {

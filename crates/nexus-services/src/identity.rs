@@ -22,12 +22,12 @@ use nexus_service_api::{
 
 use crate::authorizer::administer;
 use crate::rates::Rates;
-use secret::Secret;
 use store::KeyStore;
 
 mod agents;
 mod delegation;
 mod in_force;
+mod key_logins;
 mod passwords;
 mod people;
 mod record;
@@ -40,6 +40,7 @@ mod store;
 mod users;
 
 pub use in_force::InForce;
+pub use key_logins::{LOGIN_LINK_SECONDS, LoginRequest, LoginSecret, LoginStep};
 pub use people::{People, Voucher};
 pub(crate) use secret::random_text;
 pub use secret::zone_of_key;
@@ -156,12 +157,8 @@ impl KeyService for Keys {
             )
         };
         let table = self.store.table.load();
-        let key = Secret::parse(secret).and_then(|secret| {
-            // Comparing two BLAKE3 hashes takes constant time.
-            table
-                .get(secret.key_id())
-                .filter(|key| key.record.hash == secret.hash())
-        });
+        let key = store::by_secret(&table, secret)
+            .filter(|key| !key.record.is_marked(record::LOGIN_LINK));
         let key = key.ok_or_else(refusal)?;
         self.store.bearer(&table, key).ok_or_else(|| {
             let info = &key.record.info;
@@ -249,7 +246,7 @@ impl KeyService for Keys {
         let table = self.store.table.load();
         let delegated = table
             .values()
-            .filter(|key| key.record.info.delegated_by.is_some());
+            .filter(|key| key.record.info.delegated_by.is_some() && !key.record.is_for_browser());
         let theirs = delegated
             .filter(|key| who.rights == Rights::Admin || delegation::is_from(&table, key, who));
         theirs.map(|key| self.store.describe(&table, key)).collect()

@@ -12,6 +12,7 @@ const MACROS: &str = "nexus-macros";
 const BUFFERS: &str = "nexus-buffers";
 const RESOURCES: &str = "nexus-resources";
 const COMPRESSION: &str = "nexus-compression";
+const CONSOLE: &str = "nexus-console";
 const TEXT: &str = "nexus-text";
 const DOCUMENTS: &str = "nexus-documents";
 const RANKING: &str = "nexus-ranking";
@@ -90,6 +91,21 @@ const BELOW_FEDERATION: &[&str] = &[
     "nexus-proto",
     "nexus-client",
 ];
+const BELOW_SERVER: &[&str] = &[
+    APP,
+    PLACEMENT,
+    STORE_API,
+    DISPATCH,
+    KERNEL,
+    API,
+    SERVICE_API,
+    ARCHIVE,
+    TYPES,
+    CONSOLE,
+    "nexus-jsonrpc",
+    "nexus-mcp",
+    "nexus-proto",
+];
 const BELOW_CLI: &[&str] = &[
     KERNEL,
     API,
@@ -103,6 +119,7 @@ const BELOW_CLI: &[&str] = &[
     FUSE_ENGINE,
     "nexus-remote",
     "nexus-run",
+    CONSOLE,
     TEXT,
 ];
 
@@ -111,7 +128,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
     Ok(Some(match package {
         "nexus-node" | "nexus-tests" | "nexus-bench" | "xtask" => return Ok(None),
         TEST_S3 | TEST_MODEL | "nexus-features" => return Ok(None),
-        KERNEL | MACROS | BUFFERS | COMPRESSION | TEXT | RANKING => &[],
+        KERNEL | MACROS | BUFFERS | COMPRESSION | CONSOLE | TEXT | RANKING => &[],
         "nexus-nemesis" | "nexus-peers" => &[],
         "nexus-tenants" => &["nexus-peers"],
         "nexus-run" => &[KERNEL, TEXT],
@@ -151,20 +168,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         PLACEMENT => &[KERNEL, API, SERVICE_API, SERVICES],
         APP => BELOW_APP,
-        "nexus-server" => &[
-            APP,
-            PLACEMENT,
-            STORE_API,
-            DISPATCH,
-            KERNEL,
-            API,
-            SERVICE_API,
-            ARCHIVE,
-            TYPES,
-            "nexus-jsonrpc",
-            "nexus-mcp",
-            "nexus-proto",
-        ],
+        "nexus-server" => BELOW_SERVER,
         "nexus-platform" => &[KERNEL, STORE_API],
         "nexus-host" => BELOW_HOST,
         "nexus-repair" => BELOW_REPAIR,

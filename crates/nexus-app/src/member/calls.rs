@@ -17,7 +17,7 @@ use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update};
 use nexus_proto::Wire;
 use nexus_proto::v1::{ErrorDetail, Fact};
 use nexus_service_api::Principal;
-use nexus_services::identity::Voucher;
+use nexus_services::identity::{LoginRequest, LoginSecret, Voucher};
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::ListedZone;
 use prost::Message;
@@ -55,6 +55,7 @@ enum ZoneCall {
     Authenticate(String),
     /// Returns the holder of a stored credential, if it is still valid.
     Bearer(Voucher),
+    BrowserLogin(LoginRequest),
     AdoptRefusals(Vec<Refusal>),
     Root(RootCall),
 }
@@ -124,6 +125,16 @@ impl MemberZones {
         let call = ZoneCall::Authenticate(secret.to_owned());
         from_json(&self.call_zone(zone, call, Bytes::new()).await?)
             .map(SentPrincipal::into_principal)
+    }
+
+    /// Asks the present leader of a zone to create or end a browser's login.
+    pub(crate) async fn browser_login_in(
+        self: Arc<Self>,
+        zone: &str,
+        request: LoginRequest,
+    ) -> Result<LoginSecret> {
+        let call = ZoneCall::BrowserLogin(request);
+        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
     }
 
     /// Drains a member until it is restarted, and waits until others lead its zones.
@@ -222,6 +233,10 @@ impl MemberZones {
             ZoneCall::Bearer(voucher) => {
                 let who = entered.zone.services.people()?.bearer(&voucher);
                 Ok(to_json(&who.as_ref().map(SentPrincipal::from)))
+            }
+            ZoneCall::BrowserLogin(request) => {
+                let people = entered.zone.services.people()?;
+                Ok(to_json(&people.browser_login(request).await?))
             }
             ZoneCall::AdoptRefusals(all) => refusals::adopt(&entered.zone, all)
                 .await

@@ -17,11 +17,13 @@ mod flags;
 mod hook;
 mod keeping;
 mod on_node;
+mod page;
 mod reviewing;
 mod show;
 
 use flags::Flags;
 use keeping::{Discard, Keep};
+use page::ReviewPage;
 use reviewing::Review;
 
 #[derive(Args, Debug)]
@@ -43,6 +45,7 @@ Examples:
   nexus run --allow-host @models,@packages --secret ANTHROPIC_API_KEY@api.anthropic.com -- claude
   nexus run shell amber-3                    Look around in a run, even while it is working
   nexus run diff amber-3                     Review the changes of the run amber-3
+  nexus run review amber-3                   Review them in the browser
   nexus run keep amber-3 src README.md       Keep some of the changes
   nexus run keep amber-3 --branch            Put its work on the git branch nexus/amber-3
   nexus run drop amber-3                     Discard the rest
@@ -82,6 +85,8 @@ enum Action {
         #[command(flatten)]
         review: Review,
     },
+    /// Review a run in the browser, and keep or drop its changes file by file
+    Review(ReviewPage),
     /// Show how the files of two runs differ
     Compare {
         name: String,
@@ -290,6 +295,7 @@ impl Action {
                     .compare(&runs.look(&other)?, &review.options(app))?;
                 review.show(app, &found)
             }
+            Self::Review(page) => page.run(app, runs).await,
             Self::Keep(keep) => keep.run(app, &runs).await,
             Self::Undo {
                 name,

@@ -7,7 +7,7 @@ use crate::RunningNode;
 /// The URL that the `nexus` command uses by default.
 const USUAL_URL: &str = "http://127.0.0.1:2026";
 
-/// Returns the node's URL and, on the first start, the admin key and some commands to try.
+/// Returns the node's URLs and, on the first start, the admin key and some commands to try.
 pub(crate) fn text(node: &RunningNode) -> String {
     let url = node.url();
     let mut listening = format!("listening on {url}\n");
@@ -17,8 +17,9 @@ pub(crate) fn text(node: &RunningNode) -> String {
     if let Some(directory) = node.mounted_at() {
         listening.push_str(&format!("mounted on {}\n", directory.display()));
     }
+    let console = format!("console: {url}/console/\n");
     let Some(key) = node.admin_key() else {
-        return listening;
+        return listening + &console;
     };
     let mut point = way_to_the_command().unwrap_or_default();
     if url != USUAL_URL {
@@ -29,7 +30,7 @@ pub(crate) fn text(node: &RunningNode) -> String {
     }
     format!(
         "{listening}{}\nto try it, in another terminal:\n{point}  export NEXUS_API_KEY={}\n  \
-         echo 'hello' | nexus write /hello.txt\n  nexus cat /hello.txt\n  nexus ls /\n",
+         echo 'hello' | nexus write /hello.txt\n  nexus cat /hello.txt\n  nexus ls /\n\n{console}",
         admin_key(key),
         key.secret,
     )

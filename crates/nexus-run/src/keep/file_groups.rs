@@ -12,7 +12,7 @@ use crate::{file_state, git};
 const LOGS: [&str; 2] = ["-wal", "-journal"];
 
 /// Returns the path that identifies the group of `path`. For most files this is `path` itself.
-pub(super) fn group_of(path: &Path) -> &Path {
+pub(crate) fn group_of(path: &Path) -> &Path {
     let mut endings = LOGS.into_iter().chain(["-shm"]);
     let database =
         endings.find_map(|ending| path.as_os_str().as_bytes().strip_suffix(ending.as_bytes()));

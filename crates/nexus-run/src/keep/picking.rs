@@ -54,7 +54,7 @@ impl Run {
                 ..Outcome::default()
             });
         }
-        let mut wishes = self.wishes(&Selection(picked), false)?;
+        let mut wishes = self.wishes(&Selection(picked.into_iter().collect()), false)?;
         for wish in &mut wishes.pending {
             if let Some(part) = parts.remove(&wish.change.path) {
                 let whole = wish.change.to.replace(part.clone());

@@ -126,11 +126,11 @@ fn without_path(error: Error) -> Error {
     }
 }
 
-fn last_name(path: &str) -> &str {
+pub(super) fn last_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-fn encoded(name: &str) -> PercentEncode<'_> {
+pub(super) fn encoded(name: &str) -> PercentEncode<'_> {
     const UNUSUAL: &percent_encoding::AsciiSet =
         &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
     utf8_percent_encode(name, UNUSUAL)

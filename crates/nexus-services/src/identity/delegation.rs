@@ -23,7 +23,8 @@ pub(super) fn chain<'t>(table: &'t Table, key: &'t Stored) -> impl Iterator<Item
             .get(key.record.info.delegated_by.as_ref()?)
             .map(|key| &**key)
     };
-    std::iter::successors(Some(key), above).take(DEPTH_MAX + 1)
+    // The longest chain has the first key, its delegations and a browser's login.
+    std::iter::successors(Some(key), above).take(DEPTH_MAX + 2)
 }
 
 /// Returns the principal of a key, if every key in its chain is valid.
@@ -116,6 +117,7 @@ pub(super) fn narrower(
     };
     let siblings = table
         .values()
+        .filter(|key| !key.record.is_for_browser())
         .filter(|key| first(key) == first(own) && bearer(table, key, now).is_some());
     if chain(table, own).count() > DEPTH_MAX || siblings.count() > DELEGATIONS_MAX {
         return Err(Error::limit(

@@ -14,6 +14,11 @@ pub(super) struct Record {
     pub(super) hash: blake3::Hash,
 }
 
+/// The names that mark a delegated key as a browser's login or as a sign-in link. No other delegated
+/// key has such a name, because an agent's name contains no spaces.
+pub(super) const KEY_LOGIN: &str = "signed in with a key";
+pub(super) const LOGIN_LINK: &str = "sign-in link";
+
 /// The record format version that this build reads and writes.
 const VERSION: u32 = 1;
 
@@ -58,6 +63,16 @@ struct RateMessage {
 }
 
 impl Record {
+    /// Returns whether this is a delegated key with this name.
+    pub(super) fn is_marked(&self, name: &str) -> bool {
+        self.info.delegated_by.is_some() && self.info.name == name
+    }
+
+    /// Returns whether this is a login or a link that stands for another key.
+    pub(super) fn is_for_browser(&self) -> bool {
+        self.is_marked(KEY_LOGIN) || self.is_marked(LOGIN_LINK)
+    }
+
     /// Returns when the key was revoked or expired, if that has happened by `now`.
     pub(super) fn ended(&self, now: Timestamp) -> Option<Timestamp> {
         let expired = self.info.expires.filter(|end| *end <= now);

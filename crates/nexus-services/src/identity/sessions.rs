@@ -20,9 +20,9 @@ use crate::task::run_to_completion;
 
 /// The key name that marks a key as a login.
 const SESSION: &str = "signed in";
-const SESSION_NANOS: i64 = 12 * 3_600 * 1_000_000_000;
+pub(super) const SESSION_NANOS: i64 = 12 * 3_600 * 1_000_000_000;
 /// The maximum number of logins for one user. A further login revokes the oldest.
-const SESSIONS_MAX: usize = 20;
+pub(super) const SESSIONS_MAX: usize = 20;
 
 pub(super) fn is_session(key: &KeyInfo) -> bool {
     key.name == SESSION && key.expires.is_some() && key.prefix.is_none()

@@ -95,6 +95,14 @@ impl KeyStore {
     /// chain and expiry.
     pub(super) fn bearer(&self, table: &Table, key: &Stored) -> Option<Principal> {
         let mut bearer = delegation::bearer(table, key, self.parts.clock.now())?;
+        if key.record.is_for_browser() {
+            let parent = table.get(key.record.info.delegated_by.as_ref()?)?;
+            return Some(Principal {
+                expires: bearer.expires,
+                revocation: bearer.revocation,
+                ..self.bearer(table, parent)?
+            });
+        }
         bearer.rights = bearer.rights.min(self.ceiling(table, key)?);
         Some(bearer)
     }
@@ -315,7 +323,7 @@ impl KeyStore {
             .map(|(_, stored)| Arc::clone(stored))
     }
 
-    async fn forget(&self, changing: &ChangeLock<'_>, stored: &Stored) -> Result<()> {
+    pub(super) async fn forget(&self, changing: &ChangeLock<'_>, stored: &Stored) -> Result<()> {
         let key_id = &stored.record.info.key_id;
         let expect = Expect::Revision(stored.revision);
         self.storage.put(changing.who, key_id, None, expect).await?;
@@ -435,6 +443,15 @@ impl Stored {
         let record = Record::decode(&setting.name, &setting.value)?;
         Ok(Self::new(record, setting.revision))
     }
+}
+
+/// Finds the key that has this secret, even if the key has ended.
+pub(super) fn by_secret<'t>(table: &'t Table, secret: &str) -> Option<&'t Arc<Stored>> {
+    let secret = Secret::parse(secret)?;
+    // Comparing two BLAKE3 hashes takes constant time.
+    table
+        .get(secret.key_id())
+        .filter(|key| key.record.hash == secret.hash())
 }
 
 pub(super) async fn read_all(storage: &KeyStorage) -> Result<Table> {

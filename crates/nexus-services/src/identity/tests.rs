@@ -3,9 +3,10 @@
 use nexus_kernel::Kind;
 use nexus_service_api::{Context, Expect, KeyService, KeyUpdate, PrincipalKind, Rights, Settings};
 
+use super::KEYS_MAX;
+use super::secret::Secret;
 use super::storage::setting;
 use super::store::PAGE;
-use super::{KEYS_MAX, Secret};
 use world::{DAY, FakeSettings, World, admin, agent, context_of};
 
 mod ended;

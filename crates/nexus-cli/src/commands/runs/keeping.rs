@@ -159,6 +159,9 @@ fn pick(file: &FileDiff, hunks: &[String], style: Style, has_quit: &mut bool) ->
 pub(super) struct Discard {
     #[arg(required_unless_present = "all", value_name = "NAME")]
     names: Vec<String>,
+    /// Discard only the changes at or below this path, and leave the rest of the run; can be repeated
+    #[arg(long = "path", value_name = "PATH", conflicts_with_all = ["all", "force"])]
+    changed: Vec<PathBuf>,
     /// Drop all runs of this project, except those in which a command is running
     #[arg(long, conflicts_with = "names")]
     all: bool,
@@ -170,6 +173,9 @@ pub(super) struct Discard {
 
 impl Discard {
     pub(super) async fn run(mut self, app: &mut App, runs: &Runs) -> Result<()> {
+        if !self.changed.is_empty() {
+            return self.drop_paths(app, runs);
+        }
         if self.all {
             self.names = names_of_project(runs)?;
         }
@@ -180,6 +186,24 @@ impl Discard {
             }
         }
         Ok(())
+    }
+
+    fn drop_paths(&self, app: &mut App, runs: &Runs) -> Result<()> {
+        let [name] = self.names.as_slice() else {
+            return Err(Error::invalid(
+                "--path needs exactly one run; repeat --path for each path",
+            ));
+        };
+        on_node::check_is_local(runs, name)?;
+        let mut run = runs.take(name)?;
+        let dropped = run.drop_paths(&self.changed)?;
+        if run.commits().is_ok_and(|commits| !commits.is_empty()) {
+            report::warn("the run's commits are unchanged, and may still contain these changes");
+        }
+        let (files, point) = (count(dropped.files, "file"), dropped.point);
+        app.out.show_value(&dropped, |_| {
+            format!("dropped {files} of {name}   undo it: nexus run back {name} {point}")
+        })
     }
 
     async fn drop(&self, app: &mut App, runs: &Runs, name: &str) -> Result<()> {

@@ -258,3 +258,15 @@ pub(super) fn point_to_undo() {
          printed",
     );
 }
+
+/// Refuses a run on a node, for the actions that work on single staged files.
+pub(super) fn check_is_local(runs: &Runs, name: &str) -> Result<()> {
+    let Some(fork) = runs.fork(name)? else {
+        return Ok(());
+    };
+    let message = "this run's changes are in a fork on a node; review or undo them in the node's \
+         console, which `nexus console` opens";
+    Err(Error::unsupported(message)
+        .with("node", fork.url)
+        .with("fork", fork.path))
+}

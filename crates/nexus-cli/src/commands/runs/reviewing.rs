@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use nexus_client::Result;
-use nexus_run::{AnyPath, DiffOptions, FileDiff};
+use nexus_run::{AnyPath, DiffOptions, FileDiff, Omitted};
 use serde_json::json;
 
 use crate::app::App;
@@ -64,14 +64,7 @@ impl Review {
             .commits
             .iter()
             .map(|commit| format!("commit {commit}"));
-        let omitted = review.omitted.iter().map(|it| {
-            format!(
-                "not shown: {} ({}, {})",
-                it.path,
-                count(it.files, "file"),
-                it.reason
-            )
-        });
+        let omitted = review.omitted.iter().map(not_shown);
         let advice = (!review.omitted.is_empty())
             .then(|| "to see these files, name their path or add --all".to_owned());
         for comment in commits
@@ -87,6 +80,15 @@ impl Review {
             None => Ok(()),
         }
     }
+}
+
+pub(super) fn not_shown(group: &Omitted) -> String {
+    format!(
+        "not shown: {} ({}, {})",
+        group.path,
+        count(group.files, "file"),
+        group.reason
+    )
 }
 
 fn stat(files: &[FileDiff], style: Style) -> String {

@@ -20,6 +20,8 @@ const REFUSALS_SHOWN: usize = 5;
 const HOSTS_SHOWN: usize = 12;
 /// The number of characters of a command that the list of runs shows.
 const COMMAND_WIDTH: usize = 60;
+pub(super) const TORN: &str = "the machine went down during this run, so files that the command had \
+     not flushed may be truncated";
 
 /// Whether a summary ends with the commands that the user can run next.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,10 +80,7 @@ pub(super) fn reply(app: &mut App, reply: &Reply) -> Result<()> {
 
 pub(super) fn warn_if_torn(may_be_torn: bool) {
     if may_be_torn {
-        report::warn(
-            "the machine went down during this run, so files that the command had not \
-             flushed may be truncated",
-        );
+        report::warn(TORN);
     }
 }
 

@@ -1,0 +1,18 @@
+export { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+export { StreamLanguage, syntaxHighlighting } from "@codemirror/language";
+export { c, cpp, csharp, java, kotlin } from "@codemirror/legacy-modes/mode/clike";
+export { css } from "@codemirror/legacy-modes/mode/css";
+export { go } from "@codemirror/legacy-modes/mode/go";
+export { javascript, json, typescript } from "@codemirror/legacy-modes/mode/javascript";
+export { python } from "@codemirror/legacy-modes/mode/python";
+export { ruby } from "@codemirror/legacy-modes/mode/ruby";
+export { rust } from "@codemirror/legacy-modes/mode/rust";
+export { shell } from "@codemirror/legacy-modes/mode/shell";
+export { standardSQL } from "@codemirror/legacy-modes/mode/sql";
+export { toml } from "@codemirror/legacy-modes/mode/toml";
+export { html, xml } from "@codemirror/legacy-modes/mode/xml";
+export { yaml } from "@codemirror/legacy-modes/mode/yaml";
+export { searchKeymap } from "@codemirror/search";
+export { EditorState } from "@codemirror/state";
+export { EditorView, highlightActiveLine, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
+export { classHighlighter } from "@lezer/highlight";

@@ -1,0 +1,1 @@
+export { default as markdownIt } from "markdown-it";

@@ -1,0 +1,54 @@
+// Each zone has its own log, so the activity in a tree is joined from those of its zones.
+
+import { allow, get, isKind } from "../lib/api.js";
+import { isWithin, parentOf } from "../lib/paths.js";
+
+/** @import {Summary} from "./story.js" */
+
+const MOUNTS_MAX = 20;
+const SUMS = /** @type {const} */ (["operations", "undone", "added", "modified", "removed", "renamed", "bytes"]);
+
+/**
+ * Returns a folder, followed by the mount points below it.
+ * @param {string} path
+ */
+export async function zonesAt(path) {
+  // The caller's request for the folder itself reports why it cannot be read.
+  const mounts = await get("mounts", { path, unchecked: true }).catch(
+    allow("not_found", "permission_denied", "wrong_type"),
+  );
+  const below = mounts?.filter((it) => !it.root_of && isWithin(it.path, path)) ?? [];
+  return [...new Set([path, ...below.map((it) => it.path)])];
+}
+
+/**
+ * Loads from each zone that has something for the person. Fails only if all of them do.
+ * @type {<T>(paths: string[], load: (path: string) => Promise<T>) => Promise<{parts: T[], warnings: string[]}>}
+ */
+export async function fromZones(paths, load) {
+  const asked = paths.slice(0, 1 + MOUNTS_MAX).map(load);
+  const parts = [];
+  const warnings = [];
+  for (const [index, result] of (await Promise.allSettled(asked)).entries()) {
+    if (result.status === "fulfilled") parts.push(result.value);
+    else if (!isKind(result.reason, "not_found", "permission_denied"))
+      warnings.push(`The changes in ${paths[index]} are missing: ${result.reason.message}`);
+  }
+  if (!parts.length) await asked[0];
+  if (paths.length > asked.length)
+    warnings.push(`Only ${MOUNTS_MAX} mounted zones are included. For another, open it in Files and choose Sessions.`);
+  return { parts, warnings };
+}
+
+/** @type {(one: Summary, other: Summary) => Summary} */
+export function added(one, other) {
+  const whole = { ...one };
+  for (const field of SUMS) whole[field] += other[field];
+  if (Date.parse(other.started) < Date.parse(one.started)) whole.started = other.started;
+  if (Date.parse(other.ended) > Date.parse(one.ended)) whole.ended = other.ended;
+  while (!isWithin(other.directory, whole.directory)) whole.directory = parentOf(whole.directory);
+  whole.other_actors = [...new Set([one.actor, ...one.other_actors, other.actor, ...other.other_actors])].slice(1);
+  whole.paths = [...one.paths, ...other.paths].slice(0, 4);
+  whole.truncated ||= other.truncated;
+  return whole;
+}

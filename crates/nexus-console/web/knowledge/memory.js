@@ -1,0 +1,109 @@
+// What agents remember, for a person to correct, approve or forget.
+
+import { del, fileUrl, get, patch, post, request } from "../lib/api.js";
+import { el } from "../lib/dom.js";
+import { useLoad } from "../lib/load.js";
+import { canWrite } from "../lib/login.js";
+import { go, here } from "../lib/router.js";
+import { readText } from "../preview/content.js";
+import { form } from "../ui/form.js";
+import { act, ask, confirmButton } from "../ui/overlays.js";
+import { badge, button, card, fileLink, pageHead, time, who } from "../ui/parts.js";
+import { empty, notice, show } from "../ui/states.js";
+import { INDEX_WAIT_MS } from "./search.js";
+
+const SHOWN_MAX = 200;
+
+/**
+ * A memory is a file. Changing its text in place keeps its audience, and its history has the correction.
+ * @param {Api["Memory"]} memory
+ */
+const askToCorrect = ({ path, text: old }) =>
+  ask("Correct the memory", {
+    fields: { text: { label: "Text", type: "lines", value: old } },
+    submit: "Save",
+    async action({ text }) {
+      const { text: file = "", etag, isExact } = await readText(path, await get("stat", { path }));
+      const start = file.lastIndexOf(old);
+      if (start < 0 || !isExact)
+        throw new Error("the memory's file has another text by now; copy yours, and open the file");
+      const body = file.slice(0, start) + text.trim() + file.slice(start + old.length);
+      await request(fileUrl(path), { method: "PUT", body, headers: { "if-match": `"${etag}"` } });
+    },
+  });
+
+/** @param {Api["Memory"]} memory */
+function memoryView(memory) {
+  const { path, text, state, pinned, sources, tags } = memory;
+  return el(
+    "li.row",
+    { key: path },
+    el(
+      "div.grow.wide",
+      el("p.passage", { dir: "auto" }, text),
+      el(
+        "div.row.small.muted",
+        sources[0] && who(sources[0].by),
+        time(memory.valid_from),
+        badge(memory.kind),
+        pinned && badge("pinned", "info"),
+        tags.map((tag) => badge(`#${tag}`)),
+        fileLink(path),
+      ),
+    ),
+    canWrite() &&
+      el(
+        "div.actions",
+        state === "pending" &&
+          button("Approve", () => act(() => patch("memories", { path, state: "active" }), "Approved."), {
+            style: "primary",
+          }),
+        button("Correct", () => askToCorrect(memory)),
+        confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
+          del("memories", { path }),
+        ),
+      ),
+  );
+}
+
+/** @type {(state: "active" | "pending", query?: string) => import("../lib/load.js").Loaded<Api["Recollection"]>} */
+const useMemories = (state, query) =>
+  useLoad(
+    () =>
+      post("memories/recall", {
+        query,
+        state,
+        scope: "all",
+        limit: SHOWN_MAX,
+        tokens: 100_000,
+        wait_ms: INDEX_WAIT_MS,
+      }),
+    [query],
+    { watch: "/memories" },
+  );
+
+/** @param {Api["Recollection"]} recollection */
+const list = ({ memories, left_out, missing }) => [
+  missing.map((reason) => notice("warn", reason)),
+  memories.length
+    ? el("ul.items", memories.map(memoryView))
+    : empty("Brain", "No memories", "Agents store them with the remember tool."),
+  (left_out > 0 || memories.length === SHOWN_MAX) && notice("info", "There may be more. Search to find them."),
+];
+
+/** @param {PageProps} props */
+export function MemoryPage({ query: { q } }) {
+  const pending = useMemories("pending", q);
+  const active = useMemories("active", q);
+  return [
+    pageHead("Memory", "What agents will recall in later tasks."),
+    form({
+      isInline: true,
+      submit: "Search",
+      action: (fields) => go(here(fields)),
+      fields: { q: { label: "Search the memories", type: "search", value: q, optional: true } },
+    }),
+    !!pending.data?.memories.length && card("Waiting for approval", list(pending.data)),
+    card("Remembered", show(active, list)),
+  ];
+}

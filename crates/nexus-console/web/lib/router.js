@@ -1,0 +1,50 @@
+// Keeps the page in step with the address, which is `[/zone:NAME]/console/PAGE/PATH?QUERY`.
+
+import { decodePath, encodePath, encodeQuery, resolve } from "./paths.js";
+import { Store } from "./store.js";
+
+export const ZONE_PREFIX = location.pathname.match(/^\/zone:[^/]+/)?.[0] ?? "";
+const BASE = `${ZONE_PREFIX}/console/`;
+
+/** @returns {PageProps & {page: string}} */
+function current() {
+  const [page, ...names] = location.pathname.slice(BASE.length).split("/");
+  const query = Object.fromEntries(new URLSearchParams(location.search));
+  return { page, path: resolve("/", decodePath(names.join("/"))), query };
+}
+
+export const route = new Store(current());
+
+/** @type {(page: string, path?: string, query?: Query) => string} */
+export const href = (page, path = "", query = {}) => BASE + page + encodePath(path) + encodeQuery(query);
+
+/**
+ * Returns the present address with some parameters changed.
+ * @param {Query} changes
+ */
+export const here = (changes) => location.pathname + encodeQuery({ ...route.value.query, ...changes });
+
+/** @param {string} address */
+export function go(address, { replace = false } = {}) {
+  const isSame = address === location.pathname + location.search;
+  history[replace || isSame ? "replaceState" : "pushState"](null, "", address);
+  route.set(current());
+}
+
+/** Returns the parameters after `#`, and removes them from the address, because they may be secret. */
+export function takeFragment() {
+  const fragment = new URLSearchParams(location.hash.slice(1));
+  history.replaceState(null, "", location.pathname + location.search);
+  return fragment;
+}
+
+addEventListener("popstate", () => route.set(current()));
+// A sign-in link that is pasted over the console's address does not load the page by itself.
+addEventListener("hashchange", () => location.hash.startsWith("#login=") && location.reload());
+addEventListener("click", (event) => {
+  const link = event.target instanceof Element ? event.target.closest("a:not([target])") : null;
+  const address = link?.getAttribute("href");
+  if (!address?.startsWith(BASE) || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+  event.preventDefault();
+  go(address);
+});

@@ -1,0 +1,68 @@
+// Renders Markdown from the parser's tokens. HTML in the source stays text.
+
+import { fileUrl } from "../lib/api.js";
+import { el } from "../lib/dom.js";
+import { decodePath, parentOf, resolve } from "../lib/paths.js";
+import { href } from "../lib/router.js";
+import { useMemo } from "../vendor/core.js";
+import { markdownIt } from "../vendor/markdown.js";
+
+const parser = markdownIt({ html: false });
+
+/** @typedef {ReturnType<typeof parser.parse>[number]} Token */
+/** @typedef {{path: string, at?: string}} Place */
+
+/**
+ * An image on another host becomes a link, because loading it would tell that host who reads the file.
+ * @type {(token: Token, children: View, place: Place) => View}
+ */
+function reference(token, children, { path, at }) {
+  const address = String(token.attrGet("href") ?? token.attrGet("src"));
+  if (/^(https?|mailto):/i.test(address))
+    return el("a", { href: address, target: "_blank", rel: "noreferrer" }, children);
+  if (/^([\w+.-]+:|\/\/|#)/.test(address)) return children;
+  const target = resolve(parentOf(path), decodePath(address.replace(/[?#].*/, "")));
+  if (token.type === "image") return el("img", { src: fileUrl(target, { at }), alt: token.content, loading: "lazy" });
+  return el("a", { href: href("files", target, { at }) }, children);
+}
+
+/** @type {(token: Token, place: Place) => View} */
+function leaf(token, place) {
+  if (token.type === "inline") return build((token.children ?? []).values(), place);
+  if (token.type === "image") return reference(token, token.content || "image", place);
+  if (token.type === "softbreak") return "\n";
+  if (token.tag === "code") return el(token.block ? "pre" : "code", token.content);
+  return token.tag ? el(token.tag) : token.content;
+}
+
+/**
+ * Consumes tokens up to the one that closes the present element.
+ * @type {(tokens: Iterator<Token>, place: Place) => View[]}
+ */
+function build(tokens, place) {
+  const views = [];
+  for (let token = tokens.next().value; token && token.nesting >= 0; token = tokens.next().value) {
+    const content = token.nesting ? build(tokens, place) : leaf(token, place);
+    if (!token.nesting || token.hidden) views.push(content);
+    else
+      views.push(
+        token.tag === "a"
+          ? reference(token, content, place)
+          : el(token.tag, { start: token.attrGet("start") }, content),
+      );
+  }
+  return views;
+}
+
+/** @param {Place & {text: string}} props */
+export function Markdown({ text, ...place }) {
+  return useMemo(() => {
+    const [skipped = "", frontMatter] = text.match(/^\ufeff?(?:---\r?\n(.*?)\n---\r?\n)?/s) ?? [];
+    const body = build(parser.parse(text.slice(skipped.length), {}).values(), place);
+    return el(
+      "div.scroll",
+      { tabIndex: 0 },
+      el("div.prose", { dir: "auto" }, frontMatter && el("pre", frontMatter), body),
+    );
+  }, [text, place.path, place.at]);
+}

@@ -1,0 +1,89 @@
+// Shows a unified diff.
+
+import { el } from "../lib/dom.js";
+import { count, printable } from "../lib/format.js";
+import { LongList } from "../ui/long-list.js";
+import { h, useMemo } from "../vendor/core.js";
+
+/** A shorter diff is rendered whole, so that its lines wrap and the browser's search finds them. */
+const WHOLE_LINES_MAX = 600;
+const LINE_CHARACTERS_MAX = 2000;
+const LINE_HEIGHT = 20;
+
+/** @typedef {{kind: "same" | "added" | "removed" | "note", text: string, old?: number, new?: number, counterpart?: string}} Line */
+
+/** @param {string} diff */
+function parse(diff) {
+  /** @type {Line[]} */
+  const lines = [];
+  let [oldNumber, newNumber, unpaired] = [0, 0, 0];
+  for (const raw of diff.split("\n")) {
+    const [sign, text] = [raw[0], raw.slice(1)];
+    const hunk = sign === "@" && raw.match(/^@@ -(\d+)\S* \+(\d+)/);
+    if (hunk) {
+      [oldNumber, newNumber] = [Number(hunk[1]), Number(hunk[2])];
+      unpaired = lines.push({ kind: "note", text: raw });
+    } else if (!lines.length) continue;
+    else if (sign === " ") unpaired = lines.push({ kind: "same", text, old: oldNumber++, new: newNumber++ });
+    else if (sign === "-") lines.push({ kind: "removed", text, old: oldNumber++ });
+    else if (sign === "\\") lines.push({ kind: "note", text });
+    else if (sign === "+") {
+      const replaced = lines[unpaired]?.kind === "removed" ? lines[unpaired++] : undefined;
+      if (replaced) replaced.counterpart = text;
+      lines.push({ kind: "added", text, new: newNumber++, counterpart: replaced?.text });
+    }
+  }
+  return lines;
+}
+
+/**
+ * Returns the range of `text` that lies between its common beginning and end with `other`.
+ * @type {(text: string, other: string) => [number, number]}
+ */
+function changedRange(text, other) {
+  const shorter = Math.min(text.length, other.length);
+  let [start, tail] = [0, 0];
+  while (start < shorter && text.codePointAt(start) === other.codePointAt(start)) start++;
+  while (start + tail < shorter && text.at(-1 - tail) === other.at(-1 - tail)) tail++;
+  return start + tail < text.length / 3 ? [0, 0] : [start, text.length - tail];
+}
+
+/** @param {Line} line */
+function lineView({ kind, text, counterpart, ...numbers }) {
+  const [start, end] = counterpart === undefined ? [0, 0] : changedRange(text, counterpart);
+  // An enormous line is shown around its first difference.
+  const first = text.length > LINE_CHARACTERS_MAX ? Math.max(0, start - 80) : 0;
+  const last = Math.min(text.length, first + LINE_CHARACTERS_MAX);
+  const omitted = (/** @type {number} */ length) => length > 0 && el("em", ` [${count(length, "character")}] `);
+  return el(
+    `div.line.${kind}`,
+    el("span.number", { "aria-hidden": true }, numbers.old),
+    el("span.number", { "aria-hidden": true }, numbers.new),
+    el("span.sign", { added: "+", removed: "−", same: "", note: "" }[kind]),
+    el(
+      "code",
+      omitted(first),
+      printable(text.slice(first, start).replace(/\r$/, "")),
+      end > start && el("mark", printable(text.slice(start, Math.min(end, last)))),
+      printable(text.slice(end, last).replace(/\r$/, "")),
+      omitted(text.length - last),
+    ),
+  );
+}
+
+/** @param {{diff: string}} props */
+export function Diff({ diff }) {
+  return useMemo(() => {
+    const lines = parse(diff);
+    if (lines.length <= WHOLE_LINES_MAX) return el("div.diff", lines.map(lineView));
+    return el(
+      "div.diff",
+      h(LongList, {
+        label: "Changed lines",
+        length: lines.length,
+        rowHeight: LINE_HEIGHT,
+        row: (index) => lineView(lines[index]),
+      }),
+    );
+  }, [diff]);
+}

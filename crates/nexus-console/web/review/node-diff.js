@@ -1,0 +1,33 @@
+// Loads the difference between two states of a file on a node.
+
+import { fileUrl, get } from "../lib/api.js";
+import { el } from "../lib/dom.js";
+import { size } from "../lib/format.js";
+import { isImage } from "../preview/content.js";
+
+/** @type {(sides: RequestOf<"get", "diff">, kind?: string) => Promise<import("./review.js").Details>} */
+export async function loadDiff(sides, kind = "file") {
+  if (kind !== "file") return { note: kind === "directory" ? "A folder, with everything in it." : "A symbolic link." };
+  const { binary, old, new: current, ...lines } = await get("diff", sides);
+  if (binary) {
+    /** @type {(label: string, stat: typeof old, path: string, at?: string | null) => View} */
+    const side = (label, stat, path, at) =>
+      stat &&
+      el(
+        "figure",
+        el("figcaption", `${label}: ${size(stat.size)}`),
+        isImage(path, stat) && el("img", { src: fileUrl(path, { at }), alt: "" }),
+      );
+    const both = el(
+      "div.sides",
+      {},
+      side("Before", old, sides.path, sides.from),
+      side("After", current, sides.to_path ?? sides.path, sides.to),
+    );
+    return { note: ["This file is binary, or too large to compare by lines.", both] };
+  }
+  if (old && current && old.mode !== current.mode)
+    return { ...lines, note: `The mode changed from ${old.mode} to ${current.mode}.` };
+  if (lines.added || lines.removed) return lines;
+  return { note: old && current ? "No line has changed." : "An empty file." };
+}

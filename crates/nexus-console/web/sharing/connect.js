@@ -1,0 +1,60 @@
+// Gives an agent a key, and shows the configuration that uses it.
+
+import { post } from "../lib/api.js";
+import { canWrite, home, isAdmin } from "../lib/login.js";
+import { resolve } from "../lib/paths.js";
+import { EXPIRY, expiryTime } from "../ui/form.js";
+import { ask } from "../ui/overlays.js";
+import { time } from "../ui/parts.js";
+import { showSecret } from "../ui/snippet.js";
+import { notice } from "../ui/states.js";
+
+/** @type {(agent: string, key: Api["NewKey"]) => void} */
+function showConfiguration(agent, { key, secret }) {
+  const url = `${location.origin}/mcp`;
+  const nexus = { type: "http", url, headers: { Authorization: `Bearer ${secret}` } };
+  showSecret(
+    `${agent} can connect now`,
+    {
+      "Claude Code": `claude mcp add --transport http nexus '${url}' --header 'Authorization: Bearer ${secret}'`,
+      "Cursor and other MCP clients": JSON.stringify({ mcpServers: { nexus } }, null, 2),
+      "Command line": `export NEXUS_URL='${location.origin}'\nexport NEXUS_API_KEY=${secret}`,
+    },
+    key.expires && notice("info", ["The key expires ", time(key.expires), "."]),
+  );
+}
+
+export const askToConnect = () =>
+  ask("Connect an agent", {
+    text: isAdmin()
+      ? "The agent gets its own key, so each of its changes can be traced and undone."
+      : "The agent acts for you, with at most your rights, until your login ends. An administrator can create a key that lasts longer.",
+    submit: "Create key",
+    fields: {
+      name: { label: "Name", placeholder: "coder" },
+      folder: { label: "Folder", value: home(), hint: "The agent sees nothing outside this folder." },
+      rights: {
+        label: "Access",
+        value: canWrite() ? "read-write" : "read-only",
+        options: { "read-write": "Read and write", "read-only": "Read only" },
+      },
+      expiry: EXPIRY,
+    },
+    async action({ name, folder, rights, expiry }) {
+      const [agent, path, expires] = [name.trim(), resolve("/", folder.trim()), expiryTime(expiry)];
+      if (isAdmin())
+        return showConfiguration(
+          agent,
+          await post("keys", {
+            id: agent,
+            name: agent,
+            kind: "agent",
+            rights,
+            expires,
+            prefix: path === "/" ? undefined : path,
+          }),
+        );
+      if (!expires) throw new Error("only an administrator can create a key that never expires; choose a time");
+      showConfiguration(agent, await post("delegations", { agent, path, rights, until: expires }));
+    },
+  });

@@ -1,0 +1,124 @@
+// The frame around every page: the menu, and the state of the login and the connection.
+
+import { Uploads } from "../files/uploads.js";
+import { hasLoginEnded } from "../lib/api.js";
+import { el, icon } from "../lib/dom.js";
+import { capitalised } from "../lib/format.js";
+import { connection, followChanges } from "../lib/live.js";
+import { identity, isAdmin, signOut } from "../lib/login.js";
+import { href, route } from "../lib/router.js";
+import { useStore } from "../lib/store.js";
+import { switchTheme } from "../lib/theme.js";
+import { act, Dialog, isDialogOpen, Overlays } from "../ui/overlays.js";
+import { button, pageHead, who } from "../ui/parts.js";
+import { notice, problem } from "../ui/states.js";
+import { h, useEffect, useErrorBoundary, useLayoutEffect, useState } from "../vendor/core.js";
+import { menuItems, PAGES } from "./pages.js";
+import { openPalette } from "./palette.js";
+import { logo, SignIn } from "./sign-in.js";
+
+const focusPage = () => document.querySelector("main")?.focus();
+
+/** @param {KeyboardEvent} event */
+function onShortcut(event) {
+  if (event.key !== "k" || !(event.ctrlKey || event.metaKey) || isDialogOpen()) return;
+  event.preventDefault();
+  openPalette();
+}
+
+/** @param {{current?: string}} props */
+function Sidebar({ current }) {
+  const [isOpen, setOpen] = useState(false);
+  const state = useStore(connection);
+  const { kind, id = "", zone } = identity.value ?? {};
+  useEffect(() => route.subscribe(() => setOpen(false)), []);
+  /** @param {boolean} forAdmins */
+  const links = (forAdmins) =>
+    menuItems()
+      .filter((it) => !!it.administers === forAdmins)
+      .map((it) => el("a", { href: it.address, "aria-current": it.id === current && "page" }, icon(it.icon), it.title));
+  return el(
+    isOpen ? "header.sidebar.open" : "header.sidebar",
+    el("button.button.skip", { onClick: focusPage }, "Skip to the content"),
+    el(
+      "div.row",
+      el("a.grow", { href: href("") }, logo()),
+      el(`span.status.${state}`, capitalised(state)),
+      el(
+        "button.button.square.menu-button",
+        { "aria-label": "Menu", "aria-expanded": isOpen, onClick: () => setOpen(!isOpen) },
+        icon("Menu"),
+      ),
+    ),
+    el(
+      "nav",
+      { "aria-label": "Pages" },
+      el(
+        "button.button",
+        { onClick: openPalette },
+        icon("Search"),
+        el("span.grow", "Go to…"),
+        el("kbd", /Mac/.test(navigator.userAgent) ? "⌘ K" : "Ctrl K"),
+      ),
+      zone !== "root" && el("p", `Zone ${zone}`),
+      id.endsWith("@root") && el("a", { href: "/console/zones" }, icon("Undo2"), "Back to the root zone"),
+      links(false),
+      isAdmin() && el("p", "Operations"),
+      links(true),
+    ),
+    el(
+      "div.account",
+      el("span.grow", who(`${kind}:${id}`)),
+      button("Switch theme", switchTheme, { icon: "SunMoon", iconOnly: true, style: "quiet" }),
+      button("Sign out", () => act(signOut), { icon: "LogOut", iconOnly: true, style: "quiet" }),
+    ),
+  );
+}
+
+/** The page stays as it is behind this dialog, so nothing that was typed is lost. */
+function EndedLogin() {
+  const [isOpen, setOpen] = useState(true);
+  if (!isOpen)
+    return notice(
+      "warn",
+      "Your login has ended.",
+      button("Sign in", () => setOpen(true)),
+    );
+  return h(
+    Dialog,
+    { title: "Your login has ended", onClose: () => setOpen(false) },
+    el("p.muted", "It has expired or was revoked. Sign in again to continue. What you have typed is still here."),
+    h(SignIn, {}),
+  );
+}
+
+function Warnings() {
+  return [
+    useStore(connection) === "offline" &&
+      notice("warn", "The node cannot be reached. This page may be outdated, and will reconnect by itself."),
+    useStore(hasLoginEnded) && h(EndedLogin, {}),
+  ];
+}
+
+/** @param {PageProps & {page?: import("./pages.js").Page}} props */
+function Content({ page, ...props }) {
+  const [error, retry] = useErrorBoundary();
+  if (!page) return pageHead("There is no such page", "Check the address, or choose a page from the menu.");
+  return problem(error, button("Try again", retry)) ?? h(page.view, props);
+}
+
+export function Shell() {
+  const { page: id, ...props } = useStore(route);
+  const page = PAGES.find((it) => it.id === id);
+  useLayoutEffect(() => {
+    followChanges();
+    addEventListener("keydown", onShortcut);
+  }, []);
+  useLayoutEffect(focusPage, [id]);
+  return [
+    h(Sidebar, { current: page?.under ?? id }),
+    el("main", { tabIndex: -1, key: id }, h(Warnings, {}), h(Content, { page, ...props })),
+    h(Uploads, {}),
+    h(Overlays, {}),
+  ];
+}

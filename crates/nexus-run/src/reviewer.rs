@@ -1,0 +1,206 @@
+//! [`Reviewer`]: lists, compares, keeps and drops a run's changes file by file, for `nexus run review`.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+
+use nexus_kernel::{Error, Result};
+
+use crate::diff::{FileDiff, sides};
+use crate::dropping::{Dropped, check_not_empty, parents_of};
+use crate::failure::Context;
+use crate::file_state::{FileState, Stamp, is_directory};
+use crate::keep::{KeepOptions, OnConflict, Outcome};
+use crate::paths::readable;
+use crate::review::{Filter, Review};
+use crate::run::{Run, Selection};
+use crate::runs::Runs;
+use crate::stage::Change;
+use crate::summary::Mark;
+
+/// A review of one local run. It locks the run only during a keep or a drop.
+pub struct Reviewer {
+    runs: Runs,
+    run: Run,
+    /// The state of the journal just before `run` was read from it.
+    stamp: Option<Stamp>,
+    /// The staged paths by the names that are shown. Escaping can give two paths the same name.
+    paths: HashMap<String, Vec<PathBuf>>,
+}
+
+/// The changed files of a run, without their diffs.
+#[derive(Debug)]
+pub struct Overview {
+    /// The name of the run.
+    pub name: String,
+    /// The project folder.
+    pub folder: String,
+    /// Whether a command is running in the run.
+    pub running: bool,
+    /// Whether files may lack their last writes, because the machine stopped.
+    pub may_be_torn: bool,
+    /// The changed files and links, sorted by path.
+    pub files: Vec<(Mark, String)>,
+    /// The commits, the remarks and the omitted files. It has no diffs.
+    pub review: Review,
+}
+
+impl Reviewer {
+    /// Opens a run for review.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` if the run does not exist.
+    pub fn open(runs: Runs, name: &str) -> Result<Self> {
+        let run = runs.look(name)?;
+        Ok(Self {
+            runs,
+            run,
+            stamp: None,
+            paths: HashMap::new(),
+        })
+    }
+
+    /// Reads the run again if its journal has changed.
+    fn refresh(&mut self) -> Result<()> {
+        let journal = self.runs.journal(&self.run.name)?;
+        let metadata = journal
+            .metadata()
+            .could_not("read the run's journal", &journal)?;
+        let stamp = Some(Stamp::of(&metadata));
+        if stamp != self.stamp {
+            self.run = self.runs.look(&self.run.name)?;
+            self.stamp = stamp;
+            self.paths.clear();
+            for (path, _) in self.run.state.stage.entries() {
+                self.paths
+                    .entry(self.run.shown(path))
+                    .or_default()
+                    .push(path.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the staged path that is shown as `name`. Any other name is taken as a typed path.
+    fn path_of(&self, name: &str) -> Result<PathBuf> {
+        match self.paths.get(name).map(Vec::as_slice) {
+            None => Ok(PathBuf::from(name)),
+            Some([path]) => Ok(path.clone()),
+            Some(_) => {
+                let message = "several files with special characters are shown under this name; \
+                     use `nexus run diff`, `keep` or `drop --path` for them";
+                Err(Error::conflict(message).with("path", name))
+            }
+        }
+    }
+
+    /// Locks the run, and resolves names against its present state.
+    fn take(&mut self, names: &[String]) -> Result<(Run, Vec<PathBuf>)> {
+        let run = self.runs.take(&self.run.name)?;
+        self.refresh()?;
+        let paths = names
+            .iter()
+            .map(|name| self.path_of(name))
+            .collect::<Result<Vec<_>>>()?;
+        check_not_empty(&paths)?;
+        Ok((run, paths))
+    }
+
+    /// Lists the files that `nexus run diff` shows, or with `all`, every changed file.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the run or a changed file cannot be read.
+    pub fn overview(&mut self, all: bool) -> Result<Overview> {
+        self.refresh()?;
+        let (run, everything) = (&self.run, Selection(BTreeSet::new()));
+        let (mut filter, mut files) = (Filter::new(run, &everything, all), Vec::new());
+        for change in run.effective_changes(run.state.stage.changes())? {
+            let modes =
+                [&change.from, &change.to].map(|it| it.as_ref().and_then(FileState::git_mode));
+            let mark = match modes {
+                [None, None] => continue,
+                [None, _] => Mark::Added,
+                [_, None] => Mark::Deleted,
+                _ => Mark::Modified,
+            };
+            if filter.shows(&change.path) {
+                files.push((mark, run.shown(&change.path)));
+            }
+        }
+        let mut review = Review {
+            omitted: filter.omitted(),
+            ..Review::default()
+        };
+        review.add_commits(run, "");
+        Ok(Overview {
+            name: run.name.clone(),
+            folder: readable(&run.state.project),
+            running: self.runs.is_running(&run.name),
+            may_be_torn: run.may_be_torn(),
+            files,
+            review,
+        })
+    }
+
+    /// Compares one file of the overview. A change between a file and a link has two diffs.
+    ///
+    /// # Errors
+    ///
+    /// Returns `NotFound` if no such file is staged.
+    pub fn diffs(&mut self, name: &str) -> Result<Vec<FileDiff>> {
+        self.refresh()?;
+        let (run, path) = (&self.run, self.path_of(name)?);
+        let change = run
+            .state
+            .stage
+            .get(&path)
+            .map(|entry| entry.change_at(&path));
+        let Some(change) = change.filter(Change::is_of_file) else {
+            let message = "the run has no changes to this file; reload the list of changes";
+            return Err(Error::not_found(message).with("path", name));
+        };
+        run.diffs(&path, sides(&run.contents, &change), false)
+    }
+
+    /// Keeps the changes at and below some paths. A directory that the run removed is removed together
+    /// with its last file, because an overview lists no directories.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Conflict` while a command is running, and the errors of [`Run::keep`].
+    pub fn keep(
+        &mut self,
+        names: &[String],
+        on_conflict: OnConflict,
+        dry_run: bool,
+    ) -> Result<Outcome> {
+        let (mut run, mut paths) = self.take(names)?;
+        let (selection, stage) = (run.selection(&paths)?, &run.state.stage);
+        for above in parents_of(&selection.0) {
+            let is_removed = stage.get(&above).is_some_and(|entry| entry.now.is_none())
+                && stage.below(&above).all(|(path, entry)| {
+                    is_directory(entry.before.as_ref()) || selection.has(path)
+                });
+            if is_removed {
+                paths.push(above);
+            }
+        }
+        run.keep(&KeepOptions {
+            paths,
+            on_conflict,
+            dry_run,
+            ..KeepOptions::default()
+        })
+    }
+
+    /// Discards the changes at and below some paths.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Conflict` while a command is running, and the errors of [`Run::drop_paths`].
+    pub fn drop_paths(&mut self, names: &[String]) -> Result<Dropped> {
+        let (mut run, paths) = self.take(names)?;
+        run.drop_paths(&paths)
+    }
+}

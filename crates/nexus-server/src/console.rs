@@ -1,0 +1,37 @@
+//! Serves the web console. Its files are the same for every zone and need no key.
+
+use axum::Router;
+use axum::body::Body;
+use axum::response::Response;
+use axum::routing::get;
+use http::header::ACCEPT;
+use http::{HeaderMap, Method, Uri};
+use nexus_api::ROOT_ZONE;
+use nexus_console::Page;
+
+pub(crate) fn router() -> Router {
+    Router::new()
+        .route("/console", get(respond))
+        .route("/console/", get(respond))
+        .route("/console/{*view}", get(respond))
+}
+
+async fn respond(uri: Uri, headers: HeaderMap) -> Response {
+    nexus_console::respond(Page::Console, uri.path(), &headers).map(Body::from)
+}
+
+/// Returns the URL path of a zone's console.
+pub(crate) fn path(zone: &str) -> String {
+    match zone {
+        ROOT_ZONE => "/console/".to_owned(),
+        zone => format!("/zone:{zone}/console/"),
+    }
+}
+
+/// Returns whether a browser has opened the node's own URL.
+pub(crate) fn is_wanted(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    *method == Method::GET
+        && uri.path() == "/"
+        && accepted.is_some_and(|it| it.contains("text/html"))
+}
