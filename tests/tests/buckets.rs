@@ -22,14 +22,14 @@ mod outage;
 mod owner;
 
 /// An S3 server, and a client that accesses its bucket directly, as another program would.
-struct S3 {
+pub(crate) struct S3 {
     runtime: Runtime,
     server: Server,
     other: S3Bucket,
 }
 
 impl S3 {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let runtime = Runtime::new().expect("there is a thread");
         let server = runtime.block_on(Server::start());
         let config = S3Config::new(BUCKET)
@@ -45,7 +45,7 @@ impl S3 {
     }
 
     /// The address of a folder in the bucket.
-    fn uri(&self, folder: &str) -> String {
+    pub(crate) fn uri(&self, folder: &str) -> String {
         uri(self.server.address, folder)
     }
 

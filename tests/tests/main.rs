@@ -8,6 +8,7 @@ mod buckets;
 mod clocks;
 mod cluster;
 mod compare;
+mod console;
 mod crash;
 mod doctor;
 mod edits;

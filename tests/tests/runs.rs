@@ -8,6 +8,7 @@ use nexus_tests::{binary, sh};
 use tempfile::TempDir;
 
 mod borders;
+mod by_file;
 mod git;
 mod git_model;
 mod harm;

@@ -52,6 +52,17 @@ impl OidcServer {
     /// Panics if `oidc-provider` is not installed.
     #[must_use]
     pub fn start_taking(method: &str) -> Self {
+        Self::launch(method, REDIRECT_URI)
+    }
+
+    /// Starts a provider that sends real browsers back to `redirect_uri`. They name their account in
+    /// the header `login`.
+    #[must_use]
+    pub fn start_for(redirect_uri: &str) -> Self {
+        Self::launch("client_secret_basic", redirect_uri)
+    }
+
+    fn launch(method: &str, redirect_uri: &str) -> Self {
         let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.tools/oidc-provider");
         assert!(
             tools.join("node_modules/oidc-provider").exists(),
@@ -61,7 +72,7 @@ impl OidcServer {
             .current_dir(tools)
             .args(["--input-type=module", "--eval"])
             .arg(include_str!("oidc_server/provider.mjs"))
-            .args([CLIENT_ID, CLIENT_SECRET, REDIRECT_URI, method])
+            .args([CLIENT_ID, CLIENT_SECRET, redirect_uri, method])
             .args(PUBLIC_CLIENTS)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

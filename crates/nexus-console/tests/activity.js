@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import { assertAccessible, openConsole } from "./support/browser.js";
+import { Node } from "./support/node.js";
+import { test } from "./support/test.js";
+
+const node = await new Node().start();
+const page = await openConsole(node);
+const [ada, coder] = [await node.newKey("user", "ada"), await node.newKey("agent", "coder")];
+
+test("an empty node shows what to do first", async () => {
+  await page.see("Add some files");
+  await assertAccessible(page);
+});
+
+test("a person finds the session that broke 30 files, and takes it back in three clicks", async () => {
+  const paths = Array.from({ length: 30 }, (_, index) => `/app/src/${index}.py`);
+  const good = "good\n1\n2\n3\n";
+  for (const path of paths) await ada.write({ [path]: good });
+  for (const [index, path] of paths.entries()) {
+    await coder.inSession("cleanup").write({ [path]: good.replace("good", "broken") });
+    if (index % 10 === 0) await coder.inSession(`notes-${index}`).write({ [`/app/${index}.md`]: "useful" });
+  }
+  await ada.write({ [paths[7]]: "broken\n1\n2\n3\nby ada\n" });
+  await page.see("coder changed 30 files in /app/src");
+  await page.see("2 working now");
+
+  await page.use("cleanup");
+  await page.see("broken");
+  await page.use("Undo all");
+  await page.submit("Undo 30 files");
+
+  await page.see("Took back the changes to 30 files");
+  for (const path of paths) assert.equal(await node.read(path), path === paths[7] ? `${good}by ada\n` : good);
+  assert.equal(await node.read("/app/10.md"), "useful");
+  await page.goBack();
+  await page.see("Undone", page.row("cleanup"));
+});
+
+test("chosen files are undone after a preview that shows the conflicts", async () => {
+  const all = (text) => ({ "/b/chosen": text, "/b/contested": text, "/b/other": text });
+  await ada.write(all("old\n"));
+  await coder.inSession("partly").write(all("new\n"));
+  await ada.write({ "/b/contested": "newer\n" });
+  await page.visit("session?name=partly");
+  for (const name of ["chosen", "contested"]) await page.field(`Select ${name}`).check();
+  await page.use("Undo 2 files");
+  await page.see("Changed by ada", page.row("/b/contested"));
+  await page.submit("Undo 1 file");
+  await page.see("Left 1 file with conflicts");
+  assert.deepEqual(await Promise.all(Object.keys(all()).map(node.read)), ["old\n", "newer\n", "new\n"]);
+  await page.use("Revert");
+  await page.see("Reverted.");
+  assert.equal(await node.read("/b/chosen"), "new\n");
+});
+
+test("work without a session is undone as one story", async () => {
+  await (await node.newKey("agent", "stray")).write({ "/b/other": "lost", "/b/litter": "" });
+  await page.visit("");
+  await page.use("Changes by stray");
+  await page.use("Undo all");
+  await page.submit("Undo 2 files");
+  await page.see("Took back the changes to 2 files");
+  assert.equal(await node.read("/b/other"), "new\n");
+});

@@ -1,0 +1,122 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { openConsole } from "./support/browser.js";
+import { Node } from "./support/node.js";
+import { test } from "./support/test.js";
+
+const node = await new Node().start();
+const page = await openConsole(node);
+
+test("a file is found by its name in any script, by a typed path and from the palette", async () => {
+  const name = "Отчёт 報告 تقرير [1] 100% #?.txt";
+  await node.write({ [`/a/deep/${name}`]: "the report", "/a/other.txt": "another" });
+  await page.use("Files");
+  await page.field("Find by name").fill("отчёт 報告 تقرير [");
+  await page.use(`a/deep/${name}`);
+  await page.reload();
+  await page.see("the report");
+  await page.use("Type a path");
+  await page.field("Path").fill("/a/other.txt");
+  await page.keyboard.press("Enter");
+  await page.see("another");
+  await page.keyboard.press("Control+k");
+  await page.getByRole("combobox").fill("報告");
+  await page.see(name, page.dialog);
+  await page.keyboard.press("Enter");
+  await page.see("the report");
+});
+
+test("saving merges with what others wrote, and keeps the file's line endings", async () => {
+  await node.write({ "/notes.txt": "\ufeff1\r\n2\r\n3\r\n" });
+  await page.visit("edit/notes.txt");
+  await page.typeAtEnd("mine\n");
+  await node.write({ "/notes.txt": "\ufefftheirs\r\n2\r\n3\r\n" });
+  await page.see("Somebody else has changed this file");
+  await page.use("Save");
+  await page.see("Saved, and merged");
+  const merged = "\ufefftheirs\r\n2\r\n3\r\nmine\r\n";
+  assert.equal(await node.read("/notes.txt"), merged);
+
+  await page.typeAtEnd("yes\n");
+  await node.write({ "/notes.txt": `${merged}no\r\n` });
+  await page.use("Save");
+  await page.use("Use both");
+  await page.use("Save");
+  await page.see(/^Saved\.$/);
+  assert.equal(await node.read("/notes.txt"), `${merged}yes\r\nno\r\n`);
+});
+
+test("a dropped folder is uploaded, continues after a restart, and is downloaded again", async () => {
+  const [folder, large] = [`${node.folder}/photos`, "0123456789".repeat(450_000)];
+  mkdirSync(`${folder}/empty`, { recursive: true });
+  writeFileSync(`${folder}/é.txt`, "small");
+  writeFileSync(`${folder}/large.txt`, large);
+  const offsets = [];
+  await page.route("**/uploads/*", async (route) => {
+    const offset = route.request().headers()["upload-offset"];
+    if (offset && offsets.push(Number(offset)) === 2) await node.kill();
+    await route.continue();
+  });
+  await page.visit("files/a");
+  await page.see("2 items");
+  const devtools = await page.context().newCDPSession(page);
+  const data = { items: [], files: [folder], dragOperationsMask: 1 };
+  for (const type of ["dragEnter", "dragOver", "drop"])
+    await devtools.send("Input.dispatchDragEvent", { type, x: 800, y: 500, data });
+  await page.see("The upload will continue by itself");
+  await node.start();
+  await page.see("Uploaded 3 of 3 files");
+  assert.equal(offsets.lastIndexOf(0), 0);
+
+  await page.use("photos");
+  await page.see("large.txt");
+  const [download] = await Promise.all([page.waitForEvent("download"), page.use("Download")]);
+  execFileSync("python3", ["-m", "zipfile", "-e", await download.path(), `${node.folder}/again`]);
+  execFileSync("diff", ["-rq", folder, `${node.folder}/again`]);
+});
+
+test("binary, huge and one-line files say what is not shown", async () => {
+  await node.write({ "/blob": new Uint8Array(100), "/fake.png": "text", "/fake.pdf": "text" });
+  for (const [view, text] of [
+    ["files/blob", "This is a binary file"],
+    ["files/fake.png", "This image cannot be shown"],
+    ["files/fake.pdf", "Invalid PDF"],
+    ["files/a/photos/large.txt", "Only the first 4 MiB of 4.3 MiB"],
+    ["edit/a/photos/large.txt", "download the file to edit it"],
+    ["files/missing", "Nothing is here"],
+  ]) {
+    await page.visit(view);
+    await page.see(text);
+  }
+});
+
+test("typed text outlives the node, a reload, the login and the right to write", async () => {
+  const ada = await node.newKey("user", "ada");
+  await node.write({ "/team/plan.txt": "plan" });
+  const page = await openConsole(node, { key: ada.key });
+  await page.visit("edit/team/plan.txt");
+  await page.typeAtEnd(" B");
+
+  await node.kill();
+  await page.see("will reconnect by itself");
+  await page.use("Save");
+  await page.see("Nothing was lost");
+  await node.start();
+  await page.see(/^Live$/);
+  await page.reload();
+  await page.see("plan B");
+
+  await node.call("DELETE", `keys/${ada.keyId}`);
+  await page.see("Your login has ended");
+  await page.submit("Sign in", { "API key": (await node.newKey("user", "ada")).key });
+  await page.seeNo("Your login has ended");
+
+  await node.post("shares/restrict", { path: "/team" });
+  await page.use("Save");
+  await page.see("Nothing was lost");
+  await node.post("shares", { path: "/team", with: "user:ada", role: "editor" });
+  await page.use("Save");
+  await page.see(/^Saved/);
+  assert.equal(await node.read("/team/plan.txt"), "plan B");
+});

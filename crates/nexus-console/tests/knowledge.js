@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { openConsole } from "./support/browser.js";
+import { Node } from "./support/node.js";
+import { test } from "./support/test.js";
+
+const node = await new Node().start();
+const page = await openConsole(node);
+
+test("a hit shows its passage and leads to the file", async () => {
+  await node.write({ "/policy.md": "# Policy\n\nRefunds take five days.\n", "/other.md": "Nothing." });
+  await page.use("Search");
+  await page.submit("Search", { "Words or a question": "refund" }, page.getByRole("main"));
+  await page.see("Refunds", page.locator("mark"));
+  await page.use("/policy.md");
+  await page.see("Refunds take five days.", page.field("Content"));
+});
+
+test("an agent's memory is corrected, approved and forgotten", async () => {
+  const coder = await node.newKey("agent", "coder");
+  const recalled = async () => (await coder.post("memories/recall", { wait_ms: 30_000 })).memories.map((it) => it.text);
+  await page.use("Memory");
+  await coder.post("memories", { text: "Deploy on Fridays.", pending: true });
+  await page.use("Correct");
+  await page.submit("Save", { Text: "Never deploy on Fridays." });
+  await page.use("Approve", page.row("Never deploy"));
+  await page.seeNo("Waiting for approval");
+  assert.deepEqual(await recalled(), ["Never deploy on Fridays."]);
+  await page.use("Forget");
+  await page.submit("Forget");
+  await page.see("No memories");
+  assert.deepEqual(await recalled(), []);
+});

@@ -1,0 +1,79 @@
+//! Tests `nexus run drop --path`, and the routes behind the page of `nexus run review`.
+
+use nexus_tests::{Http, Process, WAIT_MAX};
+use serde_json::json;
+
+use super::Desk;
+use super::git::REPOSITORY;
+
+#[test]
+fn dropped_paths_show_the_real_files_and_can_be_recovered() {
+    Desk::with("mkdir d e; echo old | tee a d/x d/y e/z").sh(
+        r#"nexus run exec r -- sh -ec 'echo new > a; mv d moved; rm -r e; touch e db db-wal; mkdir -p n/m; touch n/m/f'
+        nexus run keep r a
+        refused "drop this path too" nexus run drop r --path e/z
+        refused "no changes at this path" nexus run drop r --path missing
+        refused "exactly one run" nexus run drop r other --path e
+        has "$(nexus run drop r --path d/x --path n/m/f --path e --path db)" "nexus run back r 2"
+        same "$(nexus run exec r -- sh -c 'echo * d/* e/*')" "a d e moved d/x e/z"
+        nexus run back r 2; nexus run keep r; same "$(echo *)" "a db db-wal e moved n""#,
+    );
+}
+
+#[test]
+fn a_repository_is_not_dropped_in_part() {
+    Desk::with(REPOSITORY).sh(
+        r#"nexus run exec r -- sh -ec 'echo more >> a; git commit -qam agent; git config alias.x status'
+        refused "only hooks and config" nexus run drop r --path .git/objects
+        has "$(nexus run drop r --path .git/config 2>&1)" "commits are unchanged"
+        nexus run drop r --path .; same "$(nexus run diff r)" """#,
+    );
+}
+
+#[test]
+fn the_review_page_signs_in_once_and_keeps_and_drops_files() {
+    let desk = Desk::with("mkdir d; echo old | tee a d/x");
+    desk.exec("r", "echo new | tee a 'b\tc'; rm -r d");
+    let process = Process::start(desk.nexus().args(["run", "review", "--print"]));
+    let link = process.wait_for_line("the link", WAIT_MAX, |line| {
+        line.strip_prefix("http://").map(str::to_owned)
+    });
+    let (address, token) = link.split_once("/console/#login=").unwrap();
+    let (http, login) = (Http::new(address, token), json!({"token": token}));
+    http.get("/console/").ok();
+    assert_eq!(http.get("/run/changes").status, 401);
+    let other_host = b"GET /console/ HTTP/1.1\r\nHost: other.test\r\nConnection: close\r\n\r\n";
+    assert_eq!(http.raw(other_host).status, 403);
+    let signed_in = http.post("/run/login", &login).ok().json();
+    assert_eq!(http.post("/run/login", &login).status, 401);
+
+    let http = http.with_key(signed_in["secret"].as_str().unwrap());
+    let files = || http.get("/run/changes").ok().json()["files"].clone();
+    assert_eq!(files()[1], json!({"path": "b\\tc", "kind": "added"}));
+    let diff = http.get("/run/diff?path=a").ok().json();
+    assert_eq!(diff["diff"], "@@ -1 +1 @@\n-old\n+new\n");
+    assert_eq!(http.post("/run/keep", &json!({"paths": []})).status, 400);
+    let dropped = http.post("/run/drop", &json!({"paths": ["b\\tc"]}));
+    assert_eq!(dropped.ok().json()["files"], 1);
+    let kept = http.post("/run/keep", &json!({"paths": ["a", "d/x"]}));
+    assert_eq!(kept.ok().json()["files"], 2);
+    assert_eq!(files(), json!([]));
+    desk.sh(r#"same "$(ls) $(cat a)" "a new"; nexus run undo r"#);
+    assert_eq!(files()[1], json!({"path": "d/x", "kind": "removed"}));
+    http.post("/run/finish", &json!({})).ok();
+    assert!(process.wait_for_end(WAIT_MAX).success());
+}
+
+#[test]
+fn a_run_is_reviewed_in_the_browser() {
+    let desk = Desk::with("echo old | tee good bad later");
+    desk.exec("r", "echo by the agent | tee good bad later");
+    let process = Process::start(desk.nexus().args(["run", "review", "r", "--print"]));
+    let link = process.wait_for_line("the link", WAIT_MAX, |line| {
+        line.starts_with("http://").then(|| line.to_owned())
+    });
+    nexus_tests::run(crate::console::script("run").env("LINK", link));
+    assert!(process.wait_for_end(WAIT_MAX).success());
+    desk.sh(r#"same "$(echo $(grep -l agent *))" good
+        nexus run keep r; same "$(echo $(grep -l agent *))" "good later""#);
+}
