@@ -417,4 +417,6 @@ pub struct MergedText {
     pub text: String,
     /// The number of conflicts.
     pub conflicts: u64,
+    /// The length of the markers. It is 7, unless a line of the texts looks like such a marker.
+    pub marker_length: u64,
 }

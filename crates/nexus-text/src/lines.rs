@@ -1,8 +1,11 @@
 //! Three-way merging of text by lines, in the style of diff3.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use diffy::{ConflictStyle, MergeOptions};
+use diffy::{ConflictStyle, IncompleteHunkStyle, MergeOptions};
+
+/// The length of git's conflict markers.
+const MARKER_LENGTH: usize = 7;
 
 /// The size of the largest text that is merged line by line. A larger text that both sides changed
 /// is a conflict.
@@ -25,13 +28,42 @@ pub enum Merged {
 /// Merges the changes that both sides made to `base`, and marks conflicting lines. Returns `None`
 /// if comparing either side would take more than `steps_max` steps.
 #[must_use]
-pub fn merge_lines([base, ours, theirs]: [&str; 3], steps_max: u64) -> Option<Merged> {
+pub fn merge_lines(texts: [&str; 3], steps_max: u64) -> Option<Merged> {
+    merge_with_markers(texts, steps_max, MARKER_LENGTH)
+}
+
+/// Returns a length of conflict markers that cannot be mistaken for a line of the texts, such as the
+/// underline of a heading.
+#[must_use]
+pub fn unused_marker_length(texts: [&str; 3]) -> Option<usize> {
+    let run = |line: &str| {
+        let first = line.chars().next().filter(|it| "<|=>".contains(*it))?;
+        Some(line.len() - line.trim_start_matches(first).len())
+    };
+    let used: HashSet<usize> = texts
+        .into_iter()
+        .flat_map(str::lines)
+        .filter_map(run)
+        .collect();
+    (MARKER_LENGTH..200).find(|length| !used.contains(length))
+}
+
+/// Works like [`merge_lines`], with conflict markers of the given length.
+#[must_use]
+pub fn merge_with_markers(
+    [base, ours, theirs]: [&str; 3],
+    steps_max: u64,
+    length: usize,
+) -> Option<Merged> {
     let mut sides = [ours, theirs].into_iter();
     if !sides.all(|side| steps_to_compare(base, side, steps_max).is_some()) {
         return None;
     }
     let mut options = MergeOptions::new();
-    options.set_conflict_style(ConflictStyle::Diff3);
+    options
+        .set_conflict_style(ConflictStyle::Diff3)
+        .set_conflict_marker_length(length)
+        .set_incomplete_hunk_style(IncompleteHunkStyle::Git);
     Some(match options.merge(base, ours, theirs) {
         Ok(text) => Merged::Clean(text),
         Err(text) => Merged::Marked(text),

@@ -22,7 +22,7 @@ messages! {
     }
     LastChange = LastChange { path, revision, time = time_ns, actor, on_behalf_of, session, }
     MergeResolution = MergeResolution { path, take, content, if_match, }
-    MergedText = MergedText { text, conflicts, }
+    MergedText = MergedText { text, conflicts, marker_length, }
 }
 
 requests! {

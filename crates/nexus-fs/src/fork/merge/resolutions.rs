@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, HashMap};
 use nexus_api::{MergeChoice, MergeResolution, MergeTexts, MergedText};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
+use nexus_text::{merge_with_markers, unused_marker_length};
 
-use super::text::{MERGE_TEXT_BYTES_MAX, Merged, merge};
+use super::text::{MERGE_LINE_STEPS_MAX, MERGE_TEXT_BYTES_MAX, Merged};
 use super::{MERGE_CHANGES_MAX, MergeConflict, MergeConflictKind};
+use crate::compute::compute;
 use crate::etag::Etag;
 use crate::path;
 use crate::session::Session;
@@ -99,8 +101,21 @@ fn check_size(text: &str) -> Result<()> {
     )
 }
 
-fn count_markers(text: &str) -> u64 {
-    text.lines().filter(|line| *line == "<<<<<<< ours").count() as u64
+fn merge_unambiguously(
+    MergeTexts {
+        base, ours, theirs, ..
+    }: &MergeTexts,
+) -> Option<MergedText> {
+    let texts = [base, ours, theirs].map(String::as_str);
+    let length = unused_marker_length(texts)?;
+    let (Merged::Clean(text) | Merged::Marked(text)) =
+        merge_with_markers(texts, MERGE_LINE_STEPS_MAX, length)?;
+    let separator = "=".repeat(length);
+    Some(MergedText {
+        conflicts: text.lines().filter(|line| *line == separator).count() as u64,
+        marker_length: length as u64,
+        text,
+    })
 }
 
 #[compile_once]
@@ -115,16 +130,9 @@ impl Session {
         for text in [&texts.base, &texts.ours, &texts.theirs] {
             check_size(text)?;
         }
-        let earlier = count_markers(&texts.ours).max(count_markers(&texts.theirs));
-        match merge(texts.base, texts.ours, texts.theirs).await? {
-            Some(Merged::Clean(text)) => Ok(MergedText { text, conflicts: 0 }),
-            Some(Merged::Marked(text)) => {
-                let conflicts = count_markers(&text).saturating_sub(earlier).max(1);
-                Ok(MergedText { text, conflicts })
-            }
-            None => Err(Error::limit(
-                "the texts differ too much to be merged; choose one version",
-            )),
-        }
+        let merged = compute(move || merge_unambiguously(&texts)).await?;
+        merged.ok_or_else(|| {
+            Error::limit("the texts differ too much to be merged; choose one version")
+        })
     }
 }
