@@ -71,11 +71,13 @@ fn the_scripts_pass_the_linter_and_the_type_checker() {
 
 #[test]
 fn any_member_of_a_cluster_serves_the_console() {
-    let cluster = Cluster::of(2);
+    let mut cluster = Cluster::of(2);
     let cli = cluster.cli(1);
     cli.ok(["zone", "create", "lab"]);
     cli.ok(["write", "/a", "text"]);
     run(script("cluster").env("LINK", cli.ok(["console", "--print"])));
+    cluster.take(0).kill();
+    cluster.http(1).without_key().get("/console/cluster").ok();
 }
 
 #[test]

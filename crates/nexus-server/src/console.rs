@@ -2,6 +2,7 @@
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::get;
 use http::header::ACCEPT;
@@ -11,13 +12,22 @@ use nexus_console::Page;
 
 pub(crate) fn router() -> Router {
     Router::new()
-        .route("/console", get(respond))
-        .route("/console/", get(respond))
-        .route("/console/{*view}", get(respond))
+        .route("/console", get(serve))
+        .route("/console/", get(serve))
+        .route("/console/{*view}", get(serve))
 }
 
-async fn respond(uri: Uri, headers: HeaderMap) -> Response {
-    nexus_console::respond(Page::Console, uri.path(), &headers).map(Body::from)
+async fn serve(request: Request) -> Response {
+    respond(&request)
+}
+
+/// Returns whether a request is for the page or its assets, which a member serves without a quorum.
+pub(crate) fn is_for_page(request: &Request) -> bool {
+    request.method() == Method::GET && request.uri().path().split('/').nth(1) == Some("console")
+}
+
+pub(crate) fn respond(request: &Request) -> Response {
+    nexus_console::respond(Page::Console, request.uri().path(), request.headers()).map(Body::from)
 }
 
 /// Returns the URL path of a zone's console.

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::{Gateway, Lane, watches};
+use crate::console;
 use crate::front::{holding, serve_in, serve_in_other, take_zone_from_address, zone_of};
 use crate::health;
 use crate::pausing::{Announcer, CHANNEL, Pause};
@@ -67,6 +68,7 @@ impl Connection {
         let answer = match addressed {
             Err(error) => Err(error),
             Ok(()) if health::is_probe(&request) => Ok(self.probe(request).await),
+            Ok(()) if console::is_for_page(&request) => Ok(console::respond(&request)),
             Ok(()) if self.is_unwelcome => Err(drained()),
             Ok(()) => match self
                 .gateway
