@@ -13,6 +13,6 @@ export { toml } from "@codemirror/legacy-modes/mode/toml";
 export { html, xml } from "@codemirror/legacy-modes/mode/xml";
 export { yaml } from "@codemirror/legacy-modes/mode/yaml";
 export { searchKeymap } from "@codemirror/search";
-export { EditorState } from "@codemirror/state";
+export { EditorState, Transaction } from "@codemirror/state";
 export { EditorView, highlightActiveLine, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
 export { classHighlighter } from "@lezer/highlight";

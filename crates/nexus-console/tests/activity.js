@@ -51,14 +51,38 @@ test("chosen files are undone after a preview that shows the conflicts", async (
   await page.use("Revert");
   await page.see("Reverted.");
   assert.equal(await node.read("/b/chosen"), "new\n");
+
+  await page.field("Select contested").check();
+  await page.use("Undo 1 file");
+  await page.getByLabel("discard what others did").check();
+  await page.submit("Undo 1 file");
+  await page.see("Taken back", page.getByRole("article", { name: "/b/contested" }));
+  assert.equal(await node.read("/b/contested"), "old\n");
 });
 
-test("work without a session is undone as one story", async () => {
-  await (await node.newKey("agent", "stray")).write({ "/b/other": "lost", "/b/litter": "" });
+test("work without a session is one growing story, and no undo goes beyond its preview", async () => {
+  const stray = await node.newKey("agent", "stray");
+  await stray.write({ "/b/other": "lost" });
   await page.visit("");
   await page.use("Changes by stray");
+  await stray.write({ "/b/new/litter": "" });
+  await page.field("Select new/").check();
+  await page.use("Undo 1 file");
+  await page.row("/b/new/litter").waitFor();
+  await ada.write({ "/b/new/litter": "wanted" });
+  await page.submit("Undo 1 file");
+  await page.see("Nothing would change");
+  await page.keyboard.press("Escape");
+  await page.field("Select new/").uncheck();
   await page.use("Undo all");
-  await page.submit("Undo 2 files");
-  await page.see("Took back the changes to 2 files");
-  assert.equal(await node.read("/b/other"), "new\n");
+  await page.submit("Undo 1 file");
+  await page.dialog.waitFor({ state: "detached" });
+  assert.deepEqual([await node.read("/b/other"), await node.read("/b/new/litter")], ["new\n", "wanted"]);
+});
+
+test("an undo is a story of its own", async () => {
+  await node.write({ "/unrelated": "" });
+  await page.visit("");
+  await page.use("Undo by admin");
+  await page.see("admin changed 1 file in /b");
 });

@@ -9,7 +9,7 @@ const node = await new Node().start();
 const page = await openConsole(node);
 
 test("a file is found by its name in any script, by a typed path and from the palette", async () => {
-  const name = "Отчёт 報告 تقرير [1] 100% #?.txt";
+  const name = "Отчёт 報告 تقرير [1] 100% #?.txt".normalize("NFD");
   await node.write({ [`/a/deep/${name}`]: "the report", "/a/other.txt": "another" });
   await page.use("Files");
   await page.field("Find by name").fill("отчёт 報告 تقرير [");
@@ -38,13 +38,16 @@ test("saving merges with what others wrote, and keeps the file's line endings", 
   const merged = "\ufefftheirs\r\n2\r\n3\r\nmine\r\n";
   assert.equal(await node.read("/notes.txt"), merged);
 
-  await page.typeAtEnd("yes\n");
-  await node.write({ "/notes.txt": `${merged}no\r\n` });
+  // Ctrl-Z takes back only the person's own typing.
+  await page.field("Content").press("Control+z");
+  await page.seeNo(/^mine$/);
+  await page.typeAtEnd("Title\n=======\nyes");
+  await node.write({ "/notes.txt": merged.replace("mine", "no") });
   await page.use("Save");
-  await page.use("Use both");
+  await page.use("Use yours");
   await page.use("Save");
   await page.see(/^Saved\.$/);
-  assert.equal(await node.read("/notes.txt"), `${merged}yes\r\nno\r\n`);
+  assert.equal((await node.read("/notes.txt")).trimEnd(), "\ufefftheirs\r\n2\r\n3\r\nTitle\r\n=======\r\nyes");
 });
 
 test("a dropped folder is uploaded, continues after a restart, and is downloaded again", async () => {

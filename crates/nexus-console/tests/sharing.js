@@ -61,7 +61,7 @@ test("after a revocation, an open page says so, and no view shows what is hidden
     ["files/?at=now", "revision"],
     ["compare/?from=1", "soup"],
     ["search?q=earns", "Nothing was found"],
-    ["keys", "Try again"],
+    ["keys", "not available to you"],
   ]) {
     await page.visit(view);
     await page.see(text);

@@ -56,13 +56,17 @@ test("a fork is merged with its conflicts resolved on the page, and a snapshot b
   await page.use("Combine…", page.row("/m/both.txt"));
   await page.use("Use both");
   await page.submit("Done");
+  await node.write({ "/f/late.txt": "unseen" });
+  await page.use("Merge");
+  await page.see("The fork has changed meanwhile");
+  await page.see("unseen");
   await page.use("Merge");
   await page.see(/^Merged/);
   assert.deepEqual(await texts(), ["original\n", "fork\n", "original\nfork\n"]);
 
   await page.use("Snapshots and forks");
   await page.use("Restore", page.row("before"));
-  await page.submit("Restore 3 files");
-  await page.see("Restored 3 files");
+  await page.submit("Restore 4 files");
+  await page.see("Restored 4 files");
   assert.deepEqual(await texts(), ["base\n", "base\n", "base\n"]);
 });

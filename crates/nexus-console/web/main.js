@@ -1,7 +1,8 @@
 // The console that a node serves.
 
-import { allow } from "./lib/api.js";
+import { allow, isTemporary } from "./lib/api.js";
 import { el } from "./lib/dom.js";
+import { sleep } from "./lib/load.js";
 import { identity, resume, signIn } from "./lib/login.js";
 import { takeFragment } from "./lib/router.js";
 import { useStore } from "./lib/store.js";
@@ -11,26 +12,32 @@ import { Title } from "./ui/parts.js";
 import { problem } from "./ui/states.js";
 import { h, render } from "./vendor/core.js";
 
+const RETRY_MS = 2000;
+
+/** @type {(title: string, ...content: View[]) => View} */
+const welcome = (title, ...content) => el("main.welcome", el("div.card.stack", logo(), h(Title, { title }), content));
+
 /** Uses the one-time link or the cookie, and returns the error to show if neither works. */
 async function start() {
   const fragment = takeFragment();
   const link = fragment.get("login");
   const refusal = link ? await signIn({ link }).catch((error) => error) : fragment.get("error");
   if (identity.value) return;
-  return (
-    (await resume()
+  for (;;) {
+    const error = await resume()
       .catch(allow("unauthenticated"))
-      .catch((error) => error)) ?? refusal
-  );
+      .catch((error) => error);
+    if (!isTemporary(error)) return error ?? refusal;
+    render(welcome("Waiting for the node", problem(error)), document.body);
+    await sleep(RETRY_MS);
+  }
 }
 
 /** @param {{error: unknown}} props */
 function App({ error }) {
   if (useStore(identity)) return h(Shell, {});
-  return el(
-    "main.welcome",
-    el("div.card.stack", logo(), h(Title, { title: "Sign in" }), problem(error), h(SignIn, {})),
-  );
+  return welcome("Sign in", problem(error), h(SignIn, {}));
 }
 
+render(el("div.loading", { role: "status", "aria-label": "Loading" }), document.body);
 render(h(App, { error: await start() }), document.body);

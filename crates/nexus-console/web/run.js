@@ -8,19 +8,16 @@ import { encodeQuery } from "./lib/paths.js";
 import { go, here, route, takeFragment } from "./lib/router.js";
 import { useStore } from "./lib/store.js";
 import { switchTheme } from "./lib/theme.js";
+import { askToDrop, askToKeep } from "./review/keep.js";
 import { review, useSelection } from "./review/review.js";
-import { pathList } from "./review/undo.js";
-import { act, ask, dialogForm, Overlays, openDialog, report } from "./ui/overlays.js";
-import { badge, button, checkbox, choices, pageHead } from "./ui/parts.js";
+import { act, Overlays } from "./ui/overlays.js";
+import { button, checkbox, pageHead } from "./ui/parts.js";
 import { empty, notice, show } from "./ui/states.js";
 import { h, render, useState } from "./vendor/core.js";
 
 /** @import {Change} from "./review/change-tree.js" */
-/** @type {(all: boolean) => Promise<{name: string, folder: string, running: boolean, files: Change[], commits: string[], notes: string[]}>} */
+/** @type {(all: boolean) => Promise<import("./review/keep.js").Run>} */
 const loadRun = (all) => requestJson("GET", `/run/changes${encodeQuery({ all })}`);
-
-/** @type {(request: {paths: string[], on_conflict: string, dry_run: boolean}) => Promise<{files: number, conflicts: {path: string, reason: string}[]}>} */
-const keep = (request) => requestJson("POST", "/run/keep", request);
 
 async function signIn() {
   const token = takeFragment().get("login");
@@ -34,67 +31,25 @@ async function signIn() {
 async function load({ path }) {
   const { binary, old_mode, new_mode, ...lines } = await requestJson("GET", `/run/diff${encodeQuery({ path })}`);
   const mode = old_mode && new_mode && old_mode !== new_mode && `The mode changed from ${old_mode} to ${new_mode}. `;
-  const note = `${mode || ""}${binary ? "This file is binary, or too large to compare by lines." : ""}`;
+  const note = `${mode || ""}${binary ? "This file is not UTF-8 text, or is too large to compare by lines." : ""}`;
   return { ...lines, note: note || (!lines.diff && "No line has changed.") };
 }
-
-/** @param {{paths: string[]}} props */
-function KeepPreview({ paths }) {
-  const [choice, setChoice] = useState(/** @type {"skip" | "overwrite"} */ ("skip"));
-  const planned = useLoad(() => keep({ paths, on_conflict: "stop", dry_run: true }), [], { once: true });
-  const action = async () => {
-    const { files, conflicts } = await keep({ paths, on_conflict: choice, dry_run: false });
-    report(
-      `Kept ${count(files, "file")}.${conflicts.length ? ` ${count(conflicts.length, "file")} had conflicts.` : ""}`,
-    );
-  };
-  return show(planned, ({ conflicts }) => [
-    el(
-      "p.muted",
-      "The changes are merged into your real files. ",
-      el("code", "nexus run undo"),
-      " reverts the most recent keep.",
-    ),
-    pathList(
-      "Conflicts",
-      conflicts.map((it) => [it.path, badge(it.reason, "warn")]),
-    ),
-    conflicts.length > 0 &&
-      choices(
-        "Files with conflicts",
-        { skip: "Leave them in the run", overwrite: "Replace mine with the run's version" },
-        choice,
-        setChoice,
-      ),
-    dialogForm({ submit: "Keep", action }),
-  ]);
-}
-
-/** @type {(paths: string[], what?: string) => void} */
-const askToKeep = (paths, what = count(paths.length, "file")) => openDialog(`Keep ${what}?`, h(KeepPreview, { paths }));
-
-/** @param {string[]} paths */
-const askToDrop = (paths) =>
-  ask(`Drop the changes to ${count(paths.length, "file")}?`, {
-    text: "The run discards these changes. Your real files stay as they are.",
-    submit: "Drop",
-    isDangerous: true,
-    action: async () => report(`Dropped ${count((await requestJson("POST", "/run/drop", { paths })).files, "file")}.`),
-  });
 
 function RunPage() {
   const all = useStore(route).query.all === "true";
   const [isFinished, setFinished] = useState(false);
-  const run = useLoad(() => loadRun(all), [all]);
-  const selection = useSelection(run.data?.files);
+  const loaded = useLoad(() => loadRun(all), [all]);
+  const selection = useSelection(loaded.data?.files);
   if (isFinished)
     return empty(
       "Check",
       "The review has ended",
       "What you neither kept nor dropped stays in the run. You can close this tab.",
     );
-  return show(run, ({ name, folder, running, files, commits, notes }) => {
+  return show(loaded, (run) => {
+    const { name, folder, running, files, commits, notes } = run;
     const paths = selection.paths.length ? selection.paths : files.map((it) => it.path);
+    const keepsCommits = commits.length > 0 && !selection.paths.length;
     const disabled = running || !paths.length;
     return [
       pageHead(
@@ -103,8 +58,12 @@ function RunPage() {
         checkbox("Show ignored and outside files", all, (all) => go(here({ all }))),
         button("Switch theme", switchTheme, { icon: "SunMoon", iconOnly: true }),
         button("End review", () => act(() => requestJson("POST", "/run/finish", {}).then(() => setFinished(true)))),
-        button(`Drop ${selection.label}`, () => askToDrop(paths), { icon: "Trash2", disabled }),
-        button(`Keep ${selection.label}`, () => askToKeep(paths), { icon: "Check", style: "primary", disabled }),
+        button(`Drop ${selection.label}`, () => askToDrop(run, paths), { icon: "Trash2", disabled }),
+        button(`Keep ${selection.label}`, () => askToKeep(run, paths, keepsCommits), {
+          icon: "Check",
+          style: "primary",
+          disabled: keepsCommits ? running : disabled,
+        }),
       ),
       running &&
         notice(
@@ -113,17 +72,14 @@ function RunPage() {
           button("Refresh", refresh),
         ),
       commits.length > 0 &&
-        notice(
-          "info",
-          [
-            `The run made ${count(commits.length, "commit")}. Keeping or dropping files does not change them.`,
-            commits.slice(0, 10).map((commit) => el("p.mono", commit)),
-          ],
-          button("Keep with the commits", () => askToKeep(["."], "all files and commits"), { disabled: running }),
-        ),
+        notice("info", [
+          `The run made ${count(commits.length, "commit")}. Only “Keep all” keeps commits.`,
+          commits.slice(0, 10).map((commit) => el("p.mono", commit)),
+        ]),
       notes.length > 0 &&
         el(
           "details",
+          { open: notes.some((note) => note.startsWith("warning")) },
           el("summary", count(notes.length, "note")),
           notes.map((note) => el("p.muted", note)),
         ),
@@ -133,8 +89,8 @@ function RunPage() {
         load,
         selection,
         actions: ({ path }) => [
-          button("Drop", () => askToDrop([path]), { disabled }),
-          button("Keep", () => askToKeep([path]), { disabled }),
+          button("Drop", () => askToDrop(run, [path]), { disabled }),
+          button("Keep", () => askToKeep(run, [path], false), { disabled }),
         ],
       }),
     ];

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::file_state::is_directory;
 use crate::git;
 use crate::journal::Record;
-use crate::keep::file_groups::group_of;
+use crate::keep::file_groups::{group_of, has_sqlite_header, is_sqlite};
 use crate::paths::parent;
 use crate::run::{Run, Selection};
 use crate::stage::Set;
@@ -55,10 +55,27 @@ impl Run {
         Ok(Dropped { files, point })
     }
 
+    fn is_database(&self, path: &Path) -> bool {
+        let staged = self
+            .state
+            .stage
+            .get(path)
+            .and_then(|entry| entry.now.as_ref());
+        let content = staged
+            .filter(|it| it.is_file())
+            .and_then(|it| self.contents.bytes_of(path, it).ok()?);
+        content.is_some_and(has_sqlite_header) || is_sqlite(path)
+    }
+
     /// Returns the selected entries, and the other files of each selected SQLite database.
     fn entries_to_drop(&self, selection: &Selection) -> Result<BTreeSet<PathBuf>> {
         let (stage, mut dropped) = (&self.state.stage, BTreeSet::new());
-        let groups: BTreeSet<&Path> = selection.0.iter().map(|top| group_of(top)).collect();
+        let groups: BTreeSet<&Path> = selection
+            .0
+            .iter()
+            .map(|top| group_of(top))
+            .filter(|it| self.is_database(it))
+            .collect();
         for (path, entry) in stage.entries() {
             let pinned = stage
                 .pins()

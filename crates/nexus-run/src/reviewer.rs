@@ -1,6 +1,7 @@
 //! [`Reviewer`]: lists, compares, keeps and drops a run's changes file by file, for `nexus run review`.
 
 use std::collections::{BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 
 use nexus_kernel::{Error, Result};
@@ -32,6 +33,8 @@ pub struct Reviewer {
 pub struct Overview {
     /// The name of the run.
     pub name: String,
+    /// An opaque value that changes whenever the run does.
+    pub version: String,
     /// The project folder.
     pub folder: String,
     /// Whether a command is running in the run.
@@ -79,6 +82,30 @@ impl Reviewer {
             }
         }
         Ok(())
+    }
+
+    /// The journal's stamp will not do, because even a dry run writes to the journal.
+    fn version(&self) -> String {
+        let (state, mut hasher) = (&self.run.state, DefaultHasher::new());
+        for (path, entry) in state.stage.entries() {
+            (path, format!("{:?}", entry.now)).hash(&mut hasher);
+        }
+        format!("{}-{:x}", state.points.len(), hasher.finish())
+    }
+
+    /// Checks that the run is as it was in the overview with this version.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Conflict` if it is not.
+    pub fn check_version(&mut self, seen: &str) -> Result<()> {
+        self.refresh()?;
+        match self.version() == seen {
+            true => Ok(()),
+            false => Err(Error::conflict(
+                "the run has changed since you reviewed it; reload the page, and review it again",
+            )),
+        }
     }
 
     /// Returns the staged path that is shown as `name`. Any other name is taken as a typed path.
@@ -135,6 +162,7 @@ impl Reviewer {
         review.add_commits(run, "");
         Ok(Overview {
             name: run.name.clone(),
+            version: self.version(),
             folder: readable(&run.state.project),
             running: self.runs.is_running(&run.name),
             may_be_torn: run.may_be_torn(),

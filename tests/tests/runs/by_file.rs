@@ -9,14 +9,14 @@ use super::git::REPOSITORY;
 #[test]
 fn dropped_paths_show_the_real_files_and_can_be_recovered() {
     Desk::with("mkdir d e; echo old | tee a d/x d/y e/z").sh(
-        r#"nexus run exec r -- sh -ec 'echo new > a; mv d moved; rm -r e; touch e db db-wal; mkdir -p n/m; touch n/m/f'
+        r#"nexus run exec r -- sh -ec 'echo new > a; mv d moved; rm -r e; printf "SQLite format 3\0" > db; touch e db-wal t t-journal; mkdir -p n/m; touch n/m/f'
         nexus run keep r a
         refused "drop this path too" nexus run drop r --path e/z
         refused "no changes at this path" nexus run drop r --path missing
         refused "exactly one run" nexus run drop r other --path e
-        has "$(nexus run drop r --path d/x --path n/m/f --path e --path db)" "nexus run back r 2"
-        same "$(nexus run exec r -- sh -c 'echo * d/* e/*')" "a d e moved d/x e/z"
-        nexus run back r 2; nexus run keep r; same "$(echo *)" "a db db-wal e moved n""#,
+        has "$(nexus run drop r --path d/x --path n/m/f --path e --path db --path t-journal)" "nexus run back r 2"
+        same "$(nexus run exec r -- sh -c 'echo * d/* e/*')" "a d e moved t d/x e/z"
+        nexus run back r 2; nexus run keep r; same "$(echo *)" "a db db-wal e moved n t t-journal""#,
     );
 }
 
@@ -53,8 +53,15 @@ fn the_review_page_signs_in_once_and_keeps_and_drops_files() {
     let diff = http.get("/run/diff?path=a").ok().json();
     assert_eq!(diff["diff"], "@@ -1 +1 @@\n-old\n+new\n");
     assert_eq!(http.post("/run/keep", &json!({"paths": []})).status, 400);
+    let outdated = json!({"paths": ["a"], "version": http.get("/run/changes").json()["version"]});
     let dropped = http.post("/run/drop", &json!({"paths": ["b\\tc"]}));
     assert_eq!(dropped.ok().json()["files"], 1);
+    for route in ["/run/keep", "/run/drop"] {
+        assert_eq!(
+            http.post(route, &outdated).json()["error"]["kind"],
+            "conflict"
+        );
+    }
     let kept = http.post("/run/keep", &json!({"paths": ["a", "d/x"]}));
     assert_eq!(kept.ok().json()["files"], 2);
     assert_eq!(files(), json!([]));

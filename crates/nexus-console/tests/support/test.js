@@ -15,7 +15,7 @@ export function test(name, body) {
       await body();
       assert.deepEqual(faults, []);
     } catch (error) {
-      context.diagnostic([...faults, await browser.contexts().at(-1)?.pages()[0]?.innerText("main")].join("\n"));
+      context.diagnostic([...faults, await browser.contexts().at(-1)?.pages()[0]?.innerText("body")].join("\n"));
       throw error;
     } finally {
       faults.length = 0;

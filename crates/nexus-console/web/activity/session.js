@@ -1,9 +1,10 @@
 // The review of one session.
 
-import { get } from "../lib/api.js";
+import { allow, get } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { useLoad } from "../lib/load.js";
+import { RECHECK_MS, useLoad } from "../lib/load.js";
 import { canWrite } from "../lib/login.js";
+import { isWithin, parentOf } from "../lib/paths.js";
 import { href } from "../lib/router.js";
 import { loadDiff } from "../review/node-diff.js";
 import { review, useSelection } from "../review/review.js";
@@ -13,9 +14,24 @@ import { notice, show } from "../ui/states.js";
 import { sentence, tallies, titleOf, undoneBadge } from "./story.js";
 import { added, fromZones, zonesAt } from "./zones.js";
 
-/** @param {Api["ChangedFile"]} it */
-const load = (it) =>
-  loadDiff({ path: it.old_path ?? it.path, to_path: it.path, from: `${it.before}`, to: `${it.after}` }, it.file_kind);
+/** @type {(path: string, at?: number) => Promise<string | undefined>} */
+async function stateOf(path, at) {
+  const stat = await get("stat", { path, at: at?.toString(), no_follow: true }).catch(allow("not_found", "wrong_type"));
+  return stat && `${stat.kind} ${stat.etag} ${stat.mode} ${stat.target}`;
+}
+
+/** @param {Api["ChangedFile"]} change */
+async function load({ path, old_path, before, after, file_kind }) {
+  const [details, left, present] = await Promise.all([
+    loadDiff({ path: old_path ?? path, to_path: path, from: `${before}`, to: `${after}` }, file_kind),
+    stateOf(path, after),
+    stateOf(path),
+  ]);
+  if (present === left) return details;
+  const isUndone = (await stateOf(old_path ?? path, before)) === (old_path ? await stateOf(old_path) : present);
+  const since = el("a", { href: href("compare", path, { from: after }) }, badge("Changed since", "warn"));
+  return { ...details, status: isUndone ? badge("Taken back", "info") : since };
+}
 
 /** @param {Api["ChangedFile"]} it */
 const actions = (it) => [
@@ -29,6 +45,12 @@ const actions = (it) => [
  * @param {RequestOf<"get", "activity/changes">} selected
  */
 async function loadReview(path, selected) {
+  if (!selected.session) {
+    // The actor may have worked on since the address was made.
+    const { sessions } = await get("activity", { actor: selected.actor, since: selected.to, path_prefix: path });
+    const same = sessions.find((it) => !it.session && it.first_revision === selected.from);
+    selected.to = same?.last_revision ?? selected.to;
+  }
   const zones = selected.session ? await zonesAt(path) : [path];
   const { parts, warnings } = await fromZones(zones, (path_prefix) =>
     get("activity/changes", { ...selected, path_prefix }),
@@ -40,11 +62,20 @@ async function loadReview(path, selected) {
 export function SessionPage({ path, query: { name: session, actor, from, to } }) {
   const selected = session ? { session } : { actor, from: Number(from), to: Number(to) };
   const loaded = useLoad(() => loadReview(path, selected), [path, session, actor, from, to], {
-    watch: session && path,
+    watch: path,
+    everyMs: RECHECK_MS,
   });
   const selection = useSelection(loaded.data?.files);
-  const work = session ? { session } : { actor, since: `${Number(from) - 1}`, until: to };
-  const undo = () => askToUndo({ ...work, path_prefix: path, paths: selection.paths }, selection.clear);
+  const work = session
+    ? { session }
+    : { actor, since: `${Number(from) - 1}`, until: `${loaded.data?.summary.last_revision}` };
+  const undo = () => {
+    // Naming a whole folder also removes it, if the session created it.
+    const folders = new Set(selection.wholeFolders.filter((it) => isWithin(it, path)));
+    const paths = [...folders, ...selection.paths].filter((it) => !folders.has(parentOf(it)));
+    const expected = loaded.data?.files.filter((it) => !paths.length || selection.chosen.has(it.path));
+    askToUndo({ ...work, path_prefix: path, paths }, { expected, onDone: selection.clear });
+  };
   return show(loaded, ({ summary, files, warnings }) => [
     pageHead(
       titleOf(summary),

@@ -37,8 +37,9 @@ export function sentence(it) {
   const files = KINDS.reduce((sum, kind) => sum + it[kind], 0);
   const length = Date.parse(it.ended) - Date.parse(it.started);
   return [
-    el("strong", { title: it.actor }, [it.actor, ...it.other_actors].map(actorName).join(", ")),
+    el("strong", { title: it.actor }, actorName(it.actor)),
     it.on_behalf_of && [" for ", el("strong", actorName(it.on_behalf_of))],
+    it.other_actors.length > 0 && [", with ", el("strong", it.other_actors.map(actorName).join(", ")), ","],
     ` changed ${it.truncated ? "at least " : ""}${count(files, "file")} in `,
     name(it.directory),
     it.bytes > 0 && ` · ${size(it.bytes)}`,

@@ -14,10 +14,8 @@ const SUMS = /** @type {const} */ (["operations", "undone", "added", "modified",
  */
 export async function zonesAt(path) {
   // The caller's request for the folder itself reports why it cannot be read.
-  const mounts = await get("mounts", { path, unchecked: true }).catch(
-    allow("not_found", "permission_denied", "wrong_type"),
-  );
-  const below = mounts?.filter((it) => !it.root_of && isWithin(it.path, path)) ?? [];
+  const mounts = await get("mounts", { path }).catch(allow("not_found", "permission_denied", "wrong_type"));
+  const below = mounts?.filter((it) => isWithin(it.path, path)) ?? [];
   return [...new Set([path, ...below.map((it) => it.path)])];
 }
 

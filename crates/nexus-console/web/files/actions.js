@@ -1,11 +1,11 @@
 // The buttons that change a file or a folder.
 
-import { apiUrl, fileUrl, post, requestJson } from "../lib/api.js";
+import { apiUrl, fileUrl, newSession, post, request } from "../lib/api.js";
 import { el, icon } from "../lib/dom.js";
 import { nameOf, parentOf, resolve } from "../lib/paths.js";
 import { go, href } from "../lib/router.js";
-import { reportRevertible } from "../review/undo.js";
-import { ask } from "../ui/overlays.js";
+import { askToUndo } from "../review/undo.js";
+import { ask, report } from "../ui/overlays.js";
 import { button } from "../ui/parts.js";
 import { pickFiles } from "./dropping.js";
 
@@ -38,9 +38,17 @@ export function moveAndDelete(path) {
       submit: "Delete",
       isDangerous: true,
       async action() {
-        const { revision } = await requestJson("DELETE", fileUrl(path, { recursive: true }));
+        // In an attached store, each file is deleted by a commit of its own.
+        const session = newSession("delete");
+        await request(fileUrl(path, { recursive: true }), {
+          method: "DELETE",
+          headers: { "x-nexus-session": session },
+        });
         go(href("files", parentOf(path)));
-        reportRevertible(`Deleted ${nameOf(path)}.`, [revision], parentOf(path));
+        report(
+          `Deleted ${nameOf(path)}.`,
+          button("Undo", () => askToUndo({ session, path_prefix: parentOf(path) })),
+        );
       },
     });
   return [button("Rename", move), button("Delete", remove, { icon: "Trash2", iconOnly: true })];

@@ -24,7 +24,8 @@ async function walk(entry, parent) {
 }
 
 /**
- * Uploads what is dropped on the window into `folder`. Returns whether files are being dragged over it.
+ * Uploads what is dropped on the window into `folder`, or into the folder on whose name it lands.
+ * Returns whether files are being dragged over it.
  * @param {string | false} folder
  */
 export function useDrop(folder) {
@@ -38,7 +39,9 @@ export function useDrop(folder) {
       setOver(event.type === "dragover");
       if (event.type !== "drop") return;
       const entries = [...event.dataTransfer.items].flatMap((item) => item.webkitGetAsEntry() ?? []);
-      act(async () => upload((await Promise.all(entries.map((entry) => walk(entry, folder)))).flat()));
+      const row = event.target instanceof Element ? event.target.closest("[data-folder]") : null;
+      const target = row?.getAttribute("data-folder") ?? folder;
+      act(async () => upload((await Promise.all(entries.map((entry) => walk(entry, target)))).flat()));
     };
     for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"]))
       addEventListener(type, listener, { signal: ended.signal });

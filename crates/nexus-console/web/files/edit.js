@@ -7,6 +7,7 @@ import { useAction, useLoad } from "../lib/load.js";
 import { storageKey } from "../lib/login.js";
 import { nameOf } from "../lib/paths.js";
 import { go, href } from "../lib/router.js";
+import { spliced, spliceOf } from "../lib/splice.js";
 import { Code } from "../preview/code.js";
 import { readText, TEXT_BYTES_MAX } from "../preview/content.js";
 import { conflictsIn, resolver } from "../review/conflicts.js";
@@ -17,16 +18,21 @@ import { h, useState } from "../vendor/core.js";
 
 /**
  * `base` and `etag` belong to the version from which `text` was made. A new file has no etag.
- * @typedef {{text: string, base: string, etag?: string, wasMerged?: boolean}} Draft
+ * @typedef {{text: string, base: string, etag?: string, markerLength?: number}} Draft
  */
 
 /** @type {Map<string, Draft>} */
 const drafts = new Map();
 const unsaved = () => [...drafts].filter(([, draft]) => draft.text !== draft.base);
 
+/** The storage holds about 5 MB, so a text is stored as its difference from the base. */
 function storeDrafts() {
   for (const path of drafts.keys()) sessionStorage.removeItem(storageKey("draft", path));
-  for (const [path, draft] of unsaved()) sessionStorage.setItem(storageKey("draft", path), JSON.stringify(draft));
+  for (const [path, draft] of unsaved())
+    sessionStorage.setItem(
+      storageKey("draft", path),
+      JSON.stringify({ ...draft, text: spliceOf(draft.base, draft.text) }),
+    );
 }
 
 document.addEventListener("visibilitychange", storeDrafts);
@@ -49,8 +55,9 @@ async function readCurrent(path) {
 
 /** @param {string} path */
 async function open(path) {
+  const stored = JSON.parse(sessionStorage.getItem(storageKey("draft", path)) ?? "null");
   /** @type {Draft | null} */
-  const earlier = drafts.get(path) ?? JSON.parse(sessionStorage.getItem(storageKey("draft", path)) ?? "null");
+  const earlier = drafts.get(path) ?? (stored && { ...stored, text: spliced(stored.base, stored.text) });
   const draft = earlier && earlier.text !== earlier.base ? earlier : await readCurrent(path);
   drafts.set(path, draft);
   return draft;
@@ -69,7 +76,7 @@ async function save(path, draft) {
       const { stat } = await (
         await request(fileUrl(path, { parents: true }), { method: "PUT", body: text, headers })
       ).json();
-      Object.assign(draft, { base: text, etag: stat.etag, wasMerged: false });
+      Object.assign(draft, { base: text, etag: stat.etag, markerLength: 0 });
       return report(hasMerged ? "Saved, and merged with the changes of others." : "Saved.");
     } catch (error) {
       current = isKind(error, "conflict", "already_exists", "not_found") && (await readCurrent(path));
@@ -82,7 +89,7 @@ async function save(path, draft) {
     const merged = await post("merge/texts", { base, ours: text, theirs: current.text });
     // The result lacks anything that the person has typed meanwhile.
     if (draft.text !== text) continue;
-    Object.assign(draft, current, { text: merged.text, wasMerged: merged.conflicts > 0 });
+    Object.assign(draft, current, { text: merged.text, markerLength: merged.conflicts && merged.marker_length });
     if (merged.conflicts) return;
   }
 }
@@ -96,7 +103,7 @@ function Editor({ path, draft }) {
     draft.text = text;
     render({});
   };
-  const conflicts = draft.wasMerged ? conflictsIn(draft.text) : [];
+  const conflicts = conflictsIn(draft.text, draft.markerLength);
   const onSubmit = () => conflicts.length || run(() => save(path, draft));
   const discard = async () => {
     draft.text = draft.base;
@@ -121,7 +128,10 @@ function Editor({ path, draft }) {
       latest.data.etag !== draft.etag &&
       notice("info", "Somebody else has changed this file. Saving merges their changes with yours."),
     resolver(draft.text, conflicts, ["Yours", "Theirs"], onChange),
-    el("div.card.pane.editor", h(Code, { path, text: draft.text, label: "Content", onChange, onSubmit })),
+    el(
+      "div.card.pane.editor",
+      h(Code, { path, text: draft.text, version: draft.etag, label: "Content", onChange, onSubmit }),
+    ),
   ];
 }
 

@@ -2,7 +2,7 @@
 
 import { get, isKind } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { useLoad } from "../lib/load.js";
+import { RECHECK_MS, useLoad } from "../lib/load.js";
 import { canWrite, home, identity } from "../lib/login.js";
 import { nameOf } from "../lib/paths.js";
 import { href } from "../lib/router.js";
@@ -17,14 +17,15 @@ import { Listing } from "./listing.js";
 import { PathBar } from "./path-bar.js";
 import { Tree } from "./tree.js";
 
-/** Nothing announces that a role has expired, or was revoked in a mounted zone. */
-const RECHECK_MS = 10_000;
-
 /** @param {PageProps} props */
 export function FilesPage({ path, query }) {
   // `at=now` shows the slider at its right end.
   const at = query.at === "now" ? undefined : query.at;
-  const stat = useLoad(() => get("stat", { path, at }), [path, at], { watch: path, everyMs: RECHECK_MS });
+  const stat = useLoad(() => get("stat", { path, at }), [path, at], {
+    watch: path,
+    isShallow: true,
+    everyMs: RECHECK_MS,
+  });
   const isFolder = stat.data?.kind === "directory";
   const canChange = canWrite() && !query.at && !!stat.data;
   const isOver = useDrop(canChange && isFolder && path);

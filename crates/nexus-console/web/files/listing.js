@@ -17,10 +17,14 @@ const FOUND_MAX = 1000;
 /** The next page is requested when fewer rows than this are left. */
 const ROWS_AHEAD = 500;
 const AUTHORS_MAX = 200;
+const byName = new Intl.Collator(undefined, { numeric: true });
 
 /** @param {Api["DirEntry"][]} entries */
 export const foldersFirst = (entries) =>
-  entries.toSorted((one, other) => Number(other.kind === "directory") - Number(one.kind === "directory"));
+  entries.toSorted(
+    (one, other) =>
+      Number(other.kind === "directory") - Number(one.kind === "directory") || byName.compare(one.path, other.path),
+  );
 
 /** @param {Api["DirEntry"]} entry */
 export function entryIcon({ kind, stat }) {
@@ -57,7 +61,7 @@ function Entries({ entries, path, at, query, more }) {
       "div.entry",
       el(
         "a",
-        { href: href("files", entry.path, query) },
+        { href: href("files", entry.path, query), "data-folder": entry.kind === "directory" ? entry.path : undefined },
         entryIcon(entry),
         name(relativeTo(entry.path, path)),
         entry.stat?.mount && badge("Mounted zone", "info"),
@@ -90,7 +94,7 @@ export function Listing({ path, at, query, actions }) {
     // A folder that takes several pages stays in the node's order.
     return cursor || page.next ? page : { ...page, entries: foldersFirst(page.entries) };
   };
-  const all = usePages(load, (page) => page.entries, [path, at], { watch: at ? undefined : path });
+  const all = usePages(load, (page) => page.entries, [path, at], { watch: at ? undefined : path, isShallow: true });
   const found = useLoad(
     async (signal) => (find ? findByName(find, path, { limit: FOUND_MAX, at, signal }) : []),
     [path, at, find],

@@ -30,7 +30,16 @@ function Branch({ entry, current, depth }) {
       kind === "directory"
         ? el("button.toggle", toggle, icon(isOpen ? "ChevronDown" : "ChevronRight"))
         : el("span.toggle"),
-      el("a", { href: href("files", path), "aria-current": path === current }, entryIcon(entry), name(nameOf(path))),
+      el(
+        "a",
+        {
+          href: href("files", path),
+          "aria-current": path === current,
+          "data-folder": kind === "directory" ? path : undefined,
+        },
+        entryIcon(entry),
+        name(nameOf(path)),
+      ),
     ),
     isOpen && kind === "directory" && h(Tree, { path, current, depth: depth + 1 }),
   );
@@ -38,7 +47,10 @@ function Branch({ entry, current, depth }) {
 
 /** @type {(props: {path: string, current: string, depth?: number}) => View} */
 export function Tree({ path, current, depth = 0 }) {
-  const listing = useLoad(() => get("list", { path, details: true, limit: ENTRIES_MAX }), [path], { watch: path });
+  const listing = useLoad(() => get("list", { path, details: true, limit: ENTRIES_MAX }), [path], {
+    watch: path,
+    isShallow: true,
+  });
   return show(listing, ({ entries, next }) =>
     el(
       "ul",

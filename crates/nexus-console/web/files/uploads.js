@@ -1,8 +1,8 @@
 // The uploads in progress, which continue while the person looks at other pages.
 
-import { hasLoginEnded, isTemporary } from "../lib/api.js";
+import { hasLoginEnded, isTemporary, newSession } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { count, now, number, size } from "../lib/format.js";
+import { count, number, size } from "../lib/format.js";
 import { sleep } from "../lib/load.js";
 import { href } from "../lib/router.js";
 import { Store, useStore } from "../lib/store.js";
@@ -19,7 +19,7 @@ const changed = () => batches.set([...batches.value]);
 
 /** The files of one drop. They form a session, so they can be reviewed and undone together. */
 class Batch {
-  session = `upload-${new Date(now()).toISOString().slice(0, 10)}-${Math.random().toString(36).slice(2, 8)}`;
+  session = newSession("upload");
   stopper = new AbortController();
   /** @type {(Item & {error: unknown})[]} */
   failed = [];

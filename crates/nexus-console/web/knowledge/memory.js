@@ -15,6 +15,18 @@ import { INDEX_WAIT_MS } from "./search.js";
 const SHOWN_MAX = 200;
 
 /**
+ * Reads the file of a memory, and fails if it no longer has the text that the person saw.
+ * @type {(path: string, seen: string) => Promise<{file: string, start: number, etag?: string}>}
+ */
+async function readUnchanged(path, seen) {
+  const { text: file = "", etag, isExact } = await readText(path, await get("stat", { path }));
+  const start = file.lastIndexOf(seen);
+  if (start < 0 || !isExact)
+    throw new Error("the memory's file has another text by now, so nothing was done; open the file to see it");
+  return { file, start, etag };
+}
+
+/**
  * A memory is a file. Changing its text in place keeps its audience, and its history has the correction.
  * @param {Api["Memory"]} memory
  */
@@ -23,10 +35,7 @@ const askToCorrect = ({ path, text: old }) =>
     fields: { text: { label: "Text", type: "lines", value: old } },
     submit: "Save",
     async action({ text }) {
-      const { text: file = "", etag, isExact } = await readText(path, await get("stat", { path }));
-      const start = file.lastIndexOf(old);
-      if (start < 0 || !isExact)
-        throw new Error("the memory's file has another text by now; copy yours, and open the file");
+      const { file, start, etag } = await readUnchanged(path, old);
       const body = file.slice(0, start) + text.trim() + file.slice(start + old.length);
       await request(fileUrl(path), { method: "PUT", body, headers: { "if-match": `"${etag}"` } });
     },
@@ -55,12 +64,20 @@ function memoryView(memory) {
       el(
         "div.actions",
         state === "pending" &&
-          button("Approve", () => act(() => patch("memories", { path, state: "active" }), "Approved."), {
-            style: "primary",
-          }),
+          button(
+            "Approve",
+            () =>
+              act(
+                () => readUnchanged(path, text).then(() => patch("memories", { path, state: "active" })),
+                "Approved.",
+              ),
+            {
+              style: "primary",
+            },
+          ),
         button("Correct", () => askToCorrect(memory)),
         confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
-          del("memories", { path }),
+          readUnchanged(path, text).then(() => del("memories", { path })),
         ),
       ),
   );

@@ -9,7 +9,17 @@ import { Store } from "./store.js";
  * @type {Record<string, string>}
  */
 export const credentials = {};
+/** `renew` fetches the CSRF token again. */
+export const loginHooks = { renew: async () => {} };
 export const hasLoginEnded = new Store(false);
+
+/** After the node has asked to slow down, no data is reloaded until this time. */
+export const throttle = { until: 0 };
+const THROTTLE_MS = 10_000;
+const ATTEMPTS_MAX = 6;
+
+/** @param {string} purpose */
+export const newSession = (purpose) => `${purpose}-${Math.random().toString(36).slice(2, 10)}`;
 
 export class ApiError extends Error {
   /** @param {{kind: string, message: string, context?: Record<string, string>}} details */
@@ -46,8 +56,9 @@ export const apiUrl = (route, query = {}) => `${ZONE_PREFIX}/api/v2/${route}${en
 /** @type {(path: string, query?: Query) => string} */
 export const fileUrl = (path, query) => apiUrl(`files${encodePath(path)}`, query);
 
-/** @type {(url: string, init?: RequestInit) => Promise<Response>} */
-export async function request(url, init = {}) {
+/** @type {(url: string, init?: RequestInit, attempt?: number) => Promise<Response>} */
+export async function request(url, init = {}, attempt = 1) {
+  const token = credentials["x-csrf-token"];
   const headers = { "x-nexus-program": "console", ...credentials, ...init.headers };
   const response = await fetch(url, { cache: "no-store", ...init, headers }).catch((error) => {
     if (init.signal?.aborted) throw error;
@@ -61,8 +72,17 @@ export async function request(url, init = {}) {
   const body = await response.json().catch(() => null);
   const kind = response.headers.get("x-nexus-error") ?? (response.status >= 500 ? "unavailable" : "invalid_argument");
   const error = new ApiError(body?.error ?? { kind, message: `the server responded with status ${response.status}` });
+  const wait = response.status === 429 && Number(error.context.retry_after_ms);
+  if (wait) throttle.until = Date.now() + THROTTLE_MS;
+  if (wait && wait < THROTTLE_MS && attempt < ATTEMPTS_MAX) {
+    await new Promise((done) => setTimeout(done, wait + 250 * 2 ** attempt * Math.random()));
+    return request(url, init, attempt + 1);
+  }
   // The token is outdated after a new sign-in in another tab.
-  if (error.message.includes("X-CSRF-Token")) error.kind = "unauthenticated";
+  if (error.message.includes("X-CSRF-Token")) {
+    await loginHooks.renew();
+    if (credentials["x-csrf-token"] !== token) return request(url, init);
+  }
   if (error.kind === "unauthenticated") hasLoginEnded.set(true);
   throw error;
 }

@@ -3,7 +3,7 @@
 import { h } from "../vendor/core.js";
 import * as icons from "../vendor/icons.js";
 
-/** @typedef {import("preact").AllHTMLAttributes<HTMLInputElement>} Attributes */
+/** @typedef {import("preact").AllHTMLAttributes<HTMLInputElement> & Record<`data-${string}`, string | undefined>} Attributes */
 /** @typedef {import("preact").VNode<any> | string | number | boolean | null | undefined | View[]} Child */
 
 /**

@@ -1,10 +1,12 @@
 // Hooks that load data and keep it current, and that run a person's actions.
 
 import { useLayoutEffect, useMemo, useRef, useState } from "../vendor/core.js";
-import { isTemporary } from "./api.js";
-import { isWithin } from "./paths.js";
+import { isTemporary, throttle } from "./api.js";
+import { isWithin, parentOf } from "./paths.js";
 import { Store } from "./store.js";
 
+/** Nothing announces that a role has expired, or was revoked in a mounted zone. */
+export const RECHECK_MS = 10_000;
 const RELOAD_PAUSE_MS = 100;
 const changedPaths = new Store(/** @type {string[] | undefined} */ (undefined));
 
@@ -25,6 +27,7 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 /**
  * @typedef {object} LoadOptions
  * @property {string} [watch] Reload when anything changes at, below or above this path.
+ * @property {boolean} [isShallow] Ignore the changes in the subfolders of `watch`.
  * @property {number} [everyMs] Reload at this interval, for data that the change feed does not cover.
  * @property {boolean} [once] Keep the first result, unless `reload` is called.
  */
@@ -37,7 +40,7 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
  * @param {LoadOptions} options
  * @returns {Loaded<T>}
  */
-export function useLoad(load, keys, { watch, everyMs, once } = {}) {
+export function useLoad(load, keys, { watch, isShallow, everyMs, once } = {}) {
   const [, render] = useState({});
   const state = useMemo(() => /** @type {Loaded<T>} */ ({ reload() {} }), keys);
   useLayoutEffect(() => {
@@ -55,13 +58,15 @@ export function useLoad(load, keys, { watch, everyMs, once } = {}) {
         }
         render({});
         // In a busy zone, a page loads for at most half of the time.
-        await sleep(Math.max(RELOAD_PAUSE_MS, performance.now() - began));
+        await sleep(Math.max(RELOAD_PAUSE_MS, performance.now() - began, throttle.until - Date.now()));
         isRunning = false;
       }
     };
     state.reload();
     const unsubscribe = changedPaths.subscribe(() => {
-      const isAffected = changedPaths.value?.some((path) => watch && (isWithin(path, watch) || isWithin(watch, path)));
+      const isAffected = changedPaths.value?.some(
+        (path) => watch && ((isShallow ? parentOf(path) === watch : isWithin(path, watch)) || isWithin(watch, path)),
+      );
       if ((isAffected ?? true) && (!once || state.error)) state.reload();
     });
     const timer = everyMs && setInterval(() => document.hidden || state.reload(), everyMs);

@@ -1,6 +1,6 @@
 // The login of the person at the browser.
 
-import { credentials, get, hasLoginEnded, requestJson } from "./api.js";
+import { credentials, get, hasLoginEnded, loginHooks, requestJson } from "./api.js";
 import { setClock } from "./format.js";
 import { refresh } from "./load.js";
 import { ZONE_PREFIX } from "./router.js";
@@ -26,6 +26,8 @@ export async function resume() {
   hasLoginEnded.set(false);
   refresh();
 }
+
+loginHooks.renew = resume;
 
 /** @param {{user: string, password: string} | {key: string} | {link: string}} proof */
 export async function signIn(proof) {

@@ -41,3 +41,16 @@ export function encodeQuery(query) {
   const present = Object.entries(query).filter(([, value]) => value != null && value !== "");
   return present.length ? `?${new URLSearchParams(present.map(([name, value]) => [name, String(value)]))}` : "";
 }
+
+/**
+ * Returns every folder above any of the paths, except the root.
+ * @param {{path: string}[]} items
+ */
+export function foldersAbove(items) {
+  /** @type {Set<string>} */
+  const folders = new Set();
+  for (const { path } of items)
+    for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1))
+      folders.add(path.slice(0, end));
+  return folders;
+}

@@ -6,14 +6,14 @@ import { Store } from "./store.js";
 export const ZONE_PREFIX = location.pathname.match(/^\/zone:[^/]+/)?.[0] ?? "";
 const BASE = `${ZONE_PREFIX}/console/`;
 
-/** @returns {PageProps & {page: string}} */
-function current() {
-  const [page, ...names] = location.pathname.slice(BASE.length).split("/");
-  const query = Object.fromEntries(new URLSearchParams(location.search));
+/** @type {(address: URL | Location) => PageProps & {page: string}} */
+function parse({ pathname, search }) {
+  const [page, ...names] = pathname.slice(BASE.length).split("/");
+  const query = Object.fromEntries(new URLSearchParams(search));
   return { page, path: resolve("/", decodePath(names.join("/"))), query };
 }
 
-export const route = new Store(current());
+export const route = new Store(parse(location));
 
 /** @type {(page: string, path?: string, query?: Query) => string} */
 export const href = (page, path = "", query = {}) => BASE + page + encodePath(path) + encodeQuery(query);
@@ -27,8 +27,12 @@ export const here = (changes) => location.pathname + encodeQuery({ ...route.valu
 /** @param {string} address */
 export function go(address, { replace = false } = {}) {
   const isSame = address === location.pathname + location.search;
-  history[replace || isSame ? "replaceState" : "pushState"](null, "", address);
-  route.set(current());
+  try {
+    history[replace || isSame ? "replaceState" : "pushState"](null, "", address);
+  } finally {
+    // Safari throws if the address changes too often, as it may with the slider.
+    route.set(parse(new URL(address, location.origin)));
+  }
 }
 
 /** Returns the parameters after `#`, and removes them from the address, because they may be secret. */
@@ -38,7 +42,7 @@ export function takeFragment() {
   return fragment;
 }
 
-addEventListener("popstate", () => route.set(current()));
+addEventListener("popstate", () => route.set(parse(location)));
 // A sign-in link that is pasted over the console's address does not load the page by itself.
 addEventListener("hashchange", () => location.hash.startsWith("#login=") && location.reload());
 addEventListener("click", (event) => {

@@ -12,16 +12,16 @@ import { notice, problem, show } from "../ui/states.js";
 import { loadedTable } from "../ui/table.js";
 import { POLL, stateBadge } from "./status.js";
 
-/** @param {string} [value] */
-const askForBackup = (value) =>
+/** @type {(value: string | undefined, hasOwnBucket: boolean) => void} */
+const askForBackup = (value, hasOwnBucket) =>
   ask("Back up all zones", {
     submit: "Back up",
     fields: {
       destination: {
         label: "Bucket",
         value,
-        optional: true,
-        hint: "Such as s3://BUCKET/PREFIX. Leave it empty for the bucket in which the node stores its contents.",
+        optional: hasOwnBucket,
+        hint: `Such as s3://BUCKET/PREFIX.${hasOwnBucket ? " Leave it empty for the node's own bucket." : ""}`,
       },
     },
     async action({ destination }) {
@@ -55,7 +55,10 @@ export function BackupsPage({ query }) {
     pageHead(
       "Backups",
       ["The node backs up to buckets. For a folder, run ", el("code", "nexus backup FOLDER"), "."],
-      button("Back up now", () => askForBackup(destination), { icon: "Archive", style: "primary" }),
+      button("Back up now", () => askForBackup(destination, !!status.data?.every_seconds), {
+        icon: "Archive",
+        style: "primary",
+      }),
     ),
     show(status, ({ error, every_seconds }) => [
       problem(error),

@@ -15,13 +15,13 @@ import { bar, gauge } from "./status.js";
 
 const KINDS = { bytes: "Size of the files", storage: "All storage, with history", files: "Number of files" };
 
-/** @param {string} path */
-const askForQuota = (path) =>
+/** @type {(path: string, kind?: string) => void} */
+const askForQuota = (path, kind) =>
   ask("Set a quota", {
     submit: "Set quota",
     fields: {
       path: { label: "Folder", value: path },
-      kind: { label: "Kind", options: KINDS },
+      kind: { label: "Kind", value: kind, options: KINDS },
       limit: { label: "Limit", type: "number", hint: "In MiB, or in files. 0 removes the quota." },
     },
     action: ({ path, kind, limit }) =>
@@ -66,6 +66,7 @@ export function UsagePage({ path }) {
           Folder: (it) => name(it.path),
           Kind: (it) => KINDS[it.kind],
           Used: (it) => gauge(it.used, it.limit, it.kind === "files" ? number : size),
+          Actions: (it) => button("Change", () => askForQuota(it.path, it.kind)),
         }),
         button("Set a quota", () => askForQuota(path), { icon: "Plus" }),
       ),

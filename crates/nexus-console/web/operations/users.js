@@ -2,6 +2,7 @@
 
 import { del, get, patch, post, put } from "../lib/api.js";
 import { el } from "../lib/dom.js";
+import { actorName } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { act, ask, confirmButton } from "../ui/overlays.js";
 import { button, card, pageHead, time, who } from "../ui/parts.js";
@@ -56,7 +57,9 @@ const askForGroup = (group) =>
         hint: "One on each line, such as user:ada or agent:coder.",
       },
     },
-    action({ name, members }) {
+    async action({ name, members }) {
+      if (name !== group?.name && (await get("groups")).some((it) => actorName(it.name) === actorName(name.trim())))
+        throw new Error("a group with this name exists; change that group, or choose another name");
       const [before, after] = [name === group?.name ? group.members : [], members.split(/[\s,]+/).filter(Boolean)];
       return post("groups", {
         name: name.trim(),

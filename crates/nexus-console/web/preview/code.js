@@ -1,6 +1,7 @@
 // Shows or edits text with CodeMirror.
 
 import { extensionOf } from "../lib/paths.js";
+import { spliceOf } from "../lib/splice.js";
 import { h, useLayoutEffect, useRef } from "../vendor/core.js";
 import * as cm from "../vendor/editor.js";
 
@@ -30,6 +31,7 @@ const LANGUAGES = Object.entries({
  * @typedef {object} Props
  * @property {string} path Its extension selects the language.
  * @property {string} text
+ * @property {string} [version] Ctrl-Z does not take back a text that arrives with a new version.
  * @property {string} label
  * @property {number} [line] The line to show first.
  * @property {(text: string) => void} [onChange] Without it, the text cannot be edited.
@@ -55,6 +57,7 @@ export function Code(props) {
     layout: layoutOf(""),
     view: /** @type {cm.EditorView | undefined} */ (undefined),
   }).current;
+  const isSameVersion = own.props.version === props.version;
   own.props = props;
   useLayoutEffect(() => {
     const language = LANGUAGES.find(([extensions]) => extensions.split(" ").includes(extensionOf(path)));
@@ -94,16 +97,16 @@ export function Code(props) {
       const anchor = own.view.state.doc.line(Math.floor(line)).from;
       own.view.dispatch({ selection: { anchor }, effects: cm.EditorView.scrollIntoView(anchor, { y: "center" }) });
     }
+    if (props.onSubmit) own.view.focus();
     return () => own.view?.destroy();
   }, [path, line]);
   useLayoutEffect(() => {
     if (!own.view || text === own.layout.text) return;
     own.layout = layoutOf(text);
-    // The common beginning stays in place, so that a growing log does not lose its scroll position.
-    const [old, body] = [own.view.state.doc.toString(), own.layout.body];
-    let from = 0;
-    while (from < old.length && old[from] === body[from]) from++;
-    own.view.dispatch({ changes: { from, to: old.length, insert: body.slice(from) } });
+    own.view.dispatch({
+      changes: spliceOf(own.view.state.doc.toString(), own.layout.body),
+      annotations: cm.Transaction.addToHistory.of(isSameVersion),
+    });
   }, [text]);
   return h("div", { ref: parent, class: "code" });
 }

@@ -32,7 +32,7 @@ function leaf(token, place) {
   if (token.type === "image") return reference(token, token.content || "image", place);
   if (token.type === "softbreak") return "\n";
   if (token.tag === "code") return el(token.block ? "pre" : "code", token.content);
-  return token.tag ? el(token.tag) : token.content;
+  return token.tag ? el(token.tag) : token.content.replace(/^\[ \] /, "☐ ").replace(/^\[x\] /i, "☑ ");
 }
 
 /**

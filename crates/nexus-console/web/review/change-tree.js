@@ -1,7 +1,7 @@
 // The tree of changed files beside the diffs of a review.
 
 import { el, icon } from "../lib/dom.js";
-import { relativeTo } from "../lib/paths.js";
+import { foldersAbove, relativeTo } from "../lib/paths.js";
 import { here } from "../lib/router.js";
 import { LongList } from "../ui/long-list.js";
 import { name } from "../ui/parts.js";
@@ -15,12 +15,13 @@ import { h, useMemo, useState } from "../vendor/core.js";
 function rowsOf(changes, root, closed) {
   /** @type {Map<string, Row>} */
   const rows = new Map();
+  const folders = foldersAbove(changes);
   for (const change of changes) {
     const names = relativeTo(change.path, root).split("/");
     let id = "";
     for (const [depth, label] of names.entries()) {
       const isLast = depth === names.length - 1;
-      id += isLast ? label : `${label}/`;
+      id += isLast && !folders.has(change.path) ? label : `${label}/`;
       const row = rows.get(id) ?? { label: label || "/", depth, id, paths: [], change: isLast ? change : undefined };
       row.paths.push(change.path);
       rows.set(id, row);
@@ -70,7 +71,7 @@ export function ChangeTree({ changes, root, current, selection }) {
       "div.tree-row",
       { style: { "--depth": String(depth) } },
       selection && selector(id, paths, selection),
-      change
+      change && !id.endsWith("/")
         ? el(
             "a",
             { href: here({ file: change.path }), "aria-current": change.path === current },
@@ -81,6 +82,7 @@ export function ChangeTree({ changes, root, current, selection }) {
             "button",
             { "aria-expanded": !closed.has(id), onClick: () => setClosed(toggled(closed, [id])) },
             icon(closed.has(id) ? "ChevronRight" : "ChevronDown"),
+            change && kindMark(change.kind),
             name(label),
           ),
     );

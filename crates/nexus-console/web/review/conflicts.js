@@ -4,10 +4,14 @@ import { el } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { button, card } from "../ui/parts.js";
 
-/** @param {string} text */
-export const conflictsIn = (text) => [
-  ...text.matchAll(/^<{7}[^\n]*\n(.*?)(?:^\|{7}.*?)?^={7}\r?\n(.*?)^>{7}[^\n]*\n?/gms),
-];
+/** @type {(text: string, markerLength?: number) => RegExpExecArray[]} */
+export function conflictsIn(text, markerLength) {
+  if (!markerLength) return [];
+  const marker = (/** @type {string} */ sign) => `^[${sign}]{${markerLength}}(?: \\w+)?\\r?$\\n?`;
+  return [
+    ...text.matchAll(new RegExp(`${marker("<")}(.*?)(?:${marker("|")}.*?)?${marker("=")}(.*?)${marker(">")}`, "gms")),
+  ];
+}
 
 /** @type {(text: string, conflicts: RegExpExecArray[], sides: [string, string], onChange: (text: string) => void) => View} */
 export function resolver(text, conflicts, sides, onChange) {

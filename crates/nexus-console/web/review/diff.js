@@ -2,6 +2,7 @@
 
 import { el } from "../lib/dom.js";
 import { count, printable } from "../lib/format.js";
+import { spliceOf } from "../lib/splice.js";
 import { LongList } from "../ui/long-list.js";
 import { h, useMemo } from "../vendor/core.js";
 
@@ -41,11 +42,8 @@ function parse(diff) {
  * @type {(text: string, other: string) => [number, number]}
  */
 function changedRange(text, other) {
-  const shorter = Math.min(text.length, other.length);
-  let [start, tail] = [0, 0];
-  while (start < shorter && text.codePointAt(start) === other.codePointAt(start)) start++;
-  while (start + tail < shorter && text.at(-1 - tail) === other.at(-1 - tail)) tail++;
-  return start + tail < text.length / 3 ? [0, 0] : [start, text.length - tail];
+  const { from, to } = spliceOf(text, other);
+  return to - from > (text.length * 2) / 3 ? [0, 0] : [from, to];
 }
 
 /** @param {Line} line */

@@ -1,13 +1,20 @@
 // Loads the difference between two states of a file on a node.
 
-import { fileUrl, get } from "../lib/api.js";
+import { allow, fileUrl, get } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { size } from "../lib/format.js";
+import { count, size } from "../lib/format.js";
 import { isImage } from "../preview/content.js";
 
 /** @type {(sides: RequestOf<"get", "diff">, kind?: string) => Promise<import("./review.js").Details>} */
 export async function loadDiff(sides, kind = "file") {
-  if (kind !== "file") return { note: kind === "directory" ? "A folder, with everything in it." : "A symbolic link." };
+  if (kind === "directory") {
+    const usage =
+      (await get("usage", { path: sides.to_path ?? sides.path, at: sides.to ?? undefined }).catch(
+        allow("not_found"),
+      )) ?? (await get("usage", { path: sides.path, at: sides.from }));
+    return { note: el("strong", `A whole folder, with ${count(usage.files, "file")} of ${size(usage.bytes)} in all.`) };
+  }
+  if (kind !== "file") return { note: "A symbolic link." };
   const { binary, old, new: current, ...lines } = await get("diff", sides);
   if (binary) {
     /** @type {(label: string, stat: typeof old, path: string, at?: string | null) => View} */
@@ -24,7 +31,7 @@ export async function loadDiff(sides, kind = "file") {
       side("Before", old, sides.path, sides.from),
       side("After", current, sides.to_path ?? sides.path, sides.to),
     );
-    return { note: ["This file is binary, or too large to compare by lines.", both] };
+    return { note: ["This file is not UTF-8 text, or is too large to compare by lines.", both] };
   }
   if (old && current && old.mode !== current.mode)
     return { ...lines, note: `The mode changed from ${old.mode} to ${current.mode}.` };

@@ -3,7 +3,7 @@
 import { el } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
-import { relativeTo } from "../lib/paths.js";
+import { foldersAbove, relativeTo } from "../lib/paths.js";
 import { here, route } from "../lib/router.js";
 import { useStore } from "../lib/store.js";
 import { button, name } from "../ui/parts.js";
@@ -15,7 +15,7 @@ import { Diff } from "./diff.js";
 const FILES_AT_ONCE = 8;
 
 /** @import {Change, Selection} from "./change-tree.js" */
-/** @typedef {{diff?: string, added?: number, removed?: number, note?: View}} Details */
+/** @typedef {{diff?: string, added?: number, removed?: number, note?: View, status?: View}} Details */
 
 /**
  * @template {Change} C
@@ -33,12 +33,15 @@ const FILES_AT_ONCE = 8;
  */
 export function useSelection(changes = []) {
   const [chosen, choose] = useState(/** @type {Set<string>} */ (new Set()));
-  const selected = changes.filter((it) => chosen.has(it.path));
+  // The path of a folder stands for everything in it, so it counts only if all of that is selected.
+  const partial = foldersAbove(changes.filter((it) => !chosen.has(it.path)));
+  const selected = changes.filter((it) => chosen.has(it.path) && !partial.has(it.path));
   const paths = selected.flatMap((it) => (it.old_path ? [it.path, it.old_path] : it.path));
   return {
     chosen,
     choose,
     paths,
+    wholeFolders: [...foldersAbove(selected)].filter((it) => !partial.has(it)),
     label: selected.length ? count(selected.length, "file") : "all",
     clear: () => choose(new Set()),
   };
@@ -68,6 +71,7 @@ function FileCard({ change, root, load, actions }) {
         change.old_path && [name(relativeTo(change.old_path, root)), " → "],
         name(relativeTo(change.path, root)),
       ),
+      details.data?.status,
       added > 0 && el("span.tally.added", `+${number(added)}`),
       removed > 0 && el("span.tally.removed", `−${number(removed)}`),
       actions?.(change),

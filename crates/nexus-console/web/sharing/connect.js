@@ -28,7 +28,7 @@ export const askToConnect = () =>
   ask("Connect an agent", {
     text: isAdmin()
       ? "The agent gets its own key, so each of its changes can be traced and undone."
-      : "The agent acts for you, with at most your rights, until your login ends. An administrator can create a key that lasts longer.",
+      : "The agent acts for you, with at most your rights, for at most 12 hours. An administrator can create a key that lasts longer.",
     submit: "Create key",
     fields: {
       name: { label: "Name", placeholder: "coder" },
@@ -38,11 +38,13 @@ export const askToConnect = () =>
         value: canWrite() ? "read-write" : "read-only",
         options: { "read-write": "Read and write", "read-only": "Read only" },
       },
-      expiry: EXPIRY,
+      expiry: /** @type {import("../ui/form.js").Field} */ (
+        isAdmin() ? EXPIRY : { label: "Expires", options: { "1d": "Within 12 hours" } }
+      ),
     },
     async action({ name, folder, rights, expiry }) {
       const [agent, path, expires] = [name.trim(), resolve("/", folder.trim()), expiryTime(expiry)];
-      if (isAdmin())
+      if (isAdmin() || !expires)
         return showConfiguration(
           agent,
           await post("keys", {
@@ -54,7 +56,6 @@ export const askToConnect = () =>
             prefix: path === "/" ? undefined : path,
           }),
         );
-      if (!expires) throw new Error("only an administrator can create a key that never expires; choose a time");
       showConfiguration(agent, await post("delegations", { agent, path, rights, until: expires }));
     },
   });

@@ -1,7 +1,7 @@
 // Who can see a file or a folder, and why.
 
 import { PathBar } from "../files/path-bar.js";
-import { del, get, post } from "../lib/api.js";
+import { allow, del, get, post } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { actorName } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
@@ -58,21 +58,39 @@ const askForLink = (path) =>
     },
   });
 
-/** @type {(sharing: Api["Sharing"], isFolder: boolean) => View} */
-function restriction({ path, restricted_at }, isFolder) {
+/** @type {(sharing: Api["Sharing"], stat: Api["Stat"]) => View} */
+function restrictButton({ path, restricted_at }, { kind }) {
   const lift = restricted_at === path;
   const effect = lift
     ? "Everybody who can see the folder above will see this one too."
     : "Only you, administrators and those with a role on this folder will see it.";
-  return notice(
-    "info",
-    restricted_at
-      ? [name(restricted_at), " is restricted. Only administrators and those listed below have access."]
-      : "This is not restricted. Everybody in the zone has the access that their key allows, unless they are denied below.",
-    isFolder &&
-      canWrite() &&
-      confirmButton(lift ? "Unrestrict" : "Restrict", path, effect, () => post("shares/restrict", { path, lift })),
+  return (
+    kind === "directory" &&
+    canWrite() &&
+    confirmButton(lift ? "Unrestrict" : "Restrict", path, effect, () => post("shares/restrict", { path, lift }))
   );
+}
+
+/** @type {(sharing: Api["Sharing"], stat: Api["Stat"], mounts?: Api["ZoneMount"][]) => View} */
+function restriction(sharing, stat, mounts) {
+  const [at, toggle] = [sharing.restricted_at, restrictButton(sharing, stat)];
+  if (!at)
+    return notice(
+      "info",
+      "This is not restricted. Everybody in the zone has the access that their key allows, unless they are denied below.",
+      toggle,
+    );
+  // To a guest, a mounted folder always looks restricted.
+  if (mounts?.some((it) => it.path === at))
+    return notice(
+      "warn",
+      [
+        name(at),
+        " is a mounted zone. People from outside it need a role below. Its own users may have access without one.",
+      ],
+      at !== sharing.path && toggle,
+    );
+  return notice("info", [name(at), " is restricted. Only administrators and those listed below have access."], toggle);
 }
 
 /** @type {(grants: Api["Grant"][], path: string, groups?: Api["Group"][]) => View} */
@@ -135,7 +153,15 @@ function AccessCheck({ path, query, suggestions }) {
 
 /** @param {PageProps} props */
 export function SharingPage({ path, query }) {
-  const access = useLoad(() => Promise.all([get("shares", { path }), get("stat", { path })]), [path]);
+  const access = useLoad(
+    () =>
+      Promise.all([
+        get("shares", { path }),
+        get("stat", { path }),
+        get("mounts", { path: "/" }).catch(allow("permission_denied")),
+      ]),
+    [path],
+  );
   const links = useLoad(
     async () => (await get("public-links")).filter((it) => isWithin(path, it.path) || isWithin(it.path, path)),
     [path],
@@ -146,8 +172,8 @@ export function SharingPage({ path, query }) {
   const share = () => askToShare(path, [...people, ...groups.map((it) => `group:${actorName(it.name)}`), "everyone"]);
   return [
     pageHead("Who can see this", h(PathBar, { page: "sharing", path }), button("Open in Files", href("files", path))),
-    show(access, ([sharing, stat]) => [
-      restriction(sharing, stat.kind === "directory"),
+    show(access, ([sharing, stat, mounts]) => [
+      restriction(sharing, stat, mounts),
       card(
         "Roles",
         roleTable(sharing.grants, sharing.path, groups),
@@ -161,17 +187,18 @@ export function SharingPage({ path, query }) {
         ),
       ),
       card("Check somebody's access", h(AccessCheck, { path, query, suggestions: people })),
-      card(
-        isAdmin() ? "Public links" : "Your public links",
-        loadedTable(links, "No public links", {
-          To: (it) => [fileLink(it.path), " ", it.has_password && badge("password")],
-          By: (it) => who(it.maker),
-          Expires: (it) => time(it.until) ?? "Never",
-          Actions: ({ id }) =>
-            confirmButton("Revoke", "this link", "It stops working at once.", () => del("public-links/{id}", { id })),
-        }),
-        canWrite() && button("Create a link", () => askForLink(path), { icon: "Link" }),
-      ),
+      !mounts?.some((it) => isWithin(path, it.path)) &&
+        card(
+          isAdmin() ? "Public links" : "Your public links",
+          loadedTable(links, "No public links", {
+            To: (it) => [fileLink(it.path), " ", it.has_password && badge("password")],
+            By: (it) => who(it.maker),
+            Expires: (it) => time(it.until) ?? "Never",
+            Actions: ({ id }) =>
+              confirmButton("Revoke", "this link", "It stops working at once.", () => del("public-links/{id}", { id })),
+          }),
+          canWrite() && button("Create a link", () => askForLink(path), { icon: "Link" }),
+        ),
     ]),
   ];
 }

@@ -1,7 +1,10 @@
 // The command palette, which leads to any page or file from the keyboard.
 
+import { addressOf, titleOf } from "../activity/story.js";
+import { get } from "../lib/api.js";
 import { el, icon } from "../lib/dom.js";
 import { findByName } from "../lib/find.js";
+import { ago } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { home, signOut } from "../lib/login.js";
 import { resolve } from "../lib/paths.js";
@@ -23,11 +26,19 @@ const ACTIONS = [
   { title: "Sign out", icon: "LogOut", run: () => act(signOut) },
 ];
 
-/** @type {(text: string, files: Api["DirEntry"][]) => Command[]} */
-function commandsFor(text, files) {
+/** @type {(text: string, files: Api["DirEntry"][], sessions: Api["SessionSummary"][]) => Command[]} */
+function commandsFor(text, files, sessions) {
   if (text.startsWith("/"))
     return [{ title: `Open ${text}`, icon: "Folder", address: href("files", resolve("/", text)) }];
-  const commands = [...menuItems(), ...ACTIONS].filter((it) => it.title.toLowerCase().includes(text.toLowerCase()));
+  /** @type {Command[]} */
+  const stories = sessions.map((it) => ({
+    title: `${titleOf(it)} (${it.actor}, ${ago(it.ended)})`,
+    icon: "Activity",
+    address: addressOf(it),
+  }));
+  const commands = [...menuItems(), ...ACTIONS, ...(text ? stories : [])].filter((it) =>
+    it.title.toLowerCase().includes(text.toLowerCase()),
+  );
   for (const { path, kind } of files)
     commands.push({ title: path, icon: kind === "directory" ? "Folder" : "File", address: href("files", path) });
   if (text)
@@ -52,7 +63,8 @@ function Palette() {
     async (signal) => (/^[^/]/.test(text) ? findByName(text, home(), { limit: 12, signal }) : []),
     [text],
   );
-  const commands = commandsFor(text, files.data ?? []);
+  const recent = useLoad(() => get("activity"), [], { once: true });
+  const commands = commandsFor(text, files.data ?? [], recent.data?.sessions ?? []);
   useEffect(() => {
     document.getElementById(`command-${active}`)?.scrollIntoView({ block: "nearest" });
   }, [active]);
@@ -68,7 +80,7 @@ function Palette() {
     el("input", {
       role: "combobox",
       "aria-label": "Page, file or command",
-      placeholder: "A page, a file's name, a /path or a command",
+      placeholder: "A page, a session, a file's name, a /path or a command",
       "aria-expanded": true,
       "aria-controls": "commands",
       "aria-activedescendant": `command-${active}`,

@@ -95,7 +95,10 @@ function EndedLogin() {
 function Warnings() {
   return [
     useStore(connection) === "offline" &&
-      notice("warn", "The node cannot be reached. This page may be outdated, and will reconnect by itself."),
+      notice(
+        "warn",
+        "The node is unreachable or cannot serve. This page may be outdated, and will reconnect by itself.",
+      ),
     useStore(hasLoginEnded) && h(EndedLogin, {}),
   ];
 }

@@ -15,14 +15,19 @@ import { show } from "../ui/states.js";
 import { moreButton } from "../ui/table.js";
 import { h } from "../vendor/core.js";
 
-/** @type {(path: string, from: string, to?: string) => import("../lib/load.js").Paged<Api["TreeChange"]>} */
+/**
+ * An age such as `1h` moves, so each change has the revision with which it was compared.
+ * @type {(path: string, from: string, to?: string) => import("../lib/load.js").Paged<Api["TreeChange"] & {since: string}>}
+ */
 const useChanges = (path, from, to) =>
   usePages(
     (cursor) => get("diff/tree", { path, from, to, cursor, expand: true, limit: 10_000 }),
-    ({ changes }) => {
+    ({ changes, from }) => {
       // The tree already shows a folder whose entries were added or removed with it.
       const parents = new Set(changes.map((it) => `${it.kind} ${parentOf(it.path)}`));
-      return changes.filter((it) => (it.old && it.new) || !parents.has(`${it.kind} ${it.path}`));
+      return changes
+        .filter((it) => (it.old && it.new) || !parents.has(`${it.kind} ${it.path}`))
+        .map((it) => ({ ...it, since: `${from}` }));
     },
     [path, from, to],
     { watch: to ? undefined : path },
@@ -40,9 +45,13 @@ export function ComparePage({ path, query: { from = "1h", to } }) {
       "Compare",
       h(PathBar, { page: "compare", path, query: { from, to } }),
       canRestore &&
-        button(`Restore ${selection.label}`, () => askToRestore({ path, at: from, paths: selection.paths }), {
-          icon: "Undo2",
-        }),
+        button(
+          `Restore ${selection.label}`,
+          () => askToRestore({ path, at: changes.data?.[0].since ?? from, paths: selection.paths }),
+          {
+            icon: "Undo2",
+          },
+        ),
     ),
     form({
       isInline: true,
@@ -58,7 +67,8 @@ export function ComparePage({ path, query: { from = "1h", to } }) {
         changes,
         root: path,
         selection: canRestore ? selection : undefined,
-        load: (it) => loadDiff({ path: it.old_path ?? it.path, to_path: it.path, from, to }, (it.new ?? it.old)?.kind),
+        load: (it) =>
+          loadDiff({ path: it.old_path ?? it.path, to_path: it.path, from: it.since, to }, (it.new ?? it.old)?.kind),
       }),
     ),
     moreButton(changes.more),

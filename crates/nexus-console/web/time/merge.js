@@ -18,7 +18,10 @@ import { problem, show } from "../ui/states.js";
 import { table } from "../ui/table.js";
 import { h, useState } from "../vendor/core.js";
 
-/** @typedef {Api["MergeResolution"]} Resolution */
+/**
+ * `if_match` and `inFork` are the etags of the two files between which the person chose.
+ * @typedef {Api["MergeResolution"] & {inFork?: string | null, markerLength?: number}} Resolution
+ */
 
 /**
  * The person's choices for each fork, which last while they look at other pages.
@@ -33,8 +36,8 @@ addEventListener("beforeunload", (event) => {
 const CAUSES = {
   content: "Both changed the content",
   added: "Both added it",
-  removed: "Removed on one side, changed on the other",
-  changed: "Changed on one side, removed on the other",
+  removed: "Removed in the target, changed in the fork",
+  changed: "Changed in the target, removed in the fork",
   renamed: "Renamed differently",
   kind: "A file on one side, a folder on the other",
 };
@@ -43,7 +46,8 @@ const CAUSES = {
 const inFork = (plan, path) => resolve(plan.fork, `./${path.slice(plan.into.length)}`);
 
 /** @param {Resolution | undefined} choice */
-const isSettled = (choice) => !!choice && (choice.take !== "content" || !conflictsIn(choice.content ?? "").length);
+const isSettled = (choice) =>
+  !!choice && (choice.take !== "content" || !conflictsIn(choice.content ?? "", choice.markerLength).length);
 
 /** @type {(plan: Api["MergeReport"], path: string) => Promise<Resolution>} */
 async function combine(plan, path) {
@@ -57,12 +61,51 @@ async function combine(plan, path) {
   ]);
   if (!ours.isExact || !theirs.isExact)
     throw new Error("only UTF-8 text of up to 4 MiB can be combined; choose one side");
-  const { text } = await post("merge/texts", {
+  const { text, marker_length } = await post("merge/texts", {
     base: base?.text ?? "",
     ours: ours.text ?? "",
     theirs: theirs.text ?? "",
   });
-  return { path, take: "content", content: text, if_match: ours.etag };
+  return {
+    path,
+    take: "content",
+    content: text,
+    if_match: ours.etag,
+    inFork: theirs.etag,
+    markerLength: marker_length,
+  };
+}
+
+/** @type {(plan: Api["MergeReport"], path: string, at?: string) => Promise<Pick<Resolution, "if_match" | "inFork">>} */
+async function etagsOf(plan, path, at) {
+  const stats = [path, inFork(plan, path)].map((path) =>
+    get("stat", { path, at, no_follow: true }).catch(allow("not_found", "wrong_type")),
+  );
+  const [target, copy] = await Promise.all(stats);
+  return { if_match: target?.etag, inFork: copy?.etag };
+}
+
+/**
+ * Merges, unless the fork or a file with a conflict has changed since the person saw it.
+ * @type {(plan: Api["MergeReport"], chosen: Resolution[]) => Promise<Api["MergeReport"]>}
+ */
+async function mergeAsSeen(plan, chosen) {
+  for (const { path, take, ...seen } of chosen) {
+    const now = await etagsOf(plan, path);
+    if (now.if_match !== seen.if_match || now.inFork !== seen.inFork)
+      throw new Error(
+        `${path} has changed since your choice, so nothing was merged; ${take === "content" ? "open Combine, and start again" : "choose again"}`,
+      );
+  }
+  if ((await get("diff/tree", { path: plan.fork, from: `${plan.merged}`, limit: 1 })).changes.length)
+    throw new Error("the fork has changed meanwhile, so nothing was merged; review it again");
+  const resolutions = chosen.map(({ path, take, content, if_match }) => ({
+    path,
+    take,
+    if_match,
+    content: take === "content" ? content : undefined,
+  }));
+  return post("merge", { fork: plan.fork, resolutions });
 }
 
 /** @param {{first: Resolution, again: () => Promise<Resolution>, choose: (choice: Resolution) => void}} props */
@@ -76,7 +119,7 @@ function Combiner({ first, again, choose }) {
   };
   const onChange = (/** @type {string} */ content) => set({ ...choice, content });
   return [
-    resolver(text, conflictsIn(text), ["The target", "The fork"], onChange),
+    resolver(text, conflictsIn(text, choice.markerLength), ["The target", "The fork"], onChange),
     el("div.card.pane", h(Code, { path: choice.path, text, label: "Result", onChange })),
     problem(error),
     el(
@@ -116,7 +159,7 @@ function changesOf(plan) {
 
 /** @param {PageProps} props */
 export function MergePage({ path: fork }) {
-  const planned = useLoad(() => post("merge", { fork, dry_run: true }), [fork]);
+  const planned = useLoad(() => post("merge", { fork, dry_run: true }), [fork], { once: true });
   const { run, error } = useAction();
   const [, render] = useState({});
   /** @type {Map<string, Resolution>} */
@@ -129,10 +172,8 @@ export function MergePage({ path: fork }) {
     const paths = [...new Set(plan.conflicts.map((it) => it.path))];
     const open = paths.filter((path) => !isSettled(choices.get(path))).length;
     const merge = async () => {
-      const resolutions = paths
-        .flatMap((path) => choices.get(path) ?? [])
-        .map((it) => (it.take === "content" ? it : { path: it.path, take: it.take }));
-      const done = await post("merge", { fork, resolutions }).finally(planned.reload);
+      const chosen = paths.flatMap((path) => choices.get(path) ?? []);
+      const done = await mergeAsSeen(plan, chosen).finally(planned.reload);
       if (!done.applied) throw new Error("there are new conflicts, so nothing was merged; resolve them too");
       choicesByFork.delete(fork);
       go(href("files", done.into));
@@ -151,8 +192,13 @@ export function MergePage({ path: fork }) {
           onClick: () =>
             run(async () => {
               const again = () => combine(plan, path);
-              const known = { ...choices.get(path), path, take };
-              const first = take === "content" && known.content == null ? await again() : known;
+              const known = choices.get(path);
+              const first =
+                take !== "content"
+                  ? { path, take, ...(await etagsOf(plan, path, `${plan.merged}`)) }
+                  : known?.take === take
+                    ? known
+                    : await again();
               choose(first);
               if (take === "content") openDialog(`Combine ${nameOf(path)}`, h(Combiner, { first, again, choose }));
             }),

@@ -2,7 +2,7 @@
 
 import { del, fileUrl, get, post, requestJson } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { usePages } from "../lib/load.js";
+import { RECHECK_MS, usePages } from "../lib/load.js";
 import { canWrite, home } from "../lib/login.js";
 import { go, href } from "../lib/router.js";
 import { askToRestore } from "../review/undo.js";
@@ -40,13 +40,13 @@ export function SnapshotsPage() {
     (cursor) => get("snapshots", { cursor }),
     (page) => page.snapshots,
     [],
-    { watch: "/" },
+    { everyMs: RECHECK_MS },
   );
   const forks = usePages(
     (cursor) => get("forks", { cursor }),
     (page) => page.forks,
     [],
-    { watch: "/" },
+    { everyMs: RECHECK_MS },
   );
   return [
     pageHead(
@@ -82,7 +82,7 @@ export function SnapshotsPage() {
       "Forks",
       loadedTable(forks, "No forks", {
         Fork: (it) => fileLink(it.path),
-        Of: (it) => it.origin_path && fileLink(it.origin_path),
+        Of: (it) => (it.origin_path ? fileLink(it.origin_path) : "Deleted, or out of your reach"),
         By: (it) => who(it.created_by),
         Created: (it) => time(it.created),
         Actions: ({ path }) =>

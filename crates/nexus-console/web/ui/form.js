@@ -64,7 +64,7 @@ function Input({ name, label, value, type, options, suggestions, hint, placehold
         )
       : type === "lines"
         ? el("textarea", { ...text, rows: 5 })
-        : el("input", { ...text, type, step: "any", list: suggestions && `${id}-list` }),
+        : el("input", { ...text, type, step: "any", min: 0, list: suggestions && `${id}-list` }),
     suggestions &&
       el(
         "datalist",

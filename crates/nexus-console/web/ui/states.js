@@ -1,6 +1,6 @@
 // What a page shows while it loads, when it has nothing to show, and after an error.
 
-import { ApiError } from "../lib/api.js";
+import { ApiError, isKind } from "../lib/api.js";
 import { el, icon } from "../lib/dom.js";
 import { capitalised, printable } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
@@ -30,7 +30,10 @@ export function problem(error, ...actions) {
   const message = error instanceof Error ? error.message : String(error);
   return notice(
     "bad",
-    [capitalised(message), facts.map(([name, value]) => el("div.small", `${name}: ${printable(value)}`))],
+    [
+      capitalised(message),
+      facts.map(([name, value]) => el("div.small", `${capitalised(name.replaceAll("_", " "))}: ${printable(value)}`)),
+    ],
     actions,
   );
 }
@@ -38,6 +41,8 @@ export function problem(error, ...actions) {
 /** @type {<T>(loaded: import("../lib/load.js").Loaded<T>, view: (data: T) => View) => View[]} */
 export function show({ data, error, reload }, view) {
   if (data !== undefined) return [view(data)];
+  if (error instanceof ApiError && isKind(error, "permission_denied", "unsupported"))
+    return [empty("Ban", "This is not available to you", capitalised(error.message))];
   return [
     problem(error, button("Try again", reload)) ?? el("div.loading", { role: "status", "aria-label": "Loading" }),
   ];

@@ -122,7 +122,7 @@ impl Search {
                 && let Some(record) = reader.visible(head).await?
             {
                 actors.insert(record.actor.clone());
-                if record.session.is_none() {
+                if record.session.is_none() && record.operation.is_none() {
                     let group = OpenGroup {
                         oldest: time,
                         index: None,
@@ -186,14 +186,17 @@ impl Search {
             }
             return;
         }
-        let oldest = record.time;
-        let index = match open {
+        // An undo, restore or merge stands alone, so that it can be undone alone.
+        let (oldest, is_alone) = (record.time, record.operation.is_some());
+        let index = match open.filter(|_| !is_alone) {
             Some(group) if !is_pause(oldest, group.oldest) => group.index,
             _ if is_on_page => Some(self.begin(&record)),
             _ => return,
         };
-        self.open
-            .insert(record.actor.clone(), OpenGroup { oldest, index });
+        if !is_alone {
+            self.open
+                .insert(record.actor.clone(), OpenGroup { oldest, index });
+        }
         if let Some(index) = index {
             self.found[index].work.records.push(record);
         }

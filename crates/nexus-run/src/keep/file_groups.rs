@@ -40,10 +40,12 @@ pub(super) fn is_of_database_in_use(
         && is_sqlite(database)
 }
 
-fn is_sqlite(path: &Path) -> bool {
+/// Returns whether the real file is an SQLite database.
+pub(crate) fn is_sqlite(path: &Path) -> bool {
+    real::open(path).is_ok_and(has_sqlite_header)
+}
+
+pub(crate) fn has_sqlite_header(mut file: impl Read) -> bool {
     let mut head = [0; 16];
-    real::open(path)
-        .and_then(|mut file| file.read_exact(&mut head))
-        .is_ok()
-        && head == *b"SQLite format 3\0"
+    file.read_exact(&mut head).is_ok() && head == *b"SQLite format 3\0"
 }

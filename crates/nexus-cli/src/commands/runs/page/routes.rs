@@ -14,6 +14,7 @@ use crate::commands::runs::{reviewing, show};
 #[serde(deny_unknown_fields)]
 struct KeepRequest {
     paths: Vec<String>,
+    version: Option<String>,
     #[serde(default)]
     on_conflict: OnConflict,
     #[serde(default)]
@@ -24,6 +25,7 @@ struct KeepRequest {
 #[serde(deny_unknown_fields)]
 struct DropRequest {
     paths: Vec<String>,
+    version: Option<String>,
 }
 
 pub(super) fn call(reviewer: &mut Reviewer, head: &Parts, body: &[u8]) -> Result<Value> {
@@ -46,11 +48,17 @@ pub(super) fn call(reviewer: &mut Reviewer, head: &Parts, body: &[u8]) -> Result
         ),
         ("POST", "/run/keep") => {
             let request: KeepRequest = parse(body)?;
+            request
+                .version
+                .map_or(Ok(()), |seen| reviewer.check_version(&seen))?;
             let outcome = reviewer.keep(&request.paths, request.on_conflict, request.dry_run)?;
             Ok(json!(outcome))
         }
         ("POST", "/run/drop") => {
             let request: DropRequest = parse(body)?;
+            request
+                .version
+                .map_or(Ok(()), |seen| reviewer.check_version(&seen))?;
             let dropped = reviewer.drop_paths(&request.paths)?;
             Ok(json!(dropped))
         }
@@ -97,6 +105,7 @@ fn changes(overview: &Overview) -> Value {
     notes.extend(review.omitted.iter().map(reviewing::not_shown));
     json!({
         "name": overview.name,
+        "version": overview.version,
         "folder": overview.folder,
         "running": overview.running,
         "files": files,
