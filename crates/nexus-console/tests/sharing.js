@@ -69,3 +69,12 @@ test("after a revocation, an open page says so, and no view shows what is hidden
     assert.doesNotMatch(await page.innerHTML("body"), /walrus|\bhr\b/, view);
   }
 });
+
+test("a person with a composed root sees the activity in its folders", async () => {
+  const ben = await node.newKey("user", "ben");
+  await node.post("mounts", { source: "root:/open", path: "/kitchen", root_of: "user:ben" });
+  const page = await openConsole(node, { key: ben.key });
+  await page.use("payroll");
+  await page.see("changed 1 file in /kitchen");
+  await page.see("soup");
+});

@@ -79,7 +79,7 @@ function RunPage() {
       notes.length > 0 &&
         el(
           "details",
-          { open: notes.some((note) => note.startsWith("warning")) },
+          { open: notes.length <= 5 },
           el("summary", count(notes.length, "note")),
           notes.map((note) => el("p.muted", note)),
         ),
