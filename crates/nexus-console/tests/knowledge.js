@@ -8,6 +8,7 @@ const page = await openConsole(node);
 
 test("a hit shows its passage and leads to the file", async () => {
   await node.write({ "/policy.md": "# Policy\n\nRefunds take five days.\n", "/other.md": "Nothing." });
+  await node.indexed();
   await page.use("Search");
   await page.submit("Search", { "Words or a question": "refund" }, page.getByRole("main"));
   await page.see("Refunds", page.locator("mark"));

@@ -24,6 +24,7 @@ test("contents, names, tags and memories stay text", async () => {
   });
   await node.post("tags", { path: "/a.svg", add: [SCRIPT] });
   await node.post("memories", { text: MARKUP });
+  await node.indexed();
   for (const [view, text] of [
     ["", MARKUP],
     ["session?name=hostile", SCRIPT],

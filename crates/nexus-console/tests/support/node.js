@@ -32,6 +32,7 @@ class Client {
 
   post = (route, body) => this.call("POST", route, body);
   read = async (path) => Buffer.from(await (await this.send("GET", fileRoute(path))).arrayBuffer()).toString();
+  indexed = () => this.call("GET", "search/status?wait_ms=100000");
   remove = (path) => this.call("DELETE", fileRoute(path));
 
   /** Writes each file in a commit of its own. */
@@ -60,9 +61,9 @@ export class Node extends Client {
     });
   }
 
-  /** A later start uses the same port. */
+  /** A later start uses the same port, which the sockets of other tests on 127.0.0.1 cannot take meanwhile. */
   async start(env = {}) {
-    const listen = this.url ? new URL(this.url).host : "127.0.0.1:0";
+    const listen = this.url ? new URL(this.url).host : "127.0.39.2:0";
     this.process = spawn(
       "setpriv",
       ["--pdeathsig=KILL", `${programs}/nexus-node`, "--data", "data", "--listen", listen],

@@ -127,6 +127,7 @@ export async function addTeam(node, pass = () => {}) {
       .replace("import gateway", "import gateway, retry")
       .replace(/gateway.charge.*/, "retry(lambda: $&)"),
   });
+  await node.indexed();
   await node.post("jobs", { kind: "verify" });
   node.cli(`backup ${node.folder}/backups`);
 }

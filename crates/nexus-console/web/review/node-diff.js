@@ -1,6 +1,6 @@
 // Loads the difference between two states of a file on a node.
 
-import { allow, fileUrl, get } from "../lib/api.js";
+import { allow, fileUrl, get, isKind, isTemporary } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { count, size } from "../lib/format.js";
 import { isImage } from "../preview/content.js";
@@ -15,7 +15,11 @@ export async function loadDiff(sides, kind = "file") {
     return { note: el("strong", `A whole folder, with ${count(usage.files, "file")} of ${size(usage.bytes)} in all.`) };
   }
   if (kind !== "file") return { note: "A symbolic link." };
-  const { binary, old, new: current, ...lines } = await get("diff", sides);
+  const diff = await get("diff", sides).catch((error) => {
+    if (!isKind(error, "limit_exceeded") || isTemporary(error)) throw error;
+  });
+  if (!diff) return { note: "This file is too large to compare." };
+  const { binary, old, new: current, ...lines } = diff;
   if (binary) {
     /** @type {(label: string, stat: typeof old, path: string, at?: string | null) => View} */
     const side = (label, stat, path, at) =>

@@ -160,7 +160,7 @@ function changesOf(plan) {
 /** @param {PageProps} props */
 export function MergePage({ path: fork }) {
   const planned = useLoad(() => post("merge", { fork, dry_run: true }), [fork], { once: true });
-  const { run, error } = useAction();
+  const { run, isBusy, error } = useAction();
   const [, render] = useState({});
   /** @type {Map<string, Resolution>} */
   const choices = choicesByFork.get(fork) ?? new Map();
@@ -188,6 +188,7 @@ export function MergePage({ path: fork }) {
       el(
         "button.button",
         {
+          "aria-disabled": isBusy,
           "aria-pressed": choices.get(path)?.take === take,
           onClick: () =>
             run(async () => {

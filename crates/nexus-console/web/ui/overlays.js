@@ -10,6 +10,8 @@ import { button } from "./parts.js";
 import { notice, problem } from "./states.js";
 
 const MESSAGE_MS = 12_000;
+/** A message with a button stays longer, because it takes a while to reach by keyboard. */
+const OFFER_MS = 60_000;
 const dialog = new Store(/** @type {{title: string, content: View} | undefined} */ (undefined));
 const message = new Store(/** @type {View} */ (undefined));
 const dismiss = () => button("Dismiss", () => message.set(undefined), { icon: "X", iconOnly: true, style: "quiet" });
@@ -25,7 +27,7 @@ route.subscribe(closeDialog);
 export function report(text, ...actions) {
   const shown = notice("good", text, actions, dismiss());
   message.set(shown);
-  setTimeout(() => message.value === shown && message.set(undefined), MESSAGE_MS);
+  setTimeout(() => message.value === shown && message.set(undefined), actions.some(Boolean) ? OFFER_MS : MESSAGE_MS);
 }
 
 /**
