@@ -112,7 +112,7 @@ impl SourceFile {
     }
 }
 
-/// The text files of the checkout.
+/// The files of the checkout. A binary file has an empty text, so that links to it are still checked.
 struct Tree {
     files: Vec<SourceFile>,
 }
@@ -137,12 +137,10 @@ impl Tree {
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(error) => return Err(error).with_context(|| format!("could not read {path}")),
             };
-            if let Ok(text) = String::from_utf8(bytes) {
-                files.push(SourceFile {
-                    path: path.to_owned(),
-                    text,
-                });
-            }
+            files.push(SourceFile {
+                path: path.to_owned(),
+                text: String::from_utf8(bytes).unwrap_or_default(),
+            });
         }
         Ok(Self { files })
     }
