@@ -16,6 +16,12 @@ const { metafile } = await build({
   lineLimit: 500,
 });
 for (const name of entries) {
+  // esbuild writes control characters in strings as they are, which terminals and editors mangle.
+  const escaped = readFileSync(`${OUT}/${name}`, "utf8").replace(
+    /(?![\n\t])\p{Cc}/gu,
+    (it) => `\\x${it.charCodeAt(0).toString(16).padStart(2, "0")}`,
+  );
+  writeFileSync(`${OUT}/${name}`, escaped);
   writeFileSync(`${OUT}/${name.replace(/js$/, "d.ts")}`, `export * from "../../libraries/${name}";\n`);
 }
 
