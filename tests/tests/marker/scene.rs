@@ -178,7 +178,8 @@ impl<'a> Scene<'a> {
         let id = sandbox["result"]["sandbox_id"].clone();
         assert!(id.is_string(), "{sandbox}");
         self.values.insert("$sandbox", vec![id]);
-        ok(&self.node.cli(), "workflow run build");
+        let built = self.node.cli().run(["workflow", "run", "build"]);
+        assert!(built.status.success(), "{built:?}");
         self.wait_for_workflows();
     }
 
