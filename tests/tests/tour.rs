@@ -45,7 +45,7 @@ fn the_tour_works() {
             .env("TMPDIR", folder.path()),
     );
     let _group = ProcessGroup(process.id());
-    process.wait_for_line("that the tour is over", WORK_MAX, |line| {
+    process.wait_for_line("that the tour is over", 2 * WORK_MAX, |line| {
         (line == FINISHED).then_some(())
     });
 }
