@@ -61,7 +61,7 @@ pub(crate) fn detail(status: &Status) -> Option<ErrorDetail> {
 #[doc(hidden)]
 #[must_use]
 pub fn error_from_detail(detail: &ErrorDetail) -> Error {
-    let kind = KINDS.into_iter().find(|kind| kind.as_str() == detail.kind);
+    let kind = Kind::from_name(&detail.kind);
     // An internal error, or a kind that only a newer node knows, is the node's failure and not the
     // caller's.
     let mut error = Error::new(kind.unwrap_or(Kind::Unavailable), detail.message.clone());
@@ -129,21 +129,6 @@ fn kind_of(code: Code) -> Kind {
         _ => Kind::Unavailable,
     }
 }
-
-const KINDS: [Kind; 12] = [
-    Kind::NotFound,
-    Kind::AlreadyExists,
-    Kind::WrongType,
-    Kind::NotEmpty,
-    Kind::InvalidArgument,
-    Kind::Unauthenticated,
-    Kind::PermissionDenied,
-    Kind::Conflict,
-    Kind::LimitExceeded,
-    Kind::Unsupported,
-    Kind::Unavailable,
-    Kind::Corrupt,
-];
 
 /// Interns the name of a fact, because an [`Error`] needs a static string. Returns `None` if a
 /// limit would be exceeded.

@@ -58,6 +58,12 @@ impl Kind {
             Self::Corrupt => "corrupt",
         }
     }
+
+    /// Returns the kind that [`Kind::as_str`] gives this name.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.as_str() == name)
+    }
 }
 
 /// Whether a failed mutation may have taken effect.

@@ -2,6 +2,7 @@
 
 use http::header::RETRY_AFTER;
 use http::{HeaderName, StatusCode};
+use nexus_api::http_status_of;
 use nexus_jsonrpc::error::code_of;
 pub use nexus_jsonrpc::error::{JSON_RPC_INTERNAL, JSON_RPC_INVALID_PATH, json_rpc_code};
 use nexus_kernel::{Error, Kind};
@@ -38,24 +39,23 @@ pub struct Codes {
 /// Returns the codes of `kind` in each protocol.
 #[must_use]
 pub const fn codes(kind: Kind) -> Codes {
-    use StatusCode as Http;
-    let (grpc, http, errno) = match kind {
-        Kind::NotFound => (Code::NotFound, Http::NOT_FOUND, 2),
-        Kind::AlreadyExists => (Code::AlreadyExists, Http::CONFLICT, 17),
-        Kind::WrongType => (Code::FailedPrecondition, Http::CONFLICT, 20),
-        Kind::NotEmpty => (Code::FailedPrecondition, Http::CONFLICT, 39),
-        Kind::InvalidArgument => (Code::InvalidArgument, Http::BAD_REQUEST, 22),
-        Kind::Unauthenticated => (Code::Unauthenticated, Http::UNAUTHORIZED, 13),
-        Kind::PermissionDenied => (Code::PermissionDenied, Http::FORBIDDEN, 13),
-        Kind::Conflict => (Code::Aborted, Http::CONFLICT, 116),
-        Kind::LimitExceeded => (Code::ResourceExhausted, Http::PAYLOAD_TOO_LARGE, 27),
-        Kind::Unsupported => (Code::Unimplemented, Http::NOT_IMPLEMENTED, 95),
-        Kind::Unavailable => (Code::Unavailable, Http::SERVICE_UNAVAILABLE, 5),
-        Kind::Corrupt => (Code::DataLoss, Http::INTERNAL_SERVER_ERROR, 5),
+    let (grpc, errno) = match kind {
+        Kind::NotFound => (Code::NotFound, 2),
+        Kind::AlreadyExists => (Code::AlreadyExists, 17),
+        Kind::WrongType => (Code::FailedPrecondition, 20),
+        Kind::NotEmpty => (Code::FailedPrecondition, 39),
+        Kind::InvalidArgument => (Code::InvalidArgument, 22),
+        Kind::Unauthenticated => (Code::Unauthenticated, 13),
+        Kind::PermissionDenied => (Code::PermissionDenied, 13),
+        Kind::Conflict => (Code::Aborted, 116),
+        Kind::LimitExceeded => (Code::ResourceExhausted, 27),
+        Kind::Unsupported => (Code::Unimplemented, 95),
+        Kind::Unavailable => (Code::Unavailable, 5),
+        Kind::Corrupt => (Code::DataLoss, 5),
     };
     Codes {
         grpc,
-        http,
+        http: http_status_of(kind),
         json_rpc: code_of(kind),
         errno,
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use http::{HeaderMap, Request};
-use http_body_util::{BodyExt, Empty};
+use http::{HeaderMap, Request, StatusCode};
+use http_body_util::{BodyExt, Empty, Limited};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
@@ -79,29 +79,20 @@ async fn request_link(url: String, trust: Trust, headers: &HeaderMap) -> Result<
     let connector = HttpsConnectorBuilder::new().with_tls_config(trust.tls_config());
     let connector = connector.https_or_http().enable_http1().build();
     let client: Client<_, Empty<Bytes>> = Client::builder(TokioExecutor::new()).build(connector);
-    let mut response = client.request(request).await.map_err(no_response)?;
-    let mut body = Vec::<u8>::new();
-    while body.len() < ANSWER_BYTES_MAX
-        && let Some(frame) = response.body_mut().frame().await
-    {
-        body.extend(frame.map_err(no_response)?.into_data().unwrap_or_default());
+    let response = client.request(request).await.map_err(no_response)?;
+    if response.status() == StatusCode::NOT_FOUND {
+        return Err(Error::unsupported(
+            "this node has no console; upgrade the node",
+        ));
     }
+    let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX);
+    let body = body.collect().await.map_err(no_response)?.to_bytes();
     let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     if let Some(path) = answer["url"].as_str().filter(|path| path.starts_with('/')) {
         return Ok(path.to_owned());
     }
-    let kind = match response.status().as_u16() {
-        400 => Kind::InvalidArgument,
-        401 => Kind::Unauthenticated,
-        403 => Kind::PermissionDenied,
-        404 => {
-            return Err(Error::unsupported(
-                "this node has no console; upgrade the node",
-            ));
-        }
-        413 | 429 | 507 => Kind::LimitExceeded,
-        _ => Kind::Unavailable,
-    };
+    let kind = answer["error"]["kind"].as_str().and_then(Kind::from_name);
+    let kind = kind.unwrap_or(Kind::Unavailable);
     let message = answer["error"]["message"].as_str();
     let message = message.unwrap_or("the response contains no sign-in link; check the URL");
     Err(Error::new(kind, message.to_owned()))

@@ -81,7 +81,7 @@ fn a_kind_that_only_a_newer_node_knows_is_its_failure() {
 
 #[test]
 fn every_kind_has_its_name_on_the_wire() {
-    for kind in KINDS {
+    for &kind in Kind::ALL {
         let detail = ErrorDetail {
             kind: kind.as_str().into(),
             ..stale()

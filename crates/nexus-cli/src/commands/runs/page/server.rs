@@ -13,16 +13,17 @@ use bytes::Bytes;
 use http::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
-use nexus_client::{Error, Kind, Result};
+use nexus_api::http_status_of;
+use nexus_client::{Error, Result};
 use nexus_console::Page;
 use nexus_run::Reviewer;
 use nexus_service_api::{Entropy, SystemEntropy};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, Notify};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 
 use super::routes;
 
@@ -71,7 +72,7 @@ impl Server {
         let (head, body) = request.into_parts();
         let response = match self.route(head, body).await {
             Ok(response) => response,
-            Err(error) => json_response(status_of(error.kind()), &error_body(&error)),
+            Err(error) => json_response(http_status_of(error.kind()), &error_body(&error)),
         };
         response.map(Full::new)
     }
@@ -135,21 +136,14 @@ fn is_same(given: &str, expected: &str) -> bool {
     blake3::hash(given.as_bytes()) == blake3::hash(expected.as_bytes())
 }
 
-async fn read(mut body: Incoming, bytes_max: usize) -> Result<Vec<u8>> {
-    let (deadline, mut bytes) = (Instant::now() + BODY_TIMEOUT, Vec::new());
-    loop {
-        let data = match timeout_at(deadline, body.frame()).await {
-            Ok(None) => return Ok(bytes),
-            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
-            _ => return Err(Error::invalid("the request is incomplete; send it again")),
-        };
-        if bytes.len() + data.len() > bytes_max {
-            return Err(
-                Error::limit("the request is too large; send less at a time")
-                    .with("limit", bytes_max),
-            );
+async fn read(body: Incoming, bytes_max: usize) -> Result<Bytes> {
+    match timeout(BODY_TIMEOUT, Limited::new(body, bytes_max).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => {
+            let error = Error::limit("the request is too large; send less at a time");
+            Err(error.with("limit", bytes_max))
         }
-        bytes.extend_from_slice(&data);
+        _ => Err(Error::invalid("the request is incomplete; send it again")),
     }
 }
 
@@ -161,22 +155,6 @@ fn json_response(status: StatusCode, value: &Value) -> Response<Bytes> {
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
-}
-
-fn status_of(kind: Kind) -> StatusCode {
-    match kind {
-        Kind::NotFound => StatusCode::NOT_FOUND,
-        Kind::AlreadyExists | Kind::WrongType | Kind::NotEmpty | Kind::Conflict => {
-            StatusCode::CONFLICT
-        }
-        Kind::InvalidArgument => StatusCode::BAD_REQUEST,
-        Kind::Unauthenticated => StatusCode::UNAUTHORIZED,
-        Kind::PermissionDenied => StatusCode::FORBIDDEN,
-        Kind::LimitExceeded => StatusCode::PAYLOAD_TOO_LARGE,
-        Kind::Unsupported => StatusCode::NOT_IMPLEMENTED,
-        Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        Kind::Corrupt => StatusCode::INTERNAL_SERVER_ERROR,
-    }
 }
 
 /// Returns an error in the form that the REST API uses.
