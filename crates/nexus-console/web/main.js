@@ -9,7 +9,7 @@ import { useStore } from "./lib/store.js";
 import { Shell } from "./shell/shell.js";
 import { logo, SignIn } from "./shell/sign-in.js";
 import { Title } from "./ui/parts.js";
-import { problem } from "./ui/states.js";
+import { problem, spinner } from "./ui/states.js";
 import { h, render } from "./vendor/core.js";
 
 const RETRY_MS = 2000;
@@ -39,5 +39,5 @@ function App({ error }) {
   return welcome("Sign in", problem(error), h(SignIn, {}));
 }
 
-render(el("div.loading", { role: "status", "aria-label": "Loading" }), document.body);
+render(spinner(), document.body);
 render(h(App, { error: await start() }), document.body);

@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { useLoad } from "../lib/load.js";
 import { useMemo } from "../vendor/core.js";
 import { addressOf } from "./story.js";
-import { added, fromZones, zonesAt } from "./zones.js";
+import { fromZones, sumOf, zonesAt } from "./zones.js";
 
 /** @import {Summary} from "./story.js" */
 
@@ -51,7 +51,7 @@ export function useActivity(path, actor) {
       byZone.set(zone, page);
       return page.sessions.map((it) => /** @type {Summary} */ ({ ...it, scope: it.session ? path : zone }));
     });
-    const sessions = [...Map.groupBy(parts.flat(), addressOf).values()].map((same) => same.reduce(added));
+    const sessions = [...Map.groupBy(parts.flat(), addressOf).values()].map((same) => same.reduce(sumOf));
     sessions.sort((one, other) => Date.parse(other.ended) - Date.parse(one.ended));
     return { sessions, warnings, hasMore: [...byZone.values()].some((it) => it.next) };
   };

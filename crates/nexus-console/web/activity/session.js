@@ -12,7 +12,7 @@ import { askToUndo } from "../review/undo.js";
 import { badge, button, pageHead } from "../ui/parts.js";
 import { notice, show } from "../ui/states.js";
 import { sentence, tallies, titleOf, undoneBadge } from "./story.js";
-import { added, fromZones, zonesAt } from "./zones.js";
+import { fromZones, sumOf, zonesAt } from "./zones.js";
 
 /** @type {(path: string, at?: number) => Promise<string | undefined>} */
 async function stateOf(path, at) {
@@ -55,7 +55,7 @@ async function loadReview(path, selected) {
   const { parts, warnings } = await fromZones(zones, (path_prefix) =>
     get("activity/changes", { ...selected, path_prefix }),
   );
-  return { summary: parts.map((it) => it.summary).reduce(added), files: parts.flatMap((it) => it.files), warnings };
+  return { summary: parts.map((it) => it.summary).reduce(sumOf), files: parts.flatMap((it) => it.files), warnings };
 }
 
 /** @param {PageProps} props */

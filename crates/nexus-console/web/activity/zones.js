@@ -39,7 +39,7 @@ export async function fromZones(paths, load) {
 }
 
 /** @type {(one: Summary, other: Summary) => Summary} */
-export function added(one, other) {
+export function sumOf(one, other) {
   const whole = { ...one };
   for (const field of SUMS) whole[field] += other[field];
   if (Date.parse(other.started) < Date.parse(one.started)) whole.started = other.started;

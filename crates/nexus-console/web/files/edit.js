@@ -43,9 +43,9 @@ addEventListener("beforeunload", (event) => {
 
 /** @type {(path: string) => Promise<Draft>} */
 async function readCurrent(path) {
-  const stat = await get("stat", { path }).catch(allow("not_found"));
-  if (!stat) return { text: "", base: "" };
-  const { text = "", isExact, etag } = await readText(path, stat);
+  const file = await readText(path).catch(allow("not_found"));
+  if (!file) return { text: "", base: "" };
+  const { text = "", isExact, etag } = file;
   if (!isExact)
     throw new Error(
       `only UTF-8 text of up to ${size(TEXT_BYTES_MAX)} can be edited here; download the file to edit it`,

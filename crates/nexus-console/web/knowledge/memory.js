@@ -1,6 +1,6 @@
 // What agents remember, for a person to correct, approve or forget.
 
-import { del, fileUrl, get, patch, post, request } from "../lib/api.js";
+import { del, fileUrl, patch, post, request } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { useLoad } from "../lib/load.js";
 import { canWrite } from "../lib/login.js";
@@ -19,7 +19,7 @@ const SHOWN_MAX = 200;
  * @type {(path: string, seen: string) => Promise<{file: string, start: number, etag?: string}>}
  */
 async function readUnchanged(path, seen) {
-  const { text: file = "", etag, isExact } = await readText(path, await get("stat", { path }));
+  const { text: file = "", etag, isExact } = await readText(path);
   const start = file.lastIndexOf(seen);
   if (start < 0 || !isExact)
     throw new Error("the memory's file has another text by now, so nothing was done; open the file to see it");
@@ -44,6 +44,7 @@ const askToCorrect = ({ path, text: old }) =>
 /** @param {Api["Memory"]} memory */
 function memoryView(memory) {
   const { path, text, state, pinned, sources, tags } = memory;
+  const approve = () => readUnchanged(path, text).then(() => patch("memories", { path, state: "active" }));
   return el(
     "li.row",
     { key: path },
@@ -63,18 +64,7 @@ function memoryView(memory) {
     canWrite() &&
       el(
         "div.actions",
-        state === "pending" &&
-          button(
-            "Approve",
-            () =>
-              act(
-                () => readUnchanged(path, text).then(() => patch("memories", { path, state: "active" })),
-                "Approved.",
-              ),
-            {
-              style: "primary",
-            },
-          ),
+        state === "pending" && button("Approve", () => act(approve, "Approved."), { style: "primary" }),
         button("Correct", () => askToCorrect(memory)),
         confirmButton("Forget", "this memory", "It is erased with its whole history. This cannot be undone.", () =>
           readUnchanged(path, text).then(() => del("memories", { path })),

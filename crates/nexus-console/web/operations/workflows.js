@@ -19,7 +19,7 @@ import { POLL, stateBadge } from "./status.js";
  * @param {string} path
  */
 async function askToEnable(path) {
-  const { text = "", etag } = await readText(path, await get("stat", { path }));
+  const { text = "", etag } = await readText(path);
   openDialog(
     "Enable this workflow?",
     el("p.muted", "It will act with your rights."),

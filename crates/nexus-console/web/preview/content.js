@@ -1,6 +1,6 @@
 // Reads the content of a file for display or editing.
 
-import { fileUrl, request } from "../lib/api.js";
+import { fileUrl, get, request } from "../lib/api.js";
 import { extensionOf } from "../lib/paths.js";
 
 /** The node merges texts up to this size. Of a larger text, only the beginning is shown. */
@@ -13,10 +13,10 @@ export const isImage = (path, stat) => IMAGES.includes(extensionOf(path)) && sta
 
 /**
  * `text` is absent for a binary file. `isExact` means that saving the text would write the same bytes.
- * @type {(path: string, stat: Api["Stat"], at?: string) => Promise<{text?: string, isExact: boolean, etag?: string}>}
+ * @type {(path: string, at?: string) => Promise<{text?: string, isExact: boolean, etag?: string}>}
  */
-export async function readText(path, stat, at) {
-  const isCut = stat.size > TEXT_BYTES_MAX;
+export async function readText(path, at) {
+  const isCut = (await get("stat", { path, at })).size > TEXT_BYTES_MAX;
   const response = await request(
     fileUrl(path, { at }),
     isCut ? { headers: { range: `bytes=0-${TEXT_BYTES_MAX - 1}` } } : {},

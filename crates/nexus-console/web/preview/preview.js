@@ -51,8 +51,7 @@ export const mayBeEditable = (path, stat) =>
 function Text({ path, stat, at, query, isPlain }) {
   const extension = extensionOf(path);
   const isDocument = DOCUMENTS.includes(extension);
-  const load = async () =>
-    isDocument ? get("text", { path, at }) : readText(path, await get("stat", { path, at }), at);
+  const load = async () => (isDocument ? get("text", { path, at }) : readText(path, at));
   const content = useLoad(load, [path, at], { watch: at ? undefined : path });
   return show(content, ({ text }) => {
     if (text === undefined) return empty("File", "This is a binary file", "Download it to open it in another program.");

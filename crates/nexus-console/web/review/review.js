@@ -48,7 +48,7 @@ export function useSelection(changes = []) {
 }
 
 /** @param {Details} details */
-export const detailsView = ({ note, diff }) => [note && el("div.pad.muted", {}, note), diff && h(Diff, { diff })];
+const detailsView = ({ note, diff }) => [note && el("div.pad.muted", {}, note), diff && h(Diff, { diff })];
 
 /** @param {Props<Change> & {change: Change}} props */
 function FileCard({ change, root, load, actions }) {

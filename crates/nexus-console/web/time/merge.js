@@ -2,12 +2,12 @@
 
 import { allow, get, post } from "../lib/api.js";
 import { el } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { count, size } from "../lib/format.js";
 import { useAction, useLoad } from "../lib/load.js";
 import { nameOf, resolve } from "../lib/paths.js";
 import { go, href } from "../lib/router.js";
 import { Code } from "../preview/code.js";
-import { readText } from "../preview/content.js";
+import { readText, TEXT_BYTES_MAX } from "../preview/content.js";
 import { conflictsIn, resolver } from "../review/conflicts.js";
 import { loadDiff } from "../review/node-diff.js";
 import { review } from "../review/review.js";
@@ -51,16 +51,14 @@ const isSettled = (choice) =>
 
 /** @type {(plan: Api["MergeReport"], path: string) => Promise<Resolution>} */
 async function combine(plan, path) {
-  /** @type {(path: string, at?: string) => ReturnType<typeof readText>} */
-  const read = async (path, at) => readText(path, await get("stat", { path, at }), at);
   const copy = inFork(plan, path);
   const [base, ours, theirs] = await Promise.all([
-    read(copy, `${plan.base}`).catch(allow("not_found")),
-    read(path),
-    read(copy, `${plan.merged}`),
+    readText(copy, `${plan.base}`).catch(allow("not_found")),
+    readText(path),
+    readText(copy, `${plan.merged}`),
   ]);
   if (!ours.isExact || !theirs.isExact)
-    throw new Error("only UTF-8 text of up to 4 MiB can be combined; choose one side");
+    throw new Error(`only UTF-8 text of up to ${size(TEXT_BYTES_MAX)} can be combined; choose one side`);
   const { text, marker_length } = await post("merge/texts", {
     base: base?.text ?? "",
     ours: ours.text ?? "",

@@ -20,7 +20,6 @@ const dismiss = () => button("Dismiss", () => message.set(undefined), { icon: "X
 export const openDialog = (title, ...content) => dialog.set({ title, content });
 export const closeDialog = () => dialog.set(undefined);
 export const isDialogOpen = () => dialog.value !== undefined;
-export const cancelButton = () => button("Cancel", closeDialog);
 route.subscribe(closeDialog);
 
 /** @type {(text: string, ...actions: View[]) => void} */
@@ -51,7 +50,7 @@ export async function act(action, done) {
 export const dialogForm = (props) =>
   form({
     ...props,
-    beside: cancelButton(),
+    beside: button("Cancel", closeDialog),
     async action(values) {
       const own = dialog.value;
       await props.action(values);

@@ -7,6 +7,8 @@ import { useLoad } from "../lib/load.js";
 import { h } from "../vendor/core.js";
 import { button } from "./parts.js";
 
+export const spinner = () => el("div.loading", { role: "status", "aria-label": "Loading" });
+
 /** @type {(shape: IconName, title: string, text?: string, ...actions: View[]) => import("preact").VNode} */
 export const empty = (shape, title, text, ...actions) =>
   el("div.empty", icon(shape), el("strong", title), text && el("p.muted", text), actions);
@@ -43,9 +45,7 @@ export function show({ data, error, reload }, view) {
   if (data !== undefined) return [view(data)];
   if (error instanceof ApiError && isKind(error, "permission_denied", "unsupported"))
     return [empty("Ban", "This is not available to you", capitalised(error.message))];
-  return [
-    problem(error, button("Try again", reload)) ?? el("div.loading", { role: "status", "aria-label": "Loading" }),
-  ];
+  return [problem(error, button("Try again", reload)) ?? spinner()];
 }
 
 /**
