@@ -27,6 +27,14 @@ test("a file is found by its name in any script, by a typed path and from the pa
   await page.see("the report");
 });
 
+test("a link in Markdown leads to its heading", async () => {
+  const section = `## Über \`it\`!\n\n${"text\n\n".repeat(50)}`;
+  await node.write({ "/long.md": `[Down](#über-it-1)\n\n${section}${section}` });
+  await page.visit("files/long.md");
+  await page.use("Down");
+  await page.waitForFunction(() => document.querySelector("h2 ~ h2:target")?.getBoundingClientRect().top < innerHeight);
+});
+
 test("saving merges with what others wrote, and keeps the file's line endings", async () => {
   await node.write({ "/notes.txt": "\ufeff1\r\n2\r\n3\r\n" });
   await page.visit("edit/notes.txt");

@@ -8,6 +8,8 @@ import { useMemo } from "../vendor/core.js";
 import { markdownIt } from "../vendor/markdown.js";
 
 const parser = markdownIt({ html: false });
+/** Keeps the ids of headings apart from the ids and global names of the page. */
+const ID_PREFIX = "heading-";
 
 /** @typedef {ReturnType<typeof parser.parse>[number]} Token */
 /** @typedef {{path: string, at?: string}} Place */
@@ -20,6 +22,8 @@ function reference(token, children, { path, at }) {
   const address = String(token.attrGet("href") ?? token.attrGet("src"));
   if (/^(https?|mailto):/i.test(address))
     return el("a", { href: address, target: "_blank", rel: "noreferrer" }, children);
+  if (token.tag === "a" && /^#./.test(address))
+    return el("a", { href: `#${ID_PREFIX}${decodePath(address.slice(1)).toLowerCase()}` }, children);
   if (/^([\w+.-]+:|\/\/|#)/.test(address)) return children;
   const target = resolve(parentOf(path), decodePath(address.replace(/[?#].*/, "")));
   if (token.type === "image") return el("img", { src: fileUrl(target, { at }), alt: token.content, loading: "lazy" });
@@ -48,17 +52,39 @@ function build(tokens, place) {
       views.push(
         token.tag === "a"
           ? reference(token, content, place)
-          : el(token.tag, { start: token.attrGet("start") }, content),
+          : el(token.tag, { id: token.attrGet("id"), start: token.attrGet("start") }, content),
       );
   }
   return views;
+}
+
+/**
+ * Gives each heading an id, by the rules of GitHub's anchors.
+ * @param {Token[]} tokens
+ */
+function nameHeadings(tokens) {
+  /** @type {Map<string, number>} */
+  const uses = new Map();
+  for (const [index, token] of tokens.entries()) {
+    if (token.type !== "heading_open") continue;
+    const title = (tokens[index + 1].children ?? []).map((it) => (it.type === "image" ? "" : it.content)).join("");
+    const slug = title
+      .toLowerCase()
+      .replace(/[^\p{L}\p{M}\p{N}_ -]/gu, "")
+      .replaceAll(" ", "-");
+    const earlier = uses.get(slug) ?? 0;
+    uses.set(slug, earlier + 1);
+    token.attrSet("id", ID_PREFIX + (earlier ? `${slug}-${earlier}` : slug));
+  }
 }
 
 /** @param {Place & {text: string}} props */
 export function Markdown({ text, ...place }) {
   return useMemo(() => {
     const [skipped = "", frontMatter] = text.match(/^\ufeff?(?:---\r?\n(.*?)\n---\r?\n)?/s) ?? [];
-    const body = build(parser.parse(text.slice(skipped.length), {}).values(), place);
+    const tokens = parser.parse(text.slice(skipped.length), {});
+    nameHeadings(tokens);
+    const body = build(tokens.values(), place);
     return el(
       "div.scroll",
       { tabIndex: 0 },
