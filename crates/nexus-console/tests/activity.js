@@ -86,3 +86,12 @@ test("an undo is a story of its own", async () => {
   await page.use("Undo by admin");
   await page.see("admin changed 1 file in /b");
 });
+
+test("the filter of a review finds a name as macOS writes it", async () => {
+  await coder.inSession("accents").write({ ["/c/café".normalize("NFD")]: "espresso", "/c/tea": "oolong" });
+  await page.visit("session?name=accents");
+  await page.see("oolong");
+  await page.field("Filter the files").fill("café");
+  await page.seeNo("oolong");
+  await page.see("espresso");
+});

@@ -113,7 +113,8 @@ function Review(props) {
   const { file } = useStore(route).query;
   const [filter, setFilter] = useState("");
   const changes = useMemo(() => {
-    const matching = props.changes.filter((it) => it.path.toLowerCase().includes(filter.toLowerCase()));
+    const wanted = filter.normalize().toLowerCase();
+    const matching = props.changes.filter((it) => it.path.normalize().toLowerCase().includes(wanted));
     return matching.sort((one, other) => (one.path < other.path ? -1 : 1));
   }, [props.changes, filter]);
   const { root, selection } = props;
