@@ -95,3 +95,22 @@ test("the filter of a review finds a name as macOS writes it", async () => {
   await page.seeNo("oolong");
   await page.see("espresso");
 });
+
+test("a mounted zone that does not answer delays no other", async () => {
+  for (const name of ["near", "far"]) {
+    await node.post("zones", { name, at: `/${name}` });
+    await node.inSession(`work-${name}`).write({ [`/${name}/file`]: "" });
+  }
+  let answer;
+  const answered = new Promise((done) => {
+    answer = done;
+  });
+  await page.route(/path_prefix=%2Ffar|unchecked=false/, (route) => answered.then(() => route.continue()));
+  await page.visit("");
+  await page.see("work-near");
+  await page.see("Waiting for /far");
+  await coder.inSession("meanwhile").write({ "/meanwhile": "" });
+  await page.see("meanwhile");
+  answer();
+  await page.see("work-far");
+});

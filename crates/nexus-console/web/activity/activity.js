@@ -1,11 +1,12 @@
 // The first page: who is working, and what each session has done.
 
 import { el, icon } from "../lib/dom.js";
+import { printable } from "../lib/format.js";
 import { home } from "../lib/login.js";
 import { relativeTo } from "../lib/paths.js";
 import { href } from "../lib/router.js";
 import { askToConnect } from "../sharing/connect.js";
-import { avatar, button, card, name, pageHead } from "../ui/parts.js";
+import { avatar, badge, button, card, name, pageHead } from "../ui/parts.js";
 import { snippet } from "../ui/snippet.js";
 import { empty, notice, show } from "../ui/states.js";
 import { moreButton } from "../ui/table.js";
@@ -72,7 +73,7 @@ export function ActivityPage({ query: { actor, path } }) {
     ),
     filter && notice("info", `Only sessions ${filter} are shown.`, button("Show all", href(""))),
     activity.data?.warnings.map((warning) => notice("warn", warning)),
-    show(activity, ({ sessions, hasMore }) => {
+    show(activity, ({ sessions, awaited, hasMore }) => {
       if (!sessions.length) return filter || hasMore ? empty("Activity", "No recent sessions") : firstSteps();
       const working = new Set(sessions.filter(isWorking).map((it) => it.actor)).size;
       const days = Map.groupBy(sessions, (it) =>
@@ -82,6 +83,7 @@ export function ActivityPage({ query: { actor, path } }) {
         card(
           "Timeline",
           timeline(sessions),
+          awaited.length > 0 && badge(`Waiting for ${printable(awaited.join(", "))}`),
           el("span.muted", working ? `${working} working now` : "Nobody is working now"),
         ),
         [...days].map(([day, sessions]) => card(day, el("ul.items", sessions.map(story)))),

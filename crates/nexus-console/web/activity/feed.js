@@ -1,10 +1,10 @@
 // Loads the sessions in a folder, and keeps them current.
 
 import { get } from "../lib/api.js";
-import { useLoad } from "../lib/load.js";
+import { refresh, useLoad, useLoadEach } from "../lib/load.js";
 import { useMemo } from "../vendor/core.js";
 import { addressOf } from "./story.js";
-import { fromZones, sumOf, zonesAt } from "./zones.js";
+import { sumOf, warningsFor, ZONES_MAX, zonesAt } from "./zones.js";
 
 /** @import {Summary} from "./story.js" */
 
@@ -34,31 +34,53 @@ async function loadZone(filter, pages, known) {
   return all;
 }
 
-/** @type {(zones: string[]) => {zones: string[], validUntil: number, byZone: Map<string, Api["ActivityPage"]>}} */
-const newCache = (zones) => ({ zones, validUntil: zones.length && Date.now() + FULL_RELOAD_MS, byZone: new Map() });
+/** @type {() => {validUntil: number, byZone: Map<string, Api["ActivityPage"]>}} */
+const newCache = () => ({ validUntil: Date.now() + FULL_RELOAD_MS, byZone: new Map() });
 
 /**
+ * The whole list of zones waits for every peer, so the direct mounts stand in until it arrives.
+ * @param {string} path
+ */
+function useZones(path) {
+  const direct = useLoad(() => zonesAt(path, { unchecked: true }), [path], { once: true });
+  const all = useLoad(() => zonesAt(path), [path], { everyMs: FULL_RELOAD_MS, once: true });
+  return { zones: all.data ?? direct.data ?? [path], isListed: !!all.data, listError: all.error };
+}
+
+/**
+ * Returns the sessions of the zones that have answered. `awaited` has the other zones.
  * @param {string} path
  * @param {string} [actor]
  */
 export function useActivity(path, actor) {
-  const state = useMemo(() => ({ pages: 1, cache: newCache([]) }), [path, actor]);
-  const load = async () => {
-    if (Date.now() >= state.cache.validUntil) state.cache = newCache(await zonesAt(path));
-    const { zones, byZone } = state.cache;
-    const { parts, warnings } = await fromZones(zones, async (zone) => {
-      const page = await loadZone({ actor, path_prefix: zone }, state.pages, byZone.get(zone));
-      byZone.set(zone, page);
-      return page.sessions.map((it) => /** @type {Summary} */ ({ ...it, scope: it.session ? path : zone }));
-    });
-    const sessions = [...Map.groupBy(parts.flat(), addressOf).values()].map((same) => same.reduce(sumOf));
-    sessions.sort((one, other) => Date.parse(other.ended) - Date.parse(one.ended));
-    return { sessions, warnings, hasMore: [...byZone.values()].some((it) => it.next) };
+  const state = useMemo(() => ({ pages: 1, cache: newCache() }), [path, actor]);
+  const { zones, isListed, listError } = useZones(path);
+  const load = async (/** @type {string} */ zone) => {
+    if (Date.now() >= state.cache.validUntil) state.cache = newCache();
+    const { byZone } = state.cache;
+    const page = await loadZone({ actor, path_prefix: zone }, state.pages, byZone.get(zone));
+    byZone.set(zone, page);
+    const sessions = page.sessions.map((it) => /** @type {Summary} */ ({ ...it, scope: it.session ? path : zone }));
+    return { sessions, next: page.next };
   };
-  const loaded = useLoad(load, [state], { watch: path, everyMs: FULL_RELOAD_MS });
-  const more = () => {
-    [state.pages, state.cache.validUntil] = [state.pages + 1, 0];
-    loaded.reload();
+  const feeds = useLoadEach(zones.slice(0, ZONES_MAX), load, [state], { watch: path, everyMs: FULL_RELOAD_MS });
+  const parts = feeds.flatMap((it) => it.data?.sessions ?? []);
+  const sessions = [...Map.groupBy(parts, addressOf).values()].map((same) => same.reduce(sumOf));
+  sessions.sort((one, other) => Date.parse(other.ended) - Date.parse(one.ended));
+  const errors = feeds.map((it) => it.error);
+  const warnings = warningsFor(zones, errors);
+  if (!isListed && listError instanceof Error) warnings.push(`Mounted zones may be missing: ${listError.message}`);
+  const awaited = feeds.flatMap((it, index) => (it.data || it.error ? [] : zones[index]));
+  // The page says that there is nothing, or that it has failed, only after every answer.
+  const isSettled = !awaited.length && (isListed || !!listError);
+  const canShow = isSettled ? feeds.some((it) => it.data) : sessions.length > 0;
+  return {
+    data: canShow ? { sessions, warnings, awaited, hasMore: feeds.some((it) => it.data?.next) } : undefined,
+    error: isSettled ? errors[0] : undefined,
+    reload: () => refresh(),
+    more() {
+      [state.pages, state.cache] = [state.pages + 1, newCache()];
+      for (const feed of feeds) feed.reload();
+    },
   };
-  return { ...loaded, more };
 }

@@ -6,17 +6,34 @@ import { isWithin, parentOf } from "../lib/paths.js";
 /** @import {Summary} from "./story.js" */
 
 const MOUNTS_MAX = 20;
+export const ZONES_MAX = 1 + MOUNTS_MAX;
 const SUMS = /** @type {const} */ (["operations", "undone", "added", "modified", "removed", "renamed", "bytes"]);
 
 /**
  * Returns a folder, followed by the mount points below it.
+ * With `unchecked`, it waits for no mounted zone, and lacks the mounts inside them.
  * @param {string} path
  */
-export async function zonesAt(path) {
+export async function zonesAt(path, { unchecked = false } = {}) {
   // The caller's request for the folder itself reports why it cannot be read.
-  const mounts = await get("mounts", { path }).catch(allow("not_found", "permission_denied", "wrong_type"));
+  const mounts = await get("mounts", { path, unchecked }).catch(allow("not_found", "permission_denied", "wrong_type"));
   const below = mounts?.filter((it) => isWithin(it.path, path)) ?? [];
   return [...new Set([path, ...below.map((it) => it.path)])];
+}
+
+/**
+ * Says which zones are left out. `errors` is in the order of `paths`.
+ * @type {(paths: string[], errors: unknown[]) => string[]}
+ */
+export function warningsFor(paths, errors) {
+  const warnings = errors.flatMap((error, index) =>
+    error instanceof Error && !isKind(error, "not_found", "permission_denied")
+      ? `Changes in ${paths[index]} are missing: ${error.message}`
+      : [],
+  );
+  if (paths.length > ZONES_MAX)
+    warnings.push(`Only ${MOUNTS_MAX} mounted zones are included. For another, open it in Files and choose Sessions.`);
+  return warnings;
 }
 
 /**
@@ -24,18 +41,12 @@ export async function zonesAt(path) {
  * @type {<T>(paths: string[], load: (path: string) => Promise<T>) => Promise<{parts: T[], warnings: string[]}>}
  */
 export async function fromZones(paths, load) {
-  const asked = paths.slice(0, 1 + MOUNTS_MAX).map(load);
-  const parts = [];
-  const warnings = [];
-  for (const [index, result] of (await Promise.allSettled(asked)).entries()) {
-    if (result.status === "fulfilled") parts.push(result.value);
-    else if (!isKind(result.reason, "not_found", "permission_denied"))
-      warnings.push(`The changes in ${paths[index]} are missing: ${result.reason.message}`);
-  }
+  const asked = paths.slice(0, ZONES_MAX).map(load);
+  const results = await Promise.allSettled(asked);
+  const parts = results.flatMap((it) => (it.status === "fulfilled" ? [it.value] : []));
   if (!parts.length) await asked[0];
-  if (paths.length > asked.length)
-    warnings.push(`Only ${MOUNTS_MAX} mounted zones are included. For another, open it in Files and choose Sessions.`);
-  return { parts, warnings };
+  const errors = results.map((it) => it.status === "rejected" && it.reason);
+  return { parts, warnings: warningsFor(paths, errors) };
 }
 
 /** @type {(one: Summary, other: Summary) => Summary} */

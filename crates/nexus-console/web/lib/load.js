@@ -33,50 +33,95 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
  */
 
 /**
- * Loads data for `keys`. Loads never overlap, and the data stays on the page while the node is away.
+ * Keeps `state` current until the returned function is called. Loads never overlap, and the data stays while the
+ * node is away.
+ * @type {<T>(state: Loaded<T>, load: (signal: AbortSignal) => Promise<T>, options: LoadOptions, onChange: () => void) => () => void}
+ */
+function keepLoaded(state, load, { watch, isShallow, everyMs, once }, onChange) {
+  const ended = new AbortController();
+  let [isWanted, isRunning] = [false, false];
+  state.reload = async () => {
+    isWanted = true;
+    while (isWanted && !isRunning && !ended.signal.aborted) {
+      [isWanted, isRunning] = [false, true];
+      const began = performance.now();
+      try {
+        [state.data, state.error] = [await load(ended.signal), undefined];
+      } catch (error) {
+        [state.data, state.error] = [isTemporary(error) ? state.data : undefined, error];
+      }
+      onChange();
+      // In a busy zone, a page loads for at most half of the time.
+      await sleep(Math.max(RELOAD_PAUSE_MS, performance.now() - began, throttle.until - Date.now()));
+      isRunning = false;
+    }
+  };
+  state.reload();
+  const unsubscribe = changedPaths.subscribe(() => {
+    const isAffected = changedPaths.value?.some(
+      (path) => watch && ((isShallow ? parentOf(path) === watch : isWithin(path, watch)) || isWithin(watch, path)),
+    );
+    if ((isAffected ?? true) && (!once || state.error)) state.reload();
+  });
+  const timer = everyMs && setInterval(() => document.hidden || state.reload(), everyMs);
+  return () => {
+    ended.abort();
+    unsubscribe();
+    clearInterval(timer);
+  };
+}
+
+/**
+ * Loads data for `keys`, and keeps it current.
  * @template T
  * @param {(signal: AbortSignal) => Promise<T>} load
  * @param {unknown[]} keys
  * @param {LoadOptions} options
  * @returns {Loaded<T>}
  */
-export function useLoad(load, keys, { watch, isShallow, everyMs, once } = {}) {
+export function useLoad(load, keys, options = {}) {
   const [, render] = useState({});
   const state = useMemo(() => /** @type {Loaded<T>} */ ({ reload() {} }), keys);
-  useLayoutEffect(() => {
-    const ended = new AbortController();
-    let [isWanted, isRunning] = [false, false];
-    state.reload = async () => {
-      isWanted = true;
-      while (isWanted && !isRunning && !ended.signal.aborted) {
-        [isWanted, isRunning] = [false, true];
-        const began = performance.now();
-        try {
-          [state.data, state.error] = [await load(ended.signal), undefined];
-        } catch (error) {
-          [state.data, state.error] = [isTemporary(error) ? state.data : undefined, error];
-        }
-        render({});
-        // In a busy zone, a page loads for at most half of the time.
-        await sleep(Math.max(RELOAD_PAUSE_MS, performance.now() - began, throttle.until - Date.now()));
-        isRunning = false;
-      }
-    };
-    state.reload();
-    const unsubscribe = changedPaths.subscribe(() => {
-      const isAffected = changedPaths.value?.some(
-        (path) => watch && ((isShallow ? parentOf(path) === watch : isWithin(path, watch)) || isWithin(watch, path)),
-      );
-      if ((isAffected ?? true) && (!once || state.error)) state.reload();
-    });
-    const timer = everyMs && setInterval(() => document.hidden || state.reload(), everyMs);
-    return () => {
-      ended.abort();
-      unsubscribe();
-      clearInterval(timer);
-    };
-  }, [state]);
+  useLayoutEffect(() => keepLoaded(state, load, options, () => render({})), [state]);
   return state;
+}
+
+/**
+ * Works like one `useLoad` for each name, so that a slow load delays no other.
+ * @template T
+ * @param {string[]} names
+ * @param {(name: string) => Promise<T>} load
+ * @param {unknown[]} keys
+ * @param {LoadOptions} options
+ * @returns {Loaded<T>[]}
+ */
+export function useLoadEach(names, load, keys, options) {
+  const [, render] = useState({});
+  const running = useMemo(() => /** @type {Map<string, {state: Loaded<T>, stop: () => void}>} */ (new Map()), keys);
+  /** @type {Loaded<T>[]} */
+  const states = names.map((name) => running.get(name)?.state ?? { reload() {} });
+  const stopExcept = (/** @type {string[]} */ kept) => {
+    for (const [name, { stop }] of running) {
+      if (kept.includes(name)) continue;
+      stop();
+      running.delete(name);
+    }
+  };
+  useLayoutEffect(() => {
+    stopExcept(names);
+    for (const [index, name] of names.entries()) {
+      if (running.has(name)) continue;
+      const stop = keepLoaded(
+        states[index],
+        () => load(name),
+        options,
+        () => render({}),
+      );
+      running.set(name, { state: states[index], stop });
+    }
+  });
+  useLayoutEffect(() => () => stopExcept([]), [running]);
+  return states;
 }
 
 /**
