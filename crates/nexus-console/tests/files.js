@@ -131,3 +131,13 @@ test("typed text outlives the node, a reload, the login and the right to write",
   await page.see(/^Saved/);
   assert.equal(await node.read("/team/plan.txt"), "plan B");
 });
+
+test("signing out leaves no draft in the browser", async () => {
+  await node.write({ "/private.txt": "private" });
+  const page = await openConsole(node);
+  await page.visit("edit/private.txt");
+  await page.typeAtEnd(" draft");
+  await page.use("Sign out");
+  await page.see(/^Sign in/);
+  assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+});

@@ -39,6 +39,8 @@ export async function signOut() {
   // A root administrator's login belongs to the root zone, whichever zone is shown.
   await requestJson("POST", "/auth/logout");
   sessionStorage.clear();
+  // The editor stores its drafts again when the page is left. The window gets this event after the document.
+  addEventListener("visibilitychange", () => sessionStorage.clear());
   location.reload();
 }
 
