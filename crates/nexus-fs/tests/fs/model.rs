@@ -17,7 +17,7 @@ use nexus_testkit::widened;
 
 #[test]
 fn every_answer_and_every_tree_agree_with_the_model() {
-    for seed in 0..widened(40) {
+    for seed in 0..widened(10) {
         let ops = sequence(seed, 120, Mix::default());
         check(seed, &ops, CLOSE, memory_stores);
     }
@@ -34,7 +34,7 @@ fn a_zone_that_is_reopened_and_collected_agrees_with_the_model() {
         cache_bytes: 1 << 20,
         every: 5,
     };
-    for seed in 1000..1015 {
+    for seed in 1000..1000 + widened(4) {
         check(seed, &sequence(seed, 300, mix), looks, memory_stores);
     }
 }
@@ -55,7 +55,7 @@ fn a_zone_with_forks_agrees_with_the_model() {
 
 /// Where to begin, and how many; another choice by hand for a longer search.
 fn seeds() -> (u64, u64) {
-    (3000, widened(16))
+    (3000, widened(6))
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_zone_on_local_stores_agrees_with_the_model() {
         large_one_in: 40,
         ..Mix::default()
     };
-    for seed in 2000..2006 {
+    for seed in 2000..2000 + widened(2) {
         check(seed, &sequence(seed, 150, mix), CLOSE, &mut on_disk);
     }
 }

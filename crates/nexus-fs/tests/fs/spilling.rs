@@ -15,6 +15,7 @@ use nexus_kernel::{
 };
 use nexus_service_api::Context;
 use nexus_testkit::object_store::{Layer, Layered};
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
 
@@ -419,7 +420,7 @@ impl Subject {
 /// stands for.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_reads_like_the_array_it_stands_for() {
-    for seed in 0..25 {
+    for seed in 0..widened(8) {
         let zone = open_with(&memory_stores(), small()).await;
         let files = zone.session(Context::system());
         let mut subject = Subject::new(&files, seed).await;

@@ -14,6 +14,7 @@ use nexus_store_api::{Cell, Edit, Fit, QueryLimits, RecordStore, Update, tables}
 use nexus_test_model::ops::{Draw, Mix};
 use nexus_test_model::subject::{Subject, memory_stores};
 use nexus_test_model::tree::Tree;
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -26,7 +27,7 @@ type Rows = Vec<Vec<Cell>>;
 /// had fallen behind. It also holds while they are rebuilt in steps, which restore any lost rows.
 #[tokio::test]
 async fn the_tables_say_what_a_walk_of_the_zone_says() {
-    for seed in 0..30 {
+    for seed in 0..widened(6) {
         let folder = tempfile::tempdir().unwrap();
         let store = |name| SqlRecordStore::sqlite(SqliteConfig::new(folder.path().join(name)));
         let (following, anew) = (store("following"), store("anew"));

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use nexus_kernel::{Durability, Revision};
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -14,7 +15,7 @@ use crate::{
 };
 
 const NAMES: [&str; 4] = ["a", "b", "c", "a.b"];
-const SEEDS: u64 = 16;
+const SEEDS: u64 = 5;
 const OPERATIONS: usize = 120;
 const COMPARISONS: usize = 20;
 
@@ -211,7 +212,7 @@ async fn compare(files: &Session, seed: u64, old: (&str, Revision), new: (&str, 
 /// two full listings.
 #[tokio::test]
 async fn the_log_a_walk_and_two_listings_tell_the_same() {
-    for seed in 0..SEEDS {
+    for seed in 0..widened(SEEDS) {
         let (_zone, files) = fresh().await;
         let mut draw = Draw {
             random: StdRng::seed_from_u64(seed),

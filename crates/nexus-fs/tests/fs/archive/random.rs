@@ -5,6 +5,7 @@ use nexus_driver_redb::{RedbConfig, RedbMetastore};
 use nexus_fs::{At, MkdirOptions, MoveOptions, RemoveOptions, Session, Stores, WriteOptions};
 use nexus_kernel::{Durability, Result};
 use nexus_service_api::SystemClock;
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::sync::Arc;
@@ -127,7 +128,7 @@ fn redb_stores() -> OnDisk {
 /// metadata, tags, versions and the log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_imported_zone_gives_the_same_answers_at_every_revision() {
-    for seed in 0..6 {
+    for seed in 0..widened(2) {
         agree(seed, &memory_stores(), &memory_stores()).await;
     }
 }

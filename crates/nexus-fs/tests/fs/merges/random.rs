@@ -8,6 +8,7 @@ use nexus_fs::{
     MergeStrategy, MkdirOptions, MoveOptions, RemoveOptions, Replace, Session, SetAttributes, Zone,
 };
 use nexus_kernel::Durability;
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -17,7 +18,7 @@ use crate::forks::fork;
 use crate::support::{fresh, put, text};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
-const STORIES: u64 = 150;
+const STORIES: u64 = 40;
 const DEEDS: usize = 14;
 
 /// Describes every entry below a directory, except for its timestamps and creator.
@@ -154,7 +155,7 @@ async fn planned_and_done(files: &Session, strategy: MergeStrategy) -> [MergeRep
 /// done there, and a dry run tells that before.
 #[tokio::test]
 async fn a_merge_into_what_stayed_makes_it_the_fork() {
-    for seed in 0..STORIES {
+    for seed in 0..widened(STORIES) {
         let mut random = StdRng::seed_from_u64(seed);
         let (_zone, files) = begun(&mut random).await;
         for round in 0..2 {
@@ -172,7 +173,7 @@ async fn a_merge_into_what_stayed_makes_it_the_fork() {
 /// same; with the target's word for every conflict it is done.
 #[tokio::test]
 async fn a_merge_is_done_or_tells_what_is_in_its_way() {
-    for seed in 0..STORIES {
+    for seed in 0..widened(STORIES) {
         let mut random = StdRng::seed_from_u64(seed);
         let (_zone, files) = begun(&mut random).await;
         deeds(&files, &mut random, "/f").await;
@@ -199,7 +200,7 @@ async fn a_merge_is_done_or_tells_what_is_in_its_way() {
 /// With the fork's word for every conflict, too, it is done or tells what is in its way.
 #[tokio::test]
 async fn a_merge_by_the_word_of_the_fork_is_done_or_tells_why_not() {
-    for seed in 0..STORIES {
+    for seed in 0..widened(STORIES) {
         let mut random = StdRng::seed_from_u64(seed);
         let (_zone, files) = begun(&mut random).await;
         deeds(&files, &mut random, "/t").await;

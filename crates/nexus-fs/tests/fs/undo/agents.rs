@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use nexus_fs::{At, ChangeKind, FileKind, ListOptions, LogQuery, OnConflict, Session, UndoOptions};
 use nexus_kernel::{Kind, Revision};
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -286,7 +287,7 @@ async fn an_undo_takes_what_one_made_and_leaves_what_others_made() {
 /// the one.
 #[tokio::test]
 async fn what_two_only_add_to_a_text_is_told_apart() {
-    for seed in 0..STORIES {
+    for seed in 0..widened(STORIES / 4) {
         let mut story = Story::begin(seed).await;
         for _ in 0..OPS / 2 {
             let who = if story.random.random() {

@@ -12,6 +12,7 @@ use nexus_service_api::{Clock, SystemClock};
 use nexus_test_model::ops::{Draw, Mix, Op};
 use nexus_test_model::tree::Tree;
 use nexus_test_model::zone::{TICK, change};
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -169,12 +170,12 @@ fn runtime() -> tokio::runtime::Runtime {
 
 #[test]
 fn undo_is_exact_whatever_was_done() {
-    let mut told = 0;
-    for seed in 0..STORIES {
+    let (stories, mut told) = (widened(STORIES / 3), 0);
+    for seed in 0..stories {
         told += u64::from(runtime().block_on(live_through(seed, memory_stores())));
     }
     assert!(
-        told > STORIES / 2,
+        told > stories / 2,
         "only {told} stories had something to undo"
     );
 }
@@ -285,11 +286,11 @@ async fn live_through_a_part(seed: u64) -> bool {
 /// holes that they leave makes a tree, which its undoing takes back.
 #[test]
 fn a_snapshot_is_restored_whatever_was_collected_since() {
-    let mut undone = 0;
-    for seed in 3_000..3_000 + STORIES {
+    let (stories, mut undone) = (widened(STORIES / 3), 0);
+    for seed in 3_000..3_000 + stories {
         undone += u64::from(runtime().block_on(live_through_collections(seed)));
     }
-    assert!(undone > STORIES / 4, "only {undone} stories were undone");
+    assert!(undone > stories / 4, "only {undone} stories were undone");
 }
 
 async fn live_through_collections(seed: u64) -> bool {

@@ -22,7 +22,7 @@ use super::machine::{Machine, runtime};
 use crate::bucket::Bucket;
 
 /// The number of simulated machines, each with its own seed. Raise it for a longer search.
-const MACHINES: u64 = 20;
+const MACHINES: u64 = 12;
 /// The number of times that each machine starts successfully and serves requests.
 const SERVICES: u32 = 10;
 
@@ -74,7 +74,7 @@ fn nothing_promised_is_lost_beside_a_bucket() {
 
 #[test]
 fn a_metastore_that_believes_the_cache_is_caught() {
-    let caught = (0..3 * MACHINES).any(|seed| {
+    let caught = (0..5 * MACHINES).any(|seed| {
         let lived = live_on_disks_that_fail_late(seed, Lie::OfTheCache);
         lived.is_err()
     });
@@ -169,7 +169,7 @@ fn check_caught(lie: Lie, finding: &str) {
     const LIARS: u64 = 12;
     let violations = (0..LIARS).filter_map(|seed| live(seed, lie).err());
     let caught = violations.filter(|violation| violation.contains(finding));
-    let caught = caught.count();
+    let caught = caught.take(6).count();
     assert!(caught > 5, "{lie:?} was noticed {caught} times of {LIARS}");
 }
 

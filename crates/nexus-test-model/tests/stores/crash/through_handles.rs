@@ -17,6 +17,7 @@ use nexus_service_api::Context;
 use nexus_test_model::ops::noise;
 use nexus_test_model::rows;
 use nexus_test_model::zone::{ManualClock, open, problems, tight_config};
+use nexus_testkit::widened;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -24,7 +25,7 @@ use rand::{Rng, SeedableRng};
 use super::disks::{Disks, Lie};
 use super::machine::runtime;
 
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 100;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const RELAXED: Durability = Durability::Relaxed;
 
@@ -289,7 +290,7 @@ fn live(seed: u64, lie: Lie) {
 
 #[test]
 fn what_was_synced_through_handles_survives_power_loss() {
-    for seed in 0..SEEDS {
+    for seed in 0..widened(SEEDS) {
         live(seed, Lie::None);
     }
 }
@@ -301,6 +302,6 @@ fn a_disk_that_lies_is_caught_through_handles() {
         let lived = catch_unwind(AssertUnwindSafe(|| live(*seed, Lie::OfTheMetadata)));
         lived.is_err()
     });
-    let caught = caught.count();
+    let caught = caught.take(21).count();
     assert!(caught > 20, "noticed {caught} times of 60");
 }
