@@ -8,7 +8,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::{Cli, Home, Node, ripgrep};
+use nexus_tests::{Cli, Home, Node, ripgrep, sh, widened};
 use tempfile::TempDir;
 
 mod snapshot;
@@ -18,6 +18,20 @@ use snapshot::Snapshot;
 /// The acceptable size of a tree. A smaller tree tests too little, and a larger tree takes too
 /// long.
 const ENTRIES: std::ops::Range<usize> = 100..2_000;
+
+/// Listings, downloads and exports read pages of 1,000 entries. The sample repository must need a
+/// second page, even without `.git`.
+const SAMPLE_ENTRIES_MIN: usize = 1_050;
+
+/// Commits a part of `$checkout` to the new repository `project`.
+const COMMIT_SAMPLE: &str = r#"
+git init --quiet --initial-branch main project
+cd project
+git -C "$checkout" archive HEAD . ':!crates' ':!tests' | tar -x
+git -C "$checkout" archive HEAD crates/nexus-cli 'crates/nexus-driver-*' tests/samples/documents | tar -x
+git add --all --force
+git -c user.name=a -c user.email=a@b -c maintenance.auto=false commit --quiet --message sample
+git repack -qad"#;
 
 fn temporary() -> TempDir {
     TempDir::with_prefix("nexus-tree-").expect("the temporary folder is writable")
@@ -55,19 +69,23 @@ fn checkout() -> PathBuf {
     tests.parent().expect("the package is below").to_owned()
 }
 
-/// A clone of this project, with `.git`.
+/// Creates a git repository of this project's files in `folder`, and returns its path. It has about
+/// a third of the files, except in `cargo xtask wide`, where it is a full clone.
 #[track_caller]
-fn clone(folder: &TempDir) -> PathBuf {
-    let clone = folder.path().join("project");
-    let (from, to) = (checkout(), clone.as_os_str());
-    let arguments = [
-        OsStr::new("clone"),
-        OsStr::new("--quiet"),
-        from.as_os_str(),
-        to,
-    ];
-    git(folder.path(), arguments);
-    clone
+pub(crate) fn sample_repository(folder: &TempDir) -> PathBuf {
+    let script = if widened(1) > 1 {
+        r#"git clone --quiet "$checkout" project"#
+    } else {
+        COMMIT_SAMPLE
+    };
+    let script = format!("checkout='{}'\n{script}", checkout().display());
+    sh(folder.path(), &script);
+    let project = folder.path().join("project");
+    assert!(
+        count(&project) > SAMPLE_ENTRIES_MIN,
+        "the sample is too small; add a crate to COMMIT_SAMPLE"
+    );
+    project
 }
 
 /// A tree that nobody made for a test. Which one there is depends on the machine; the sources of
@@ -200,7 +218,7 @@ fn what_is_odd_about_files_comes_back() {
 fn a_repository_is_kept_searched_and_read_as_it_was() {
     // The import is the expensive part, so all checks share one.
     let folder = temporary();
-    let project = clone(&folder);
+    let project = sample_repository(&folder);
     let original = Snapshot::of(&project);
     let home = Home::new();
     let node = home.start();

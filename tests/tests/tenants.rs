@@ -123,6 +123,8 @@ fn work_side_by_side(noisy: &Http, quiet: &Http, nodes: &[&Process]) {
                 quiet.write("/raw/note", kind).ok();
                 assert_eq!(quiet.read("/raw/note").ok().text(), kind);
                 quiet.get("/health").ok();
+                // Leave CPU time for the heavy work, whose requests have their own timeouts.
+                let _ = Polling::by_request().pause();
             }
         });
         for peak in nodes.iter().map(|node| node.peak_memory()) {

@@ -7,9 +7,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nexus_tests::{Cli, Process, WAIT_MAX, WORK_MAX, binary, run};
+use nexus_tests::{Cli, Process, WAIT_MAX, WORK_MAX, binary, run, widened};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
+
+use crate::real_tree::sample_repository;
 
 /// The line that the test prints after the last command of the tour.
 const FINISHED: &str = "the tour is over";
@@ -40,12 +42,13 @@ fn the_tour_works() {
     let folder = TempDir::with_prefix("nexus-tour-").expect("the temporary folder is writable");
     let process = Process::start(
         bash(&format!("{script}echo {FINISHED}"), folder.path())
-            .current_dir(repository())
+            .current_dir(sample_repository(&folder))
             .env("PATH", path_with_binaries())
             .env("TMPDIR", folder.path()),
     );
     let _group = ProcessGroup(process.id());
-    process.wait_for_line("that the tour is over", 2 * WORK_MAX, |line| {
+    let timeout = WORK_MAX * u32::try_from(widened(2)).expect("the factor is small");
+    process.wait_for_line("that the tour is over", timeout, |line| {
         (line == FINISHED).then_some(())
     });
 }

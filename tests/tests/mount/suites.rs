@@ -126,7 +126,11 @@ fn a_file_holds_what_random_operations_left_in_it() {
     let exercise = home.folder().join("fsx.toml");
     fs::write(&exercise, EXERCISE).expect("the folder is ours");
     // Below a mounted zone, each operation is a call to a server.
-    let operations = node_of_rerun().map_or(10_000, |_| 1_000);
+    let operations = match node_of_rerun() {
+        Some(_) => 1_000,
+        None if nexus_tests::widened(1) > 1 => 10_000,
+        None => 3_000,
+    };
     let mut fsx = Command::new(suite("fsx"));
     fsx.arg("-f").arg(&exercise);
     fsx.args([

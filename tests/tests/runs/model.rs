@@ -1,7 +1,7 @@
 //! Checks that random file operations have the same results in a run as on a disk: at every
 //! checkpoint, after a keep, and after an undo.
 
-use nexus_tests::Random;
+use nexus_tests::{Random, widened};
 
 use super::Desk;
 
@@ -31,7 +31,7 @@ fn step(random: &mut Random) -> String {
 
 #[test]
 fn random_work_ends_as_it_does_on_a_disk() {
-    for seed in 1..=6 {
+    for seed in 1..=widened(3) as u64 {
         let mut random = Random::new(seed);
         let (desk, twin) = (Desk::with(PROJECT), Desk::with(PROJECT));
         let (before, mut points) = (desk.sh(LOOK), Vec::new());

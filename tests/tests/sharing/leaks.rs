@@ -297,7 +297,7 @@ async fn answers(files: &Session, at: At) -> Vec<String> {
 /// as in a zone without it, of today and of the past.
 #[tokio::test]
 async fn what_is_hidden_is_not_there() -> Result<()> {
-    for seed in 0..12 {
+    for seed in 0..nexus_tests::widened(4) as u64 {
         let mut random = Random::new(seed);
         let (with, without) = (World::with_private().await?, World::new().await?);
         let mut draw = || [0; 4].map(|_| random.below(90));

@@ -154,7 +154,7 @@ fn compare(seed: u64, options: Options) {
 /// Random operations on a mount give what they give on a disk.
 #[test]
 fn a_mount_does_what_a_disk_does() {
-    for seed in 0..4 {
+    for seed in 0..nexus_tests::widened(2) as u64 {
         compare(seed, Options::default());
     }
 }
