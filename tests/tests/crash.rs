@@ -16,7 +16,7 @@ mod writer;
 use tree::Tree;
 use writer::Writer;
 
-const ROUNDS: u64 = 8;
+const ROUNDS: usize = 4;
 const FEWER_ROUNDS: u64 = 2;
 const WRITERS: u64 = 5;
 
@@ -25,7 +25,7 @@ const WRITERS: u64 = 5;
 /// relaxed durability may also find one of its earlier states.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_acknowledged_survives_every_kill_and_nothing_is_half_done() {
-    kill_again_and_again(ROUNDS, &[], |_| {}).await;
+    kill_again_and_again(widened(ROUNDS) as u64, &[], |_| {}).await;
 }
 
 /// Acknowledged writes survive when contents are acknowledged only after their upload to a bucket,

@@ -211,7 +211,7 @@ fn a_lease_is_kept_while_its_command_runs_and_its_loss_is_told() {
     let cli = node.cli();
     let kept = format!(
         "first=\"$({0} lock inspect name:x)\"; \
-         while test \"$({0} lock inspect name:x)\" = \"$first\"; do :; done; {0} write /f kept",
+         while test \"$({0} lock inspect name:x)\" = \"$first\"; do sleep 0.2; done; {0} write /f kept",
         nexus()
     );
     let output = run(&cli, &["name:x", "--ttl", "6s"], &kept);

@@ -8,11 +8,11 @@ use nexus_client::{
     Change, ChangeKind, Client, Durability, FileKind, Kind, ListOptions, LogQuery, MoveOptions,
     Record, RemoveOptions, Result, Revision, WatchQuery, WatchStart, WriteOptions,
 };
-use nexus_tests::{Home, Node, Random};
+use nexus_tests::{Home, Node, Random, widened};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 
-const ROUNDS: u64 = 6;
+const ROUNDS: usize = 3;
 const WRITERS: u64 = 4;
 const CURSOR: &str = "mirror";
 
@@ -189,7 +189,8 @@ async fn what_a_consumer_makes_of_the_feed_is_the_tree_after_every_kill() {
         .await
         .expect("there is none yet");
     assert!(node.stop().success());
-    for round in 0..ROUNDS {
+    let rounds = widened(ROUNDS) as u64;
+    for round in 0..rounds {
         let node = home.start();
         check(&node, &mut mirror, round).await;
         let (told, mut done) = unbounded_channel();
@@ -212,6 +213,6 @@ async fn what_a_consumer_makes_of_the_feed_is_the_tree_after_every_kill() {
         mirror = follower.await.expect("it lives");
     }
     let node = home.start();
-    check(&node, &mut mirror, ROUNDS).await;
+    check(&node, &mut mirror, rounds).await;
     assert!(!mirror.tree.is_empty());
 }
