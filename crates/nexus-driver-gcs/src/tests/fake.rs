@@ -54,6 +54,7 @@ impl Fake {
         let serving = state.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
+                stream.set_nodelay(true).unwrap();
                 tokio::spawn(serve(serving.clone(), stream));
             }
         });

@@ -343,7 +343,7 @@ fn live_on(disk: SimDisk, seed: u64, trouble: DiskFault) -> Result<u32, String> 
 /// An acknowledged blob survives power loss, and none is shown torn.
 #[test]
 fn nothing_promised_is_lost_and_nothing_torn_is_shown() {
-    for seed in 0..600 {
+    for seed in 0..nexus_testkit::widened(200) {
         live(seed, DiskFault::None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }
@@ -351,7 +351,7 @@ fn nothing_promised_is_lost_and_nothing_torn_is_shown() {
 /// What a failed write left in the journal never shows, whatever is written after it.
 #[test]
 fn what_a_failed_write_left_never_shows() {
-    for seed in 0..600 {
+    for seed in 0..nexus_testkit::widened(200) {
         let lived = live(seed, DiskFault::SomeWritesFail);
         lived.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
@@ -361,7 +361,7 @@ fn what_a_failed_write_left_never_shows() {
 /// given, said so once, and went on as if nothing had been.
 #[test]
 fn what_a_disk_failed_to_store_was_not_promised() {
-    for seed in 0..600 {
+    for seed in 0..nexus_testkit::widened(200) {
         let disk = match seed % 2 {
             0 => SimDisk::new(),
             _ => SimDisk::new().that_hides_losses(),

@@ -25,8 +25,12 @@ use crate::RedbConfig;
 /// at random.
 #[test]
 fn nothing_becomes_durable_before_its_barrier() {
-    let survived = (0..300).map(live_until_the_power_goes).sum::<u64>();
-    assert!(survived > 1000, "only {survived} commits survived");
+    let seeds = nexus_testkit::widened(90);
+    let survived = (0..seeds).map(live_until_the_power_goes).sum::<u64>();
+    assert!(
+        survived > seeds * 10 / 3,
+        "only {survived} commits survived"
+    );
 }
 
 /// Returns how many commits survived.

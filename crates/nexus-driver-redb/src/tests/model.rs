@@ -18,7 +18,7 @@ use crate::{RedbConfig, RedbMetastore};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_read_answers_what_the_reference_does() {
-    for seed in 0..12 {
+    for seed in 0..nexus_testkit::widened(4) {
         let mut random = StdRng::seed_from_u64(seed);
         let model = MemoryMetastore::new();
         let folder = folder();

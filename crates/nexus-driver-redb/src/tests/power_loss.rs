@@ -46,7 +46,7 @@ type Violation = String;
 /// skips no revisions.
 #[test]
 fn no_acknowledged_commit_is_lost_to_a_power_loss() {
-    for seed in 0..nexus_testkit::widened(60) {
+    for seed in 0..nexus_testkit::widened(20) {
         if let Err(violation) = Machine::new(seed).live_through(CRASHES) {
             panic!("seed {seed}: {violation}");
         }

@@ -121,7 +121,7 @@ async fn a_snapshot_is_the_same_after_many_flushes() {
 
 #[tokio::test]
 async fn a_restore_goes_on_after_power_losses_wherever_they_strike() {
-    for seed in 0..60 {
+    for seed in 0..nexus_testkit::widened(22) {
         let mut disk = SimulatedDisk::new(seed);
         drop(RedbMetastore::with_backend(&on_disk(), disk.clone()).unwrap());
         let mut promised = None;

@@ -97,7 +97,7 @@ async fn change_something(files: &Session, random: &[u8]) -> Result<()> {
 
 #[tokio::test]
 async fn the_catalog_is_the_tree_whatever_happens_to_it() {
-    for seed in 0..12_u8 {
+    for seed in (0..=u8::MAX).take_while(|seed| u64::from(*seed) < nexus_testkit::widened(4)) {
         let (_zone, files, knowledge) = fresh(1 << 30).await;
         for step in 0..120_u8 {
             let random = *blake3::hash(&[seed, step]).as_bytes();

@@ -58,8 +58,15 @@ pub async fn the_last_4096_ids_are_remembered(store: Store) {
         durability: nexus_kernel::Durability::Relaxed,
         ..with_id(u128::from(id) << 64, [], [add("n", 1)])
     };
-    for id in 1..=KEPT + 10 {
-        assert_eq!(applied(&store, bump(id)).await, Revision(id));
+    let mut next = 1;
+    for checked in (11..=KEPT + 10).step_by(97).chain([KEPT + 10]) {
+        // The commits between the checked ones run concurrently, so that the store can group them.
+        let between = (next..checked).map(|id| applied(&store, bump(id)));
+        let mut revisions = futures::future::join_all(between).await;
+        revisions.sort_unstable();
+        assert!(revisions.into_iter().eq((next..checked).map(Revision)));
+        assert_eq!(applied(&store, bump(checked)).await, Revision(checked));
+        next = checked + 1;
     }
     for id in (11..=KEPT + 10).step_by(97).chain([KEPT + 10]) {
         assert_eq!(applied(&store, bump(id)).await, Revision(id));
