@@ -11,7 +11,7 @@ use crate::workspace::Workspace;
 use crate::{privileges, setup};
 
 /// The tests that do more work when `NEXUS_WIDE` is set.
-const WIDE: [&str; 19] = [
+const WIDE: &[&str] = &[
     "main/tenants::",
     "pass_their_tests_on_pgvector",
     "a_mount_of_another_member",
@@ -31,6 +31,30 @@ const WIDE: [&str; 19] = [
     "killed_at_every_commit",
     "doubles_no_step",
     "runs_go_on_where",
+    "reopened_and_collected_agrees",
+    "on_local_stores_agrees",
+    "merges::random::",
+    "reads_like_the_array",
+    "an_imported_zone_gives",
+    "what_two_only_add",
+    "undo_is_exact_whatever",
+    "restored_whatever_was_collected",
+    "a_walk_and_two_listings",
+    "the_tables_say_what_a_walk",
+    "synced_through_handles",
+    "the_tour_works",
+    "a_repository_is_kept_searched",
+    "what_is_hidden_is_not_there",
+    "random_work_ends_as",
+    "a_mount_does_what_a_disk_does",
+    "no_commit_is_lost_or_changes",
+    "survives_every_kill_and_nothing_is_half_done",
+    "what_a_consumer_makes_of_the_feed",
+    "after_any_damage_every_file",
+    "nothing_becomes_durable_before_its_barrier",
+    "every_read_answers_what_the_reference_does",
+    "a_restore_goes_on_after_power_losses",
+    "the_catalog_is_the_tree",
 ];
 
 const SIMULATION: &str = "nexus-driver-raft/nothing_acknowledged_is_lost";
@@ -45,7 +69,7 @@ pub(crate) fn test(cargo: Cargo, filters: &[String], options: &[String]) -> Resu
 /// Runs the randomised tests with `times` times as much work and no time limit.
 pub(crate) fn wide(cargo: Cargo, times: u32) -> Result<()> {
     let variable = format!("NEXUS_WIDE={times}");
-    build_and_run(cargo, &WIDE, &[&variable], &["--profile", "long"])
+    build_and_run(cargo, WIDE, &[&variable], &["--profile", "long"])
 }
 
 /// Runs the cluster simulation with these seeds and no time limit.
@@ -179,7 +203,7 @@ mod tests {
     #[test]
     fn the_tests_that_wide_and_sim_name_exist() {
         let workspace = Workspace::read().unwrap();
-        Selection::new(&WIDE, &workspace, &read).unwrap();
+        Selection::new(WIDE, &workspace, &read).unwrap();
         Selection::new(&[SIMULATION], &workspace, &read).unwrap();
     }
 }
