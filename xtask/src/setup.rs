@@ -391,7 +391,8 @@ fn apt(arguments: &[&str]) -> Result<()> {
 }
 
 fn cargo_install(tools: &Path, what: &[&str]) -> Result<()> {
-    let arguments = ["install", "--quiet", "--locked"].iter().chain(what);
+    let install = "install --quiet --locked --config profile.dev.debug=false";
+    let arguments = install.split(' ').chain(what.iter().copied());
     let into = [Path::new("--root"), tools];
     run("cargo", arguments.map(Path::new).chain(into))
 }

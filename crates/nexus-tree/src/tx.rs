@@ -422,7 +422,7 @@ impl<'a> Tx<'a> {
 
     /// Requires that a directory outside any fork has no entries at the commit.
     pub fn must_be_empty(&mut self, dir: u64) {
-        debug_assert!(!is_forked(dir), "a fork may show names without rows");
+        assert!(!is_forked(dir), "a fork may show names without rows");
         self.empty.insert(dir);
     }
 

@@ -92,7 +92,7 @@ impl Ring {
     }
 
     fn push(&mut self, segment: Segment) {
-        debug_assert_eq!(segment.after, self.end, "a gap in the ring");
+        assert_eq!(segment.after, self.end, "a gap in the ring");
         self.end = segment.until;
         self.weight += segment.weight;
         let now = Instant::now();

@@ -228,7 +228,7 @@ impl Session {
     /// because a record can be megabytes in size.
     pub(super) async fn some_records(&self, revisions: &[Revision]) -> Result<Vec<Whole>> {
         self.caller.check_may_continue()?;
-        debug_assert!(
+        assert!(
             revisions.len() <= RECORDS,
             "the records are read in one request"
         );

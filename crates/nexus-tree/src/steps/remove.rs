@@ -146,7 +146,7 @@ pub async fn is_empty(tx: &Tx<'_>, dir: u64) -> Result<bool> {
 /// Removes one name of a file or symbolic link. Removing the last name also removes the inode.
 #[nexus_macros::declare_send]
 pub async fn unlink(tx: &mut Tx<'_>, parent: u64, name: &str, dentry: DentryRecord) -> Result<()> {
-    debug_assert_ne!(kind_of(dentry.kind).ok(), Some(FileKind::Directory));
+    assert_ne!(kind_of(dentry.kind).ok(), Some(FileKind::Directory));
     tx.set_name(parent, name, None).await?;
     let now = tx.now.0;
     let record = tx.inode_mut(dentry.ino).await?;
