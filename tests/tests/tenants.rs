@@ -224,3 +224,19 @@ fn a_small_request_that_would_take_much_memory_is_refused() {
         assert!(answer.text().contains("memory.max"), "{}", answer.text());
     }
 }
+
+/// With huge pages, the kernel slowly makes freed memory resident again, which only a soak would show.
+#[test]
+fn a_node_uses_huge_pages_only_on_request() {
+    let may_use_them = |buffers| {
+        let home = Home::new();
+        let node = home.start_with(&[("NEXUS_MEMORY_BUFFERS", buffers)]);
+        let status = std::fs::read_to_string(format!("/proc/{}/status", node.process().id()));
+        status.unwrap().contains("THP_enabled:\t1")
+    };
+    assert!(!may_use_them("system"));
+    let mode = std::fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled");
+    if mode.is_ok_and(|mode| !mode.contains("[never]")) {
+        assert!(may_use_them("huge-pages"));
+    }
+}

@@ -21,8 +21,10 @@ impl Shrink for FreedPages {
 }
 
 fn main() -> std::process::ExitCode {
-    // By default (2), mimalloc returns only whole huge pages to the system, so the small, long-lived
-    // allocations of many zones keep the freed memory between them resident.
+    // Over hours, the kernel fills the heap's freed ranges again in order to form huge pages, and the
+    // allocator does not know that they are resident. If a sandbox forbids the call, only memory is lost.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // By default (2), mimalloc returns memory only in units of a huge page.
     mimalloc::option_set(
         mi_option_allow_thp,
         mimalloc::option_get(mi_option_allow_thp).min(1),

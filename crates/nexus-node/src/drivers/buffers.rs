@@ -11,7 +11,7 @@ pub(crate) fn install(config: BufferConfig) -> Result<()> {
     let installed = match config.driver {
         BufferDriver::System => return Ok(()),
         BufferDriver::Pool => Pool::new(bytes).map(nexus_buffers::install),
-        BufferDriver::HugePages => Pool::on_huge_pages(bytes).map(nexus_buffers::install),
+        BufferDriver::HugePages => pool_on_huge_pages(bytes).map(nexus_buffers::install),
         BufferDriver::Numa => NumaPools::new(bytes).map(nexus_buffers::install),
     };
     installed.map_err(|cause| {
@@ -21,4 +21,10 @@ pub(crate) fn install(config: BufferConfig) -> Result<()> {
         )
         .with("cause", cause)
     })
+}
+
+fn pool_on_huge_pages(bytes: usize) -> std::io::Result<Pool> {
+    // The program starts with huge pages turned off.
+    rustix::thread::disable_transparent_huge_pages(false)?;
+    Pool::on_huge_pages(bytes)
 }
