@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 
-use crate::select::PROGRAMS;
+use crate::select::{ALL_FEATURES, PROGRAMS};
 use crate::shell::{BY_CLIPPY, Cargo, Steps, output, run, run_quietly, succeeds};
 use crate::workspace::{Package, Target, Workspace};
 use crate::{privileges, setup, slowest, tidy};
@@ -29,7 +29,7 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
         steps.step("build", || cargo.run(&format!("{build} --timings")));
     });
     steps.step("clippy", || deny_warnings(cargo, &build));
-    test_steps(&mut steps, cargo, &[]);
+    test_steps(&mut steps, cargo, &workspace, &[]);
     steps.step("slowest", || slowest::print(&workspace));
     steps.finish()
 }
@@ -37,12 +37,13 @@ pub(crate) fn everything(cargo: Cargo) -> Result<()> {
 /// Installs what the tests need and runs every test in the workspace. `options` are passed to
 /// nextest.
 pub(crate) fn test(cargo: Cargo, options: &[String]) -> Result<()> {
-    let build = build_command(&Workspace::read()?);
+    let workspace = Workspace::read()?;
+    let build = build_command(&workspace);
     let mut steps = Steps::default();
     setup::beside(&mut steps, |steps| {
         steps.step("build", || cargo.run(&build));
     });
-    test_steps(&mut steps, cargo, options);
+    test_steps(&mut steps, cargo, &workspace, options);
     steps.finish()
 }
 
@@ -83,13 +84,19 @@ fn build_command(workspace: &Workspace) -> String {
     format!("build --profile test --workspace --tests {options} {BY_CLIPPY}")
 }
 
-fn test_steps(steps: &mut Steps, cargo: Cargo, options: &[String]) {
+/// With `--workspace --doc`, cargo would also search the libraries that set `doctest = false`.
+fn doctest_command(workspace: &Workspace) -> String {
+    let tested = workspace.targets().filter(|(_, target)| target.doctest);
+    let names: Vec<_> = tested.map(|(package, _)| package.name.as_str()).collect();
+    let names = names.join(" -p ");
+    format!("test {ALL_FEATURES} -p {names} --doc --quiet {BY_CLIPPY}")
+}
+
+fn test_steps(steps: &mut Steps, cargo: Cargo, workspace: &Workspace, options: &[String]) {
     let runnable = privileges::runnable_tests(steps);
     // Doctests keep only one core busy, so they run at the same time as the other tests.
-    let doctests = std::thread::spawn(move || {
-        let arguments = format!("test --workspace --doc --quiet {BY_CLIPPY}");
-        run_quietly("cargo", cargo.words(&arguments))
-    });
+    let doctests = doctest_command(workspace);
+    let doctests = std::thread::spawn(move || run_quietly("cargo", cargo.words(&doctests)));
     steps.step("tests", || {
         slowest::forget_tests()?;
         let arguments = format!("nextest run --workspace --tests {BY_CLIPPY}");

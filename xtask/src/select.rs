@@ -24,7 +24,7 @@ const BELOW_MOUNTS: &str = "below_mounts::";
 
 /// Cargo resolves features from the selected packages. This package enables every feature that
 /// `--workspace` does. It has no library, so `--lib` builds nothing from it.
-const ALL_FEATURES: &str = "-p nexus-features";
+pub(crate) const ALL_FEATURES: &str = "-p nexus-features";
 
 /// The targets and tests that a list of filters selects. Every build uses the features of the whole
 /// workspace.
