@@ -41,6 +41,9 @@ pub(super) struct ClassifiedInode {
     pub contents: WriteStatus<Known<Contents>>,
     pub attributes: WriteStatus<Known<Attributes>>,
     pub metadata: BTreeMap<String, WriteStatus<Known<Bytes>>>,
+    /// Metadata that we did not touch, and that was removed when the file's last hard link was
+    /// purged with a deleted tree. It returns if the file does.
+    pub purged_metadata: Vec<(String, Option<Bytes>)>,
     /// Foreign writes to the metadata, tags or attributes of a file that the undo would remove.
     pub uses: Vec<Revision>,
     /// Foreign writes that added or removed names of the file.
@@ -169,6 +172,7 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
             metadata: metadata
                 .map(|(key, timeline)| (key.clone(), self.standing(timeline)))
                 .collect(),
+            purged_metadata: self.purged_metadata(rows),
             uses: if is_made { self.uses(rows) } else { vec![] },
             namings: match is_made {
                 true => self.changes_of_others(&rows.timeline.side(naming)),
@@ -178,6 +182,21 @@ impl<F: Fn(Revision) -> bool> Classifier<'_, F> {
             merged: None,
             contents,
         }
+    }
+
+    fn purged_metadata(&self, rows: &InodeRows) -> Vec<(String, Option<Bytes>)> {
+        let purged = rows.metadata.iter().filter_map(|(key, timeline)| {
+            let ((by, None), earlier) = timeline.writes.split_last()? else {
+                return None;
+            };
+            let is_touched = earlier.iter().any(|(by, _)| (self.ours)(*by));
+            if rows.is_there() || is_touched || !self.others.is_unlogged(*by) {
+                return None;
+            }
+            let last = earlier.last().map_or(&timeline.before, |(_, value)| value);
+            Some((key.clone(), Some(last.as_ref()?.value()?.clone())))
+        });
+        purged.collect()
     }
 
     /// Works like [`standing`](Self::standing), except that a file that was only renamed keeps its

@@ -99,10 +99,12 @@ impl Plan {
             let metadata = inode.metadata.iter();
             let metadata = metadata
                 .filter_map(|(key, standing)| Some((key.clone(), standing.known_before()?)));
+            let returns = plan.moves.get(ino).is_some_and(|moves| !moves.is_removal());
+            let purged = inode.purged_metadata.iter().filter(|_| returns);
             let changed = InodePlan {
                 contents: NewContents::of(inode),
                 attributes: inode.attributes.known_before().flatten(),
-                metadata: metadata.collect(),
+                metadata: metadata.chain(purged.cloned()).collect(),
             };
             if !changed.is_nothing() {
                 plan.inodes.insert(*ino, changed);

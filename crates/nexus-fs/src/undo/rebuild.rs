@@ -110,8 +110,11 @@ impl Session {
                     let missing = self.put_back(dir, &children, then, &queued).await?;
                     lost.extend(missing.iter().map(|name| below(name)));
                     check_lost(&lost)?;
-                    let dirs = children.iter().filter(|child| is_dir(child));
-                    stack.extend(dirs.map(|child| (child.dentry.ino, below(&child.name))));
+                    for child in children.iter().filter(|child| is_dir(child)) {
+                        if !has_left(View { at: None, ..then }, dir, child).await? {
+                            stack.push((child.dentry.ino, below(&child.name)));
+                        }
+                    }
                 }
             }
             let whole = if lost.is_empty() { Bytes::new() } else { PART };
@@ -222,7 +225,9 @@ impl Session {
             let mut lost = Vec::new();
             for child in children {
                 let name = (dir, child.name.clone());
-                if tx.stored_name(&name).is_some() {
+                // A directory has only one name, so one that exists elsewhere stays there.
+                let is_elsewhere = is_dir(child) && tx.stored_inode(child.dentry.ino).is_some();
+                if is_elsewhere || tx.stored_name(&name).is_some() {
                     continue;
                 }
                 if put_back_inode(&mut tx, child.dentry.ino, Some(&name), then).await? {
@@ -322,6 +327,13 @@ pub(super) async fn past_inode(ino: u64, then: View<'_>) -> Result<Option<PastIn
         }
         Err(error) => Err(error),
     }
+}
+
+/// Returns whether an earlier undo has restored a directory of a deleted tree at another location.
+pub(super) async fn has_left(now: View<'_>, parent: u64, child: &Child) -> Result<bool> {
+    let name = now.dentry(parent, &child.name).await?;
+    let is_here = name.is_some_and(|(dentry, _)| dentry.ino == child.dentry.ino);
+    Ok(!is_here && now.get(&keys::inode(child.dentry.ino)).await?.is_some())
 }
 
 pub(super) fn check_lost(lost: &[String]) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Shows deleted trees as they would be after rebuilding, so that a dry run of an undo writes
 //! nothing.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -9,7 +9,7 @@ use nexus_kernel::{Kind, Result, Revision};
 use parking_lot::Mutex;
 
 use super::collect::{DeletedTree, Name};
-use super::rebuild::{check_lost, is_dir, past_inode};
+use super::rebuild::{check_lost, has_left, is_dir, past_inode};
 use crate::cache::{CachedDentry, CachedInode};
 use crate::keys;
 use crate::path::DEPTH_MAX;
@@ -28,6 +28,11 @@ pub(crate) struct RebuildPreview {
     pub(super) lost: Vec<(u64, Vec<String>)>,
     /// The additional names that existing files would get back.
     names: BTreeMap<u64, Vec<Name>>,
+    /// Removed files that had hard links, as they would be recreated with the first of their names
+    /// in the trees, each with the deletion revision of that tree.
+    linked: BTreeMap<u64, (CachedInode, Revision)>,
+    /// Directories of the trees that now exist elsewhere.
+    left: BTreeSet<u64>,
     /// A cache that maps each directory to the deletion revision of the tree that contains it, if
     /// any.
     known: Mutex<HashMap<u64, Option<Revision>>>,
@@ -48,10 +53,16 @@ impl RebuildPreview {
                 if here == tree.top {
                     return Ok(Some(tree.revision));
                 }
-                here = match known_inode(then, here).await? {
-                    Some(inode) if inode.record.is_dir() => inode.record.parent,
-                    _ => break,
+                let inode = known_inode(then, here).await?;
+                let Some(inode) = inode.filter(|inode| inode.record.is_dir()) else {
+                    break;
                 };
+                // A directory that was deleted earlier names its parent until it is purged.
+                let name = Box::pin(then.dentry(inode.record.parent, &inode.record.name)).await?;
+                if self.left.contains(&here) || name.is_none_or(|(dentry, _)| dentry.ino != here) {
+                    break;
+                }
+                here = inode.record.parent;
             }
         }
         Ok(None)
@@ -62,7 +73,10 @@ impl RebuildPreview {
 impl Overlay for RebuildPreview {
     async fn dentry(&self, view: View<'_>, parent: u64, name: &str) -> Result<CachedDentry> {
         match self.then(view, parent).await? {
-            Some(then) => then.dentry(parent, name).await,
+            Some(then) => {
+                let found = then.dentry(parent, name).await?;
+                Ok(found.filter(|(dentry, _)| !self.left.contains(&dentry.ino)))
+            }
             None => Ok(None),
         }
     }
@@ -72,6 +86,11 @@ impl Overlay for RebuildPreview {
         view: View<'_>,
         ino: u64,
     ) -> Result<Option<(Arc<CachedInode>, Revision)>> {
+        if let Some((inode, then)) = self.linked.get(&ino) {
+            let (mut record, revision) = (inode.record.clone(), inode.revision);
+            record.links = 1 + self.names_of(ino).len() as u32;
+            return Ok(Some((Arc::new(CachedInode { record, revision }), *then)));
+        }
         for tree in &self.trees {
             let then = view.as_of(tree.revision);
             let Some(inode) = known_inode(then, ino).await? else {
@@ -127,19 +146,19 @@ impl Session {
             };
             if !is_whole && view.as_of(tree.revision).inode(tree.top).await?.is_some() {
                 preview.trees.push(*tree);
-                let lost = self.look_through(*tree, &mut preview.names).await?;
+                let lost = self.look_through(*tree, &mut preview).await?;
                 preview.lost.push((tree.top, lost));
             }
         }
         Ok(preview)
     }
 
-    /// Returns the files of a tree that could not be restored, and adds the names that existing
-    /// files would get back to `names`.
+    /// Returns the files of a tree that could not be restored, and adds the names that files
+    /// with hard links would get back to `preview`.
     async fn look_through(
         &self,
         tree: DeletedTree,
-        names: &mut BTreeMap<u64, Vec<Name>>,
+        preview: &mut RebuildPreview,
     ) -> Result<Vec<String>> {
         let now = View {
             fresh: true,
@@ -156,18 +175,33 @@ impl Session {
                     let below = format!("{path}/{}", child.name);
                     let ino = child.dentry.ino;
                     if is_dir(&child) {
-                        stack.push((ino, below));
+                        match has_left(now, dir, &child).await? {
+                            true => _ = preview.left.insert(ino),
+                            false => stack.push((ino, below)),
+                        }
                         continue;
                     }
                     if now.dentry(dir, &child.name).await?.is_some() {
                         continue;
                     }
                     let inode = now.inode(ino).await?;
-                    if inode.is_some_and(|inode| inode.record.links > 0) {
-                        names.entry(ino).or_default().push((dir, child.name));
+                    let exists = inode.is_some_and(|inode| inode.record.links > 0);
+                    if exists || preview.linked.contains_key(&ino) {
+                        preview
+                            .names
+                            .entry(ino)
+                            .or_default()
+                            .push((dir, child.name));
                     } else if past_inode(ino, then).await?.is_none() {
                         lost.push(below);
                         check_lost(&lost)?;
+                    } else if let Some(inode) = then.inode(ino).await?
+                        && inode.record.links > 1
+                    {
+                        let (mut record, revision) = (inode.record.clone(), inode.revision);
+                        (record.parent, record.name) = (dir, child.name);
+                        let inode = CachedInode { record, revision };
+                        preview.linked.insert(ino, (inode, tree.revision));
                     }
                 }
             }

@@ -305,10 +305,10 @@ impl TreeCheck<'_, '_> {
 
     /// Returns whether a name was removed and restored since, with no other foreign change.
     async fn is_name_back(&self, name: &Name, since: Revision, made: Revision) -> Result<bool> {
-        if (self.ours)(since) {
+        let timeline = read_name(self.tx, name, made.next()).await?;
+        if (self.ours)(since) && timeline.before != *timeline.now() {
             return Ok(false);
         }
-        let timeline = read_name(self.tx, name, made.next()).await?;
         let others = self.others(&timeline).await?;
         Ok(self.is_back(&timeline, &others))
     }

@@ -161,7 +161,17 @@ impl TreeCheck<'_, '_> {
                         return Ok(Some(Problem::unforceable(top, None)));
                     }
                     Some(_) => return Ok(None),
-                    None => self.tx.view().removal_of(parent).await?,
+                    None => match self.tx.view().removal_of(parent).await? {
+                        // We copied the entry with its directory, and deleted that directory.
+                        Some(by)
+                            if (self.ours)(by)
+                                && !self.was_there(parent)
+                                && !self.was_there(dentry.ino) =>
+                        {
+                            return Ok(None);
+                        }
+                        by => by,
+                    },
                 }
             }
         };

@@ -193,6 +193,32 @@ async fn a_copied_tree_goes_whole() {
 }
 
 #[tokio::test]
+async fn a_copied_tree_is_removed_after_a_file_was_moved_out_and_back() {
+    let world = World::new().await;
+    put(&world.others, "/d/a", "1").await;
+    comes_back!(world, {
+        let copied = world.ours.copy("/d", "/copy", MoveOptions::default());
+        copied.await.unwrap();
+        rename(&world.ours, "/copy/a", "/a").await;
+        rename(&world.ours, "/a", "/copy/a").await;
+    });
+}
+
+#[tokio::test]
+async fn a_copied_tree_that_was_deleted_in_two_steps_causes_no_conflict() {
+    let world = World::new().await;
+    put(&world.others, "/d/a", "1").await;
+    put(&world.others, "/d/b", "2").await;
+    comes_back!(world, {
+        let copied = world.ours.copy("/d", "/copy", MoveOptions::default());
+        copied.await.unwrap();
+        remove(&world.ours, "/copy/a").await;
+        remove(&world.ours, "/copy").await;
+        put(&world.ours, "/d/b", "3").await;
+    });
+}
+
+#[tokio::test]
 async fn a_copy_over_a_file_is_taken_back() {
     let world = World::new().await;
     put(&world.others, "/a", "1").await;

@@ -75,7 +75,7 @@ impl Story {
         let more = now.iter().filter(|entry| !expected.contains(entry));
         let more: Vec<&Entry> = more.collect();
         let seed = self.seed;
-        assert_eq!(more, less, "seed {seed}: {what}");
+        assert_eq!(more, less, "seed {seed}: {what}\n{}", self.told().await);
     }
 
     /// What a dry run says of our work, and the log.
@@ -120,8 +120,11 @@ impl Story {
         };
         let told = told.unwrap();
         let seed = self.seed;
-        assert_eq!(told.conflicts, report.conflicts, "seed {seed}");
-        assert_eq!(told.effects, report.effects, "seed {seed}");
+        let (previewed, done) = (
+            (told.conflicts, told.effects),
+            (report.conflicts, report.effects),
+        );
+        assert_eq!(previewed, done, "seed {seed}\n{}", self.told().await);
         self.world.assert_sound().await;
         report.revisions.first().copied()
     }
@@ -156,7 +159,7 @@ async fn live_through(seed: u64, stores: Stores) -> bool {
     assert_eq!(story.now().await, [], "seed {seed}: all undone");
     if let Some(by) = by {
         story.undo(operation(by)).await;
-        assert_eq!(story.now().await, undone, "seed {seed}: all done again");
+        story.assert_is(&undone, "all done again").await;
     }
     true
 }
@@ -178,6 +181,16 @@ fn undo_is_exact_whatever_was_done() {
         told > stories / 2,
         "only {told} stories had something to undo"
     );
+}
+
+/// In these stories, a deleted tree has a hard link to a file outside it (81 and 3,067), a directory
+/// that was restored elsewhere (101), or a directory that was deleted earlier (159).
+#[test]
+fn undo_and_its_preview_are_exact_for_entries_that_left_a_deleted_tree() {
+    for seed in [81, 101, 159] {
+        assert!(runtime().block_on(live_through(seed, memory_stores())));
+    }
+    assert!(runtime().block_on(live_through_collections(3_067)));
 }
 
 #[test]
