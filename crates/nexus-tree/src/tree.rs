@@ -110,7 +110,11 @@ const FORMAT_VERSION_DELTAS: u32 = 8;
 const FORMAT_VERSION_COMPRESSION: u32 = 9;
 /// The storage format of a shared zone that has had its blobs in a bucket, where older versions
 /// would not find them.
-const FORMAT_VERSION_NEWEST: u32 = 10;
+const FORMAT_VERSION_SHARED_BUCKET: u32 = 10;
+/// The storage format of a zone that has taken part in a transaction across zones, which older
+/// versions would ignore.
+const FORMAT_VERSION_PREPARED: u32 = 11;
+const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_PREPARED;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -306,6 +310,11 @@ pub fn format_with_compression(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_COMPRESSION, hash)
 }
 
+/// Returns the operation that upgrades a zone to the format that prepared parts require.
+pub(crate) fn format_with_prepared(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_PREPARED, hash)
+}
+
 /// Returns the operation that upgrades the zone in `metastore` to the format that a shared bucket
 /// requires, or `None` if the metastore holds no zone yet.
 pub async fn format_with_shared_bucket(metastore: &dyn Metastore) -> Result<Option<Op>> {
@@ -313,7 +322,7 @@ pub async fn format_with_shared_bucket(metastore: &dyn Metastore) -> Result<Opti
         return Ok(None);
     };
     let hash = records::decode::<FormatRecord>(value.bytes)?.check()?;
-    Ok(Some(at_least_format(FORMAT_VERSION_NEWEST, hash)))
+    Ok(Some(at_least_format(FORMAT_VERSION_SHARED_BUCKET, hash)))
 }
 
 /// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.
