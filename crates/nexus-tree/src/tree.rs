@@ -114,7 +114,9 @@ const FORMAT_VERSION_SHARED_BUCKET: u32 = 10;
 /// The storage format of a zone that has taken part in a transaction across zones, which older
 /// versions would ignore.
 const FORMAT_VERSION_PREPARED: u32 = 11;
-const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_PREPARED;
+/// The storage format of a zone that has been eventual, whose holds on history older versions would ignore.
+const FORMAT_VERSION_HOLDS: u32 = 12;
+const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_HOLDS;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -308,6 +310,11 @@ pub fn format_with_deltas(hash: HashAlgorithm) -> Op {
 /// Returns the operation that upgrades a zone to the format that compressed blobs require.
 pub fn format_with_compression(hash: HashAlgorithm) -> Op {
     at_least_format(FORMAT_VERSION_COMPRESSION, hash)
+}
+
+/// Returns the operation that upgrades a zone to the format that holds require.
+pub fn format_with_holds(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_HOLDS, hash)
 }
 
 /// Returns the operation that upgrades a zone to the format that prepared parts require.
