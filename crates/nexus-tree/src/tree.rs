@@ -116,7 +116,10 @@ const FORMAT_VERSION_SHARED_BUCKET: u32 = 10;
 const FORMAT_VERSION_PREPARED: u32 = 11;
 /// The storage format of a zone that has been eventual, whose holds on history older versions would ignore.
 const FORMAT_VERSION_HOLDS: u32 = 12;
-const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_HOLDS;
+/// The storage format of a root zone that has listed a zone with replicas at other sites, which
+/// older versions would change outside its Raft log.
+const FORMAT_VERSION_REPLICAS: u32 = 13;
+const FORMAT_VERSION_NEWEST: u32 = FORMAT_VERSION_REPLICAS;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct FormatRecord {
@@ -330,6 +333,11 @@ pub async fn format_with_shared_bucket(metastore: &dyn Metastore) -> Result<Opti
     };
     let hash = records::decode::<FormatRecord>(value.bytes)?.check()?;
     Ok(Some(at_least_format(FORMAT_VERSION_SHARED_BUCKET, hash)))
+}
+
+/// Returns the operation that upgrades a root zone to the format that replicas at other sites require.
+pub fn format_with_replicas(hash: HashAlgorithm) -> Op {
+    at_least_format(FORMAT_VERSION_REPLICAS, hash)
 }
 
 /// The encoded records of one zone differ only in the version's byte, so `Max` never downgrades.
