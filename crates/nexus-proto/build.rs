@@ -27,6 +27,7 @@ const FILES: &[&str] = &[
     "nexus/v1/quotas.proto",
     "nexus/v1/federation.proto",
     "nexus/v1/zone_api.proto",
+    "nexus/v1/sites.proto",
     "nexus/v1/backups.proto",
     "nexus/v1/cluster.proto",
     "nexus/v1/people.proto",

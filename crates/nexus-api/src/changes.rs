@@ -41,6 +41,9 @@ pub struct Changed {
     /// link.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// How far the change had been replicated when it was acknowledged. Absent in a strong zone, where
+    /// a majority of the copies has every acknowledged change.
+    pub replication: Option<crate::sites::ReplicationLevel>,
 }
 
 /// The result of a write that is based on an earlier version of the file.
@@ -227,6 +230,9 @@ pub struct Edited {
     pub revision: Option<Revision>,
     /// Why the edits were not applied, and what to do about it.
     pub problem: Option<String>,
+    /// How far the change had been replicated when it was acknowledged. Absent in a strong zone, where
+    /// a majority of the copies has every acknowledged change.
+    pub replication: Option<crate::sites::ReplicationLevel>,
 }
 
 /// Where and how one edit matched the file.

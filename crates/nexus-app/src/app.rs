@@ -63,6 +63,9 @@ pub struct Services {
     pub shares: Option<Arc<Shares>>,
     /// Mounts of other zones, composed roots and peers.
     pub federation: Option<Arc<Federation>>,
+    /// The mechanisms that replicate the zone.
+    #[doc(hidden)]
+    pub mechanisms: nexus_federation::mechanisms::Mechanisms,
     /// Users, agents and logins.
     pub people: Option<People>,
     /// Public links, which allow reading without a key.

@@ -44,7 +44,8 @@ pub use cluster::{ClusterAdmin, ClusterChange};
 pub use jobs::Jobs;
 pub use local::Local;
 pub use nexus_federation::{
-    Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential, keep_revocations,
+    Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential,
+    keep_revocations, mechanisms,
 };
 pub use nexus_services::identity::{LOGIN_LINK_SECONDS, LoginStep, csrf_token, zone_of_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};

@@ -30,6 +30,7 @@ mod joining;
 mod lease;
 mod managing;
 mod mapping;
+pub mod mechanisms;
 mod member;
 #[cfg(test)]
 mod model;

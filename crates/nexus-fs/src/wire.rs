@@ -33,6 +33,7 @@ conversions! {
         }
     }
     edited: Edited => api::Edited {
+        replication: None,
         matches: each(edited.matches),
         stat: edited.stat.into(),
         ..edited.{applied, diff, revision, problem}

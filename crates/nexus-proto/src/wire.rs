@@ -28,6 +28,7 @@ mod quotas;
 mod records;
 mod review;
 mod sharing;
+mod sites;
 mod skills;
 mod stores;
 mod subscriptions;

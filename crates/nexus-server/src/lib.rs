@@ -62,7 +62,7 @@ pub use nexus_app::{
 #[doc(hidden)]
 pub use nexus_app::{ClusterAdmin, ClusterChange, member};
 #[doc(hidden)]
-pub use nexus_app::{Federation, NewRouter, keep_revocations};
+pub use nexus_app::{Federation, NewRouter, keep_revocations, mechanisms};
 pub use relay::{Relay, relay};
 pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};

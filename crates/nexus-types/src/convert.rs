@@ -17,6 +17,7 @@ conversions! {
         }
     }
     changed: Changed => api::Changed {
+        replication: None,
         stat: changed.stat.map(Into::into),
         ..changed.{revision, warnings}
     }

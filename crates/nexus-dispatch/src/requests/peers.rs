@@ -4,7 +4,7 @@
 use nexus_api::{Operation, Right, Row, Verb};
 use nexus_proto::v1::{
     AttachShareRequest, AttachShareResponse, DescribePeerRequest, DescribePeerResponse,
-    ReleaseShareRequest, ReleaseShareResponse,
+    EnrolSiteRequest, ReleaseShareRequest, ReleaseShareResponse, SiteMessage, SiteReply,
 };
 
 use super::Raw;
@@ -25,4 +25,6 @@ methods! {
     AttachShareRequest => AttachShareResponse: "ZoneApiService/Attach", Change;
     ReleaseShareRequest => ReleaseShareResponse: "ZoneApiService/Release", Change;
     DescribePeerRequest => DescribePeerResponse: "ZoneApiService/Describe", Read;
+    EnrolSiteRequest => SiteReply: "ZoneApiService/Enrol", Change;
+    SiteMessage => SiteReply: "SiteLink/Send", Change;
 }

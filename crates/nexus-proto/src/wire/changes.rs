@@ -15,7 +15,7 @@ enumerations! {
 }
 
 messages! {
-    Changed = Changed { revision, stat, warnings, }
+    Changed = Changed { revision, stat, warnings, replication, }
     BatchChanged = BatchResponse { changes, }
     Edit = Edit { old, new, hint_line, all, }
     EditDifference = EditDifference { line, quoted, found, }
@@ -23,7 +23,7 @@ messages! {
         edit_index, strategy, similarity, line_start, line_end, original_text, applied,
         match_count, lines, problem, differences, already_at,
     }
-    Edited = EditResponse { applied, diff, matches, stat, revision, problem, }
+    Edited = EditResponse { replication, applied, diff, matches, stat, revision, problem, }
     WriteOptions = WriteOptions { precondition, durability, parents, mode, metadata, source, }
 }
 
