@@ -125,7 +125,7 @@ impl Services {
         offered(
             self.automation.as_deref(),
             "workflows, webhooks and hooks are not available on this server; run a node \
-             to use them",
+             to use them, and use a zone that has no replicas at other sites",
         )
     }
 

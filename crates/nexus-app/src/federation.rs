@@ -139,6 +139,14 @@ impl ServedZone {
 }
 
 impl Neighbours {
+    /// Returns the way to the leader of `zone`, if that is this zone and it spans sites.
+    fn replicas_of(&self, zone: &str) -> Option<Arc<crate::Replicas>> {
+        let is_shared = self.zone.services.federation.as_ref()?.is_shared();
+        (is_shared && zone == self.zone.app.zone_id)
+            .then(|| self.zone.replicas())
+            .flatten()
+    }
+
     fn member(&self) -> Result<&Arc<MemberZones>> {
         offered(
             self.zone.services.member.as_ref(),
@@ -160,7 +168,7 @@ impl Node for Neighbours {
                 };
             }
             None => {
-                let (root, zones) = self.zone.zones()?;
+                let (root, zones) = self.zone.root().as_ref().unwrap_or(&self.zone).zones()?;
                 zones.enter(&root, name, None).await?
             }
         };
@@ -179,12 +187,18 @@ impl Node for Neighbours {
     }
 
     async fn call(&self, zone: &str, message: Bytes) -> Result<Bytes> {
-        self.member()?.call_site(zone, message).await
+        match self.replicas_of(zone) {
+            Some(replicas) => replicas.call_leader(zone, message).await,
+            None => self.member()?.call_site(zone, message).await,
+        }
     }
 
     fn client(&self, zone: &str) -> Result<Client> {
         crate::audit::note_forwarded();
-        self.member()?.client(zone)
+        match self.replicas_of(zone) {
+            Some(replicas) => replicas.client(zone),
+            None => self.member()?.client(zone),
+        }
     }
 
     async fn confirm_leadership(&self) -> Result<()> {

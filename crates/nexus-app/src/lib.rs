@@ -31,6 +31,8 @@ mod reach;
 mod read_barrier;
 mod sandboxes;
 mod served_zone;
+#[doc(hidden)]
+pub mod site_groups;
 mod system_files;
 mod tls;
 mod zones;
@@ -56,6 +58,8 @@ pub(crate) use served_zone::WeakZone;
 pub use served_zone::{ServedZone, ZoneState};
 pub use system_files::SystemFiles;
 pub use tls::Tls;
+#[doc(hidden)]
+pub use zones::Replicas;
 pub use zones::{OpenZone, ROOT_ADMINISTRATOR_SUFFIX, ZoneHost, Zones, is_root_administrator};
 
 // Former names, kept for compatibility.

@@ -37,7 +37,25 @@ pub struct ConsistencyLevel {
     is_change: bool,
 }
 
+tokio::task_local! {
+    static REQUESTED: ConsistencyLevel;
+}
+
 impl ConsistencyLevel {
+    /// Runs a request so that this level applies to every zone with replicas at other sites that it
+    /// enters, also through a mount.
+    #[doc(hidden)]
+    pub async fn apply_to<T>(self, request: impl Future<Output = T>) -> T {
+        REQUESTED.scope(self.through(), request).await
+    }
+
+    /// Returns the level that [applies](Self::apply_to) to the current request.
+    pub(crate) fn requested() -> Self {
+        REQUESTED
+            .try_with(|level| *level)
+            .unwrap_or_else(|_| Self::now())
+    }
+
     /// Returns the level at which the response reflects everything that was acknowledged before
     /// now.
     pub fn now() -> Self {

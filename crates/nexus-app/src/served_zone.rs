@@ -126,6 +126,9 @@ impl ServedZone {
     /// Expired handles are swept until `stopped` is cancelled, which should happen after the last
     /// request. All other background work ends when [`App::closing`] is cancelled.
     pub fn start(&self, stopped: CancellationToken) {
+        if let Some(replicas) = self.replicas() {
+            replicas.start(self);
+        }
         self.start_automation();
         if let Some(zones) = &self.services.zones {
             tokio::spawn(Arc::clone(zones).open_all(self.clone()));
@@ -219,12 +222,21 @@ impl ServedZone {
 
     /// Authenticates a key of this zone, or a token of its identity provider.
     pub async fn authenticate(&self, secret: &str) -> Result<Principal> {
-        match &self.services.people {
+        let who = match &self.services.people {
             Some(people) if people.has_provider() && crate::zone_of_key(secret).is_none() => {
                 Box::pin(people.authenticate(secret)).await
             }
             _ => self.app.keys.authenticate(secret).await,
+        }?;
+        // Such a key cannot be created, but a site that has held a replica could have stored one.
+        let is_forged =
+            crate::is_root_administrator(&who) || who.kind == nexus_api::PrincipalKind::System;
+        if is_forged && !self.is_root() {
+            return Err(Error::denied(
+                "this key claims rights outside its zone; revoke it, and use another key",
+            ));
         }
+        Ok(who)
     }
 
     /// Authenticates a key of the root zone, for a request in another zone.
@@ -266,6 +278,7 @@ impl ServedZone {
 
     /// Returns the root zone and the registry of the other zones.
     pub fn zones(&self) -> Result<(Self, Arc<Zones>)> {
+        self.check_not_shared()?;
         if self.services.member.is_some() && !self.is_root() {
             return Err(Error::denied(
                 "only administrators of the root zone may manage zones, backups and the cluster; use an \

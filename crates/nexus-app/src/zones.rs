@@ -23,6 +23,7 @@ use crate::{App, ServedZone, Services};
 mod open_zone;
 mod owner;
 mod registry;
+mod replicas;
 mod restoring;
 mod waking;
 
@@ -30,6 +31,7 @@ pub use nexus_federation::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator};
 pub use open_zone::OpenZone;
 pub(crate) use owner::Owner;
 pub(crate) use registry::Registry;
+pub use replicas::Replicas;
 
 /// Provides the stores of zones. The host must close the zones that are still open when serving
 /// ends.
@@ -122,6 +124,9 @@ pub struct Zones {
     /// In a cluster it provides only the locks, because the members open the zones.
     open: Registry,
     cluster: Option<(Arc<MemberZones>, Arc<Coordinator>)>,
+    /// Present if this node can hold replicas of zones that span sites.
+    #[doc(hidden)]
+    pub replicas: Option<Arc<Replicas>>,
 }
 
 #[compile_once]
@@ -135,6 +140,7 @@ impl Zones {
             host,
             open,
             cluster: None,
+            replicas: None,
         }
     }
 
@@ -157,6 +163,7 @@ impl Zones {
             host,
             open,
             cluster: Some((member, coordinator)),
+            replicas: None,
         })
     }
 
@@ -195,6 +202,7 @@ impl Zones {
         if let Some(jobs) = &root.services.jobs {
             all.retain(|zone| !zone.is_staged() || !jobs.imports_into(&zone.id));
         }
+        all.retain(|zone| !zone.is_shared());
         all.sort_by_key(|zone| zone.destroyed);
         for zone in all {
             let _guard = self.open.lock(&zone.name).await;
@@ -231,11 +239,20 @@ impl Zones {
         name: &str,
         consistency: Option<ConsistencyLevel>,
     ) -> Result<Option<OpenZone>> {
-        match &self.cluster {
-            _ if self.list.find(name).is_err() => Ok(None),
-            Some((member, _)) => Box::pin(member.bring(name)).await,
-            None => self.owner(root).enter(name, consistency).await.map(Some),
+        let Ok(listed) = self.list.find(name) else {
+            return Ok(None);
+        };
+        if let Some((member, _)) = &self.cluster {
+            return Box::pin(member.bring(name)).await;
         }
+        if !listed.is_shared() {
+            let open = self.owner(root).enter(name, consistency).await?;
+            // The zone may have been shared while the request waited for it.
+            if !open.listed.is_shared() {
+                return Ok(Some(open));
+            }
+        }
+        self.enter_shared(root, name).await.map(Some)
     }
 
     /// Counts a request against the rate limit of its zone.

@@ -8,7 +8,6 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use nexus_kernel::{Error, Result, Timestamp};
-use nexus_service_api::Entropy;
 use prost::Message;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, PublicKeyData, SigningKey,
@@ -242,9 +241,8 @@ impl Credentials {
         addresses: Vec<String>,
         trust: &Trust,
         expires: Timestamp,
-        entropy: &dyn Entropy,
+        nonce: Bytes,
     ) -> Result<String> {
-        let nonce = Bytes::copy_from_slice(&entropy.id().to_be_bytes());
         let seal = Bytes::copy_from_slice(self.seal(&nonce, expires.0).as_bytes());
         let signature = self.sign(&seal)?;
         let ticket = Some(Ticket {

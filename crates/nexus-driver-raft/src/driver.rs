@@ -146,6 +146,23 @@ impl Cluster {
         self.host.follow(id).await
     }
 
+    /// Returns the root zone's stores like [`follow`](Self::follow), but needs no leader.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if this member is a witness, or is fetching a snapshot.
+    #[doc(hidden)]
+    pub async fn follow_unconfirmed(&self) -> Result<Following> {
+        Following::of(self.host.root.clone()).await
+    }
+
+    /// Returns the root zone's stores, if this member is the leader.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leads(&self) -> Option<Leadership> {
+        self.host.leads()
+    }
+
     /// Returns whether this member can serve a new client as a [follower](Self::follow). If there
     /// is no leader, it waits up to `patience` for an election.
     pub async fn follows(&self, patience: Duration) -> bool {

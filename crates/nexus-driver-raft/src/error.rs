@@ -29,6 +29,13 @@ pub(crate) fn mark_damage(error: Error) -> Error {
     }
 }
 
+pub(crate) fn rolled_back() -> Error {
+    Error::conflict(
+        "this site's copy of the zone was restored from a backup, so it must not vote; run `nexus \
+         zones remove-site` at another site and `nexus zones leave --force` here, then join again",
+    )
+}
+
 pub(crate) fn being_rebuilt() -> Error {
     Error::unavailable(
         "this member's replica of the zone is damaged and is being rebuilt; retry the request",

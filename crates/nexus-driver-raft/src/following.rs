@@ -38,6 +38,12 @@ impl Following {
         Ok(Self { replica, view })
     }
 
+    /// Returns whether this `Following` has ended.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.view.ended.is_cancelled()
+    }
+
     /// Waits until this `Following` has ended.
     pub async fn ended(&self) {
         self.view.ended.cancelled().await;

@@ -389,6 +389,9 @@ impl Group {
                 message.commit = 0;
                 logger::ignored(self.raw.step(message));
             }
+            MessageType::MsgHeartbeat if self.was_rolled_back(message.commit) => {
+                self.failure = Some(crate::error::rolled_back());
+            }
             MessageType::MsgHup if message.log_term > 0 => self.campaign_for(&message),
             MessageType::MsgHup => self.campaign_if_safe(),
             MessageType::MsgReadIndex => self.handle_read_index(message),

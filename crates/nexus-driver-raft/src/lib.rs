@@ -29,6 +29,7 @@
 //! | `rebuild` | replacing a damaged metastore with another member's copy |
 //! | `founding` | founding and joining a cluster |
 //! | `recovery` | recovery after the permanent loss of a quorum |
+//! | `sites` | the group of a single zone whose members are at different sites |
 //! | `operator` | inspecting and administering a running cluster |
 //! | `reports` | the output of the `nexus-node cluster` commands |
 #![deny(missing_docs)]
@@ -54,6 +55,8 @@ mod recovery;
 mod replica;
 #[doc(hidden)]
 pub mod reports;
+#[doc(hidden)]
+pub mod sites;
 mod sources;
 mod state;
 #[cfg(test)]

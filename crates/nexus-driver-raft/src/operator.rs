@@ -66,6 +66,9 @@ pub struct MemberStatus {
     pub damaged_zones: Vec<String>,
     /// Whether the member has a key of its own that is newer than the last rotation.
     pub has_current_key: bool,
+    /// The id of the member's site, or 0 unless the group spans sites.
+    #[doc(hidden)]
+    pub site: u64,
 }
 
 /// The result of a consistency check of one zone on one member.
@@ -199,6 +202,7 @@ impl Operator {
             id: shown(member.id),
             address: member.address,
             votes: member.votes,
+            site: member.site,
             is_spare: member.is_spare,
             needed_by_zones: one.needed_by_zones,
             is_leaving: member.is_leaving,
@@ -244,9 +248,14 @@ impl Operator {
     ///
     /// `Unavailable` if the local member is not running.
     pub async fn invite(&self, until: Timestamp, entropy: &dyn Entropy) -> Result<String> {
+        self.invite_with(until, entropy.id().to_be_bytes().into())
+            .await
+    }
+
+    pub(crate) async fn invite_with(&self, until: Timestamp, nonce: Vec<u8>) -> Result<String> {
         let addresses = addresses(&self.own_status().await?);
         self.credentials
-            .invite(addresses, &self.dialer.trust, until, entropy)
+            .invite(addresses, &self.dialer.trust, until, nonce.into())
     }
 
     /// Permanently removes a member, given its id or address.

@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use crate::managing::Delegated;
 use crate::member::GuestCall;
+use crate::names;
 use crate::records::Reference;
 use crate::sent::{Proto, SentContext};
 use crate::site::{Located, Site, no_such_zone};
@@ -179,6 +180,9 @@ impl Site {
     /// `Unsupported` for a message that this version cannot read, and the errors of the call.
     pub async fn answer(self, message: Bytes) -> Result<Bytes> {
         let call = serde_json::from_slice(&message).map_err(|_| unreadable())?;
+        if matches!(call, Call::Root(_)) {
+            self.state.check_not_shared()?;
+        }
         Ok(self.run(call).await?.to_string().into())
     }
 
@@ -206,9 +210,12 @@ impl Site {
 
     fn deliver<'a>(&'a self, zone: &'a str, call: Call) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
+            if zone != self.state.name {
+                self.state.check_not_shared()?;
+            }
             let is_change = call.is_change();
             let replied = match self.node.locate(zone).await.map_err(not_applied)? {
-                Located::Here(site) => site.run(call).await.map(Some),
+                Located::Here(site) => site.run_for_this_site(call).await,
                 Located::Elsewhere => self.send_call(zone, call).await,
                 Located::Missing => Ok(None),
             };
@@ -218,6 +225,21 @@ impl Site {
                 replied.map_err(not_applied)
             }
         })
+    }
+
+    /// Executes a call from another zone of this node, at the leader if this site only follows.
+    async fn run_for_this_site(self, mut call: Call) -> Result<Option<Value>> {
+        if let (Call::SetRole(change), Some(site)) = (&mut call, &self.state.joined_as) {
+            change.subject = names::of_actor(&change.subject, |id| names::id_at_site(site, id));
+        }
+        // Another site must not choose the references that this one releases.
+        if matches!(call, Call::PrepareDestroy) && self.state.is_shared() {
+            return Ok(Some(Value::Array(Vec::new())));
+        }
+        match self.state.follows() {
+            true => self.send_call(&self.state.name, call).await,
+            false => self.run(call).await.map(Some),
+        }
     }
 
     async fn send_call(&self, zone: &str, call: Call) -> Result<Option<Value>> {

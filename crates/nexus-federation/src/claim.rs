@@ -195,6 +195,9 @@ impl Claim {
             .with("loop", true));
         }
         let home = reference.holder.as_deref().ok_or_else(mount_ended)?;
+        let site = zone.joined_as.as_deref().filter(|_| !names::is_peer(home));
+        let at_site = site.map(|site| names::home_at_site(site, home));
+        let home = at_site.as_deref().unwrap_or(home);
         let abroad = |id: &String| names::abroad(home, id);
         let rights = if self.key_may_write {
             Rights::ReadWrite

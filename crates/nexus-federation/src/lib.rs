@@ -15,6 +15,7 @@
 //! | `calls`, `managing`, `topology`, `lease` | What zones ask of each other to manage mounts |
 //! | `member`, `sent`, `idempotency` | Mounts of zones that another node of the cluster serves |
 //! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
+//! | `replica` | A zone whose Raft group spans sites: its isolation, and forwarding to its leader |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 #![deny(missing_docs)]
 
@@ -39,6 +40,7 @@ mod names;
 mod peer;
 mod reconciling;
 mod records;
+mod replica;
 mod root_space;
 mod router;
 mod rules;

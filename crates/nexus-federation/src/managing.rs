@@ -127,6 +127,15 @@ impl Place {
                 ) {
                     files.check_mount_point(&self.path).await?;
                 }
+                if matches!(
+                    action,
+                    Action::CheckMountPoint
+                        | Action::Mount(_)
+                        | Action::Join(_)
+                        | Action::Split { .. }
+                ) {
+                    site.state.check_not_shared()?;
+                }
                 return self.perform(action).await;
             };
             let mount = site.state.mount(point.ino.0).ok_or_else(mount_ended)?;

@@ -199,10 +199,21 @@ impl Site {
             // `Remote` refuses a watch that still names a zone.
             watch.zone.take_if(|named| named == zone);
         }
+        self.forward_as(zone, &header, caller, request).await
+    }
+
+    /// Sends a request over gRPC to the node that leads a zone. `header` describes the caller.
+    pub(crate) async fn forward_as(
+        &self,
+        zone: &str,
+        header: &str,
+        caller: Caller,
+        mut request: AnyRequest,
+    ) -> Result<AnyAnswer> {
         let client = self
             .node
             .client(zone)?
-            .with_header(MEMBER_CALLER_HEADER, &header)?;
+            .with_header(MEMBER_CALLER_HEADER, header)?;
         let remote = Remote::new(Arc::clone(&self.state.clock), move |_| Ok(client.clone()));
         let key = KeyWatch::new(&caller.context, &self.state.clock);
         key.guard_request(&mut request);

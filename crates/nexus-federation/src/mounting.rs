@@ -274,6 +274,7 @@ impl Site {
     /// for an unknown source, and `InvalidArgument` if the mount would close a cycle.
     pub async fn mount(self, who: Context, request: MountZone) -> Result<ZoneMount> {
         run_to_completion(async move {
+            self.state.check_not_shared()?;
             let new = self.resolve_source(&who, &request).await?;
             match &request.root_of {
                 Some(actor) => {

@@ -7,7 +7,8 @@
 //! All zones of a node agree on the name `@ZONE/ID`, so it is never qualified again. The name of a
 //! peer is valid only in the zone that chose it.
 
-use nexus_service_api::guest::{PEER, qualify, split};
+use nexus_api::ROOT_ZONE;
+use nexus_service_api::guest::{PEER, SITE, qualify, split};
 
 /// The name of the mounted zone between the two steps.
 const MOUNTED: &str = ".";
@@ -20,6 +21,22 @@ fn is_of_a_zone(id: &str) -> bool {
     split(id).is_some_and(|(home, _)| !is_peer(home))
 }
 
+/// Returns the name that a replicated zone has for a zone at a site that joined it.
+pub(crate) fn home_at_site(site: &str, zone: &str) -> String {
+    match zone {
+        ROOT_ZONE => [SITE, site].concat(),
+        _ => [SITE, site, ".", zone].concat(),
+    }
+}
+
+/// Applies [`home_at_site`] to the zone in `@ZONE/ID`.
+pub(crate) fn id_at_site(site: &str, id: &str) -> String {
+    split(id).map_or_else(
+        || id.to_owned(),
+        |(zone, id)| qualify(&home_at_site(site, zone), id),
+    )
+}
+
 fn without<'a>(id: &'a str, home: &str) -> Option<&'a str> {
     split(id).and_then(|(from, id)| (from == home).then_some(id))
 }
@@ -27,6 +44,11 @@ fn without<'a>(id: &'a str, home: &str) -> Option<&'a str> {
 /// Returns the name that an id of the zone or peer `home` has in another zone. The result is never
 /// a plain id, whatever a peer claims.
 pub(crate) fn abroad(home: &str, id: &str) -> String {
+    if let Some(site) = home.strip_prefix(SITE).and_then(|it| it.split('.').next())
+        && is_of_a_zone(id)
+    {
+        return id_at_site(site, id);
+    }
     match !is_peer(home) && is_of_a_zone(id) {
         true => id.to_owned(),
         false => qualify(home, id),

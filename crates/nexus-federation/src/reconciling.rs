@@ -38,6 +38,9 @@ impl Site {
     /// Does the periodic work. The references are checked only until that succeeds once, because
     /// it opens other zones.
     pub async fn sweep(&self) {
+        if self.state.follows() {
+            return;
+        }
         self.release_removed_mounts().await;
         if !self.state.has_reconciled.swap(true, Ordering::AcqRel) {
             let mut report = Reconciled::default();
@@ -104,7 +107,8 @@ impl Site {
     async fn is_needed(&self, reference: &Reference) -> Result<bool> {
         match (&reference.kind, &reference.holder) {
             (ReferenceKind::Invited(invited), _) => Ok(invited.expires > self.state.clock.now().0),
-            (ReferenceKind::Local, Some(holder)) => {
+            // In a shared zone, the holder may be a zone at another site.
+            (ReferenceKind::Local, Some(holder)) if !self.state.is_shared() => {
                 let reference = reference.id.clone();
                 Ok(self.try_call(holder, Call::Needs { reference }).await? == Some(true))
             }

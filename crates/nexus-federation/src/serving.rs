@@ -13,6 +13,9 @@ use crate::splitting::Narrowing;
 
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        if self.state.is_for_leader(&request) {
+            return Box::pin(self.forward_to_leader(caller, request));
+        }
         if let Some(guest) = caller.context.principal.guest() {
             return Box::pin(self.serve_guest(caller, guest, request));
         }

@@ -95,6 +95,7 @@ impl Site {
         for reference in self.state.references.all().values() {
             if let (ReferenceKind::Local, Some(home)) = (&reference.kind, &reference.holder)
                 && reference.directory == Ino::ROOT.0
+                && !self.state.is_shared()
             {
                 let reference = reference.id.clone();
                 if let Some(Some(split)) = self.try_call(home, Call::SplitOf { reference }).await? {

@@ -29,6 +29,10 @@ const PEER_SECRET: &str = "peer";
 #[derive(nexus_macros::SendSync)]
 pub struct Federation {
     pub(crate) name: String,
+    /// The name of this site, if it joined the zone as a replica.
+    pub(crate) joined_as: Option<String>,
+    /// If the zone's Raft group spans sites, whether this site leads it.
+    pub(crate) leads_sites: Option<bool>,
     pub(crate) zone: Zone,
     pub(crate) shares: Arc<Shares>,
     pub(crate) keys: Arc<dyn KeyService>,
@@ -95,6 +99,8 @@ impl Federation {
         let settings = &*parts.settings;
         let state = Self {
             name: parts.zone.clone(),
+            joined_as: None,
+            leads_sites: None,
             zone,
             shares,
             keys,

@@ -126,6 +126,9 @@ impl Passage for Site {
             .context
             .principal
             .check_in_force(|| state.clock.now())?;
+        if mount.target != Target::Here {
+            state.check_not_shared()?;
+        }
         match &mount.target {
             Target::Zone(name) => {
                 let claim = Claim::of(&state.shares, &caller.context, point)?;

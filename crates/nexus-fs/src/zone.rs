@@ -161,6 +161,19 @@ impl Zone {
         })
     }
 
+    /// Raises the format of a root zone, before it lists a zone that has replicas at other sites.
+    ///
+    /// # Errors
+    ///
+    /// Any error from the metastore.
+    #[doc(hidden)]
+    pub async fn raise_format_for_replicas(&self) -> Result<()> {
+        let (tree, mut txn) = (&self.shared.tree, nexus_kernel::Txn::default());
+        txn.ops
+            .push(crate::tree::format_with_replicas(tree.content.algorithm()));
+        tree.metastore.commit(txn).await.map(drop)
+    }
+
     /// Runs one pass of retention, for a zone that is about to be closed for a long time. Returns
     /// `false`, without doing so, while deleted trees are still being purged.
     ///

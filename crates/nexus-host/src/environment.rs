@@ -59,3 +59,18 @@ pub struct Environment {
     /// The zones that the setting `cluster.copies` names.
     pub zones_with_own_copies: Vec<String>,
 }
+
+impl Environment {
+    /// Returns the environment of a zone with replicas at other sites. Those sites can store anything
+    /// in the zone, so it gets none of this site's secrets, external stores or accounts.
+    pub(crate) fn isolated(&self) -> Self {
+        let mut isolated = self.clone();
+        (isolated.masters, isolated.provider) = (MasterKeys::default(), None);
+        (isolated.mountable, isolated.openers) = (Vec::new(), &[]);
+        (isolated.storage.records, isolated.backups.own_bucket) = (None, None);
+        if let Some(knowledge) = &mut isolated.knowledge {
+            knowledge.model = None;
+        }
+        isolated
+    }
+}

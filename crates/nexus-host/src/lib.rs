@@ -30,5 +30,5 @@ pub use open_node::OpenNode;
 pub use repair::{Repair, backups_for_repair};
 pub use restore::{Restore, check_backup, list_backups};
 pub use shared_records::SharedRecords;
-pub use shared_zones::{ReadBarrier, SharedZone, SharedZones};
+pub use shared_zones::{ReadBarrier, SharedZone, SharedZones, SiteStores};
 pub use storage::{Drivers, OpenStores, Storage};

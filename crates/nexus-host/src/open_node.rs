@@ -79,7 +79,12 @@ impl OpenNode {
     /// to the other zones.
     pub async fn start_services(&mut self) -> Result<(App, Services)> {
         let (app, mut services, list) = Box::pin(self.start_root_services()).await?;
-        let zones = Zones::new(list, self.others.clone(), Arc::clone(&self.others.rates));
+        let mut zones = Zones::new(list, self.others.clone(), Arc::clone(&self.others.rates));
+        if let Some(groups) = self.others.environment.storage.sites.clone() {
+            let replicas = Arc::new(nexus_server::Replicas::new(groups));
+            services.mechanisms.consensus = Some(replicas.clone());
+            zones.replicas = Some(replicas);
+        }
         services.zones = Some(Arc::new(zones));
         Ok((app, services))
     }

@@ -109,7 +109,7 @@ impl OpenZone {
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
             knowledge: None,
-            federation: Arc::new(federation.await?),
+            federation: Arc::new(federation.await?.listed_as(listed, is_writable)),
             shares,
             vault,
             keys,
@@ -161,6 +161,10 @@ impl OpenZone {
     /// Opens automation. This runs before any protocol or mount is served, so that no operation
     /// bypasses a hook.
     async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
+        // Automation would let other sites run programs and send requests from this one.
+        if self.federation.is_shared() {
+            return Ok(());
+        }
         if self.stores.is_read_only {
             return Hooks::check_none_reads(&self.zone).await;
         }

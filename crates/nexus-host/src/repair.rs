@@ -95,6 +95,11 @@ impl Repair<'_> {
 
     async fn zone(&self, zone: Option<&ListedZone>, former: Option<&OpenStores>) -> Result<()> {
         let name = zone.map_or(ROOT_ZONE, |zone| &zone.name);
+        if zone.is_some_and(ListedZone::is_shared) {
+            let detail =
+                "the zone has replicas at other sites, and was not copied; leave it and join again";
+            return self.report(name, FindingKind::Lost, detail);
+        }
         tracing::info!(zone = name, "repairing");
         let old = zone.map_or_else(
             || self.damaged.into(),

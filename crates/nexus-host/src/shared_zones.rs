@@ -36,6 +36,13 @@ pub trait SharedZones: Send + Sync + 'static {
     }
 }
 
+/// The stores of the zones whose Raft group spans sites.
+#[async_trait]
+pub trait SiteStores: nexus_server::site_groups::SiteGroups {
+    /// Opens a zone for changes if this site leads it, and otherwise for reading.
+    async fn open(&self, zone: &nexus_services::zones::ListedZone) -> Result<SharedZone>;
+}
+
 /// The open stores of a shared zone.
 #[derive(Clone)]
 pub struct SharedZone {

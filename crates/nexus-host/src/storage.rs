@@ -19,7 +19,7 @@ use nexus_services::zones::ListedZone;
 use nexus_store_api::{CacheStore, DerivedStore, Managed, Metric, RecordStore};
 
 use crate::shared_records::SharedRecords;
-use crate::shared_zones::{BarrierGate, SharedZone, SharedZones};
+use crate::shared_zones::{BarrierGate, SharedZone, SharedZones, SiteStores};
 
 /// Opens the drivers that a node is configured with. In each method, `zone` is `None` for the root
 /// zone, and `folder` is the zone's folder.
@@ -108,6 +108,8 @@ pub struct Storage {
     pub is_bucket_on_hold: Arc<AtomicBool>,
     /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
+    /// Present on a running single node that can hold replicas of zones that span sites.
+    pub sites: Option<Arc<dyn SiteStores>>,
     /// The database that replaces the zones' own record stores, if they share one.
     pub records: Option<Arc<dyn SharedRecords>>,
 }
@@ -125,18 +127,25 @@ impl Storage {
 
     pub(crate) async fn open(&self, zone: Option<&ListedZone>) -> Result<OpenStores> {
         let folder = self.folder_of(zone).unwrap_or_default();
-        let Some(shared) = &self.shared else {
-            return self.drivers.open(zone, &folder).await;
-        };
+
         let (id, name) = zone.map_or(("", ROOT_ZONE), |zone| (&zone.id, &zone.name));
-        let shared = shared.open(id, name).await?;
+        let shared = match (zone, &self.sites, &self.shared) {
+            (Some(zone), Some(sites), _) if zone.is_shared() => sites.open(zone).await?,
+            (_, _, Some(shared)) => shared.open(id, name).await?,
+            _ => return self.drivers.open(zone, &folder).await,
+        };
         let may_move = zone.is_none()
             || shared.is_read_only
             || !self.is_bucket_on_hold.load(Ordering::Relaxed);
-        let opened = self
-            .drivers
-            .open_shared_objects(id, &shared, may_move)
-            .await;
+        let opened = match self.shared {
+            Some(_) => {
+                self.drivers
+                    .open_shared_objects(id, &shared, may_move)
+                    .await
+            }
+            // Other sites cannot read this site's bucket.
+            None => Ok((Arc::clone(&shared.stores.objects), None)),
+        };
         let (objects, driver) = opened.map_err(|error| error.with("zone", name))?;
         Ok(OpenStores {
             stores: Stores {

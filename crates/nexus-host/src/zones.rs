@@ -55,8 +55,19 @@ impl ZoneStores {
     pub(crate) async fn close(&self) -> Result<()> {
         *self.is_closed.write().await = true;
         let open = std::mem::take(&mut *self.open.lock().await);
-        let closing: JoinSet<_> = open.into_values().map(OpenZone::close).collect();
-        closing.join_all().await.into_iter().collect()
+        let close = |zone: OpenZone| async {
+            // Without a quorum, a shared zone cannot store its last state, and need not.
+            let is_shared = zone.federation.is_shared();
+            zone.close()
+                .await
+                .or_else(|error| if is_shared { Ok(()) } else { Err(error) })
+        };
+        let closing: JoinSet<_> = open.into_values().map(close).collect();
+        let closed = closing.join_all().await;
+        if let Some(sites) = &self.environment.storage.sites {
+            sites.close().await;
+        }
+        closed.into_iter().collect()
     }
 
     /// Returns the monitors of the open zones.
@@ -75,7 +86,11 @@ impl ZoneStores {
     }
 
     async fn open_one(&self, zone: &ListedZone) -> Result<(App, Services)> {
-        let (environment, storage) = (&self.environment, &self.environment.storage);
+        let isolated = zone
+            .is_shared()
+            .then(|| Box::new(self.environment.isolated()));
+        let environment = isolated.as_deref().unwrap_or(&self.environment);
+        let storage = &environment.storage;
         let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));
         if let (Some(records), false) = (&storage.records, stores.is_read_only) {
             stores.records = Some(records.zone(&zone.id));

@@ -54,6 +54,8 @@ mod s3;
     path = "drivers/no_salvage.rs"
 )]
 pub(crate) mod salvage;
+#[cfg(feature = "driver-raft")]
+mod sites;
 #[cfg_attr(not(feature = "driver-otlp"), path = "drivers/no_traces.rs")]
 pub(crate) mod traces;
 pub(crate) mod zones;
@@ -538,6 +540,16 @@ pub(crate) async fn bare_bucket(
         ("gs", _) => Ok(Some(Arc::new(gcs::open(uri, writable).await?))),
         _ => Ok(None),
     }
+}
+
+/// Returns the driver for replicas of zones that span sites, if this build has one.
+pub(crate) fn site_stores(config: &Config) -> Option<Arc<dyn nexus_host::SiteStores>> {
+    #[cfg(feature = "driver-raft")]
+    if config.stores.metastore.scheme() == "redb" && !config.read_only {
+        return Some(Arc::new(sites::Groups::new(config.clone())));
+    }
+    let _ = config;
+    None
 }
 
 /// Creates the routing table for one composed root.

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_api::ROOT_ZONE;
@@ -108,7 +109,7 @@ impl Node {
     /// Returns the same errors as [`start`](Self::start), and `InvalidArgument` if the directory
     /// cannot be used as a mount point.
     pub async fn mount(config: &Config, mount: &MountConfig) -> Result<MountedZone> {
-        let mut zones = open(config, database::take(config).await?).await?;
+        let mut zones = open(config, database::take(config).await?, None).await?;
         let served = match zones.has_mounts() {
             true => Some(zones.start_services().await?),
             false => None,
@@ -179,7 +180,7 @@ impl Node {
     ///
     /// Returns `Unavailable` while a node is using the data.
     pub async fn make_admin_key(config: &Config) -> Result<CreatedKey> {
-        let zones = open(config, database::take(config).await?).await?;
+        let zones = open(config, database::take(config).await?, None).await?;
         let new = NewKey {
             name: "made on the node's machine".into(),
             kind: PrincipalKind::User,
@@ -370,7 +371,7 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
         return Err(Error::invalid(message).with("folder", config.data.display()));
     } else {
         data.map_or(Ok(()), member::check_not_wiped)?;
-        let mut zones = open(&config, database).await?;
+        let mut zones = open(&config, database, drivers::site_stores(&config)).await?;
         let tls = tls::open(&config, data)?;
         node.fingerprint = tls.as_ref().map(|tls| tls.fingerprint().to_owned());
         let sandboxes = sandboxes::open(&config, data, address, tls.as_ref()).await?;
@@ -391,7 +392,11 @@ async fn start_on(config: Config, access: Access) -> Result<RunningNode> {
 }
 
 /// Locks the data folder, if the stores need one, and opens the root zone.
-async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
+async fn open(
+    config: &Config,
+    database: Option<Database>,
+    sites: Option<Arc<dyn nexus_host::SiteStores>>,
+) -> Result<OpenNode> {
     drivers::check(config)?;
     let (mut environment, mut lock) = (environment(config)?, None);
     if let Some(data) = &environment.storage.data {
@@ -401,6 +406,7 @@ async fn open(config: &Config, database: Option<Database>) -> Result<OpenNode> {
     }
     environment.compresses = config.compresses.unwrap_or(database.is_none());
     environment.storage.shared = database.map(|database| database.zones);
+    environment.storage.sites = sites;
     OpenNode::open(environment, lock).await
 }
 

@@ -33,9 +33,18 @@ pub(crate) async fn dispatch(
     class: Option<RequestClass>,
 ) -> Result<Response, Infallible> {
     let protocol = Protocol::of(request.uri().path());
-    let answer = enter(&root, request, protocol, class)
-        .await
-        .unwrap_or_else(|error| protocol.refuse(error));
+    let may_be_stale =
+        request.headers().contains_key(nexus_api::STALE_HEADER) && root.replicas().is_some();
+    let answer = match may_be_stale.then(|| consistency_of(&request, class)) {
+        None => enter(&root, request, protocol, class).await,
+        Some(Ok(level)) => {
+            level
+                .apply_to(Box::pin(enter(&root, request, protocol, class)))
+                .await
+        }
+        Some(Err(error)) => Err(error),
+    };
+    let answer = answer.unwrap_or_else(|error| protocol.refuse(error));
     Ok(match root.services.gate {
         Some(_) => as_member(answer),
         None => answer,

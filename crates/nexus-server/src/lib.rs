@@ -34,6 +34,7 @@ mod read_barrier;
 mod recheck;
 mod refusal;
 mod relay;
+mod replicas;
 mod request_body;
 mod request_class;
 mod request_headers;
@@ -63,6 +64,8 @@ pub use nexus_app::{
 pub use nexus_app::{ClusterAdmin, ClusterChange, member};
 #[doc(hidden)]
 pub use nexus_app::{Federation, NewRouter, keep_revocations, mechanisms};
+#[doc(hidden)]
+pub use nexus_app::{Replicas, site_groups};
 pub use relay::{Relay, relay};
 pub use router::router;
 pub use serve::{serve, serve_relayed, serve_with};

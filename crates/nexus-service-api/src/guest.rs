@@ -16,6 +16,10 @@ pub const ADMINS: &str = "+admins";
 /// The prefix that distinguishes the name of a peer from that of a zone.
 pub const PEER: &str = "peer.";
 
+/// The prefix of a home at a site that has joined a zone as a replica: `site.NAME` is the root zone
+/// of that site, and `site.NAME.ZONE` is any other of its zones.
+pub const SITE: &str = "site.";
+
 /// The terms on which a caller from another zone is admitted. A guest has only the roles that were
 /// granted to it or its groups, and only at or below the mounted directory.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -43,6 +43,23 @@ pub struct ListedZone {
     /// exist on no member, and nobody has its key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
+    /// This node's part in the zone's Raft group, if that group spans sites.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter: Option<Voter>,
+    /// The name under which this site joined the zone as a replica. The zone's roles and history know
+    /// the site's users by it, so it stays when the site leaves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
+}
+
+/// The kinds of voter in a Raft group that spans sites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Voter {
+    /// The site has a full copy of the zone.
+    Replica,
+    /// The site stores only the Raft log.
+    Witness,
 }
 
 /// The service whose rows hold the list.
@@ -52,6 +69,24 @@ pub const SERVICE: Service = Service {
 };
 
 impl ListedZone {
+    /// Returns whether the zone's Raft group spans sites.
+    #[must_use]
+    pub const fn is_shared(&self) -> bool {
+        self.voter.is_some()
+    }
+
+    /// Refuses to use the stores of a [shared](Self::is_shared) zone outside its Raft group.
+    pub fn check_not_shared(&self) -> Result<()> {
+        if !self.is_shared() {
+            return Ok(());
+        }
+        Err(Error::conflict(
+            "this cannot be done while the zone has replicas at other sites; run `nexus zones \
+             leave` on the running node first",
+        )
+        .with("zone", &self.name))
+    }
+
     /// Decodes an entry from a row of [`SERVICE`].
     pub fn read(row: &Setting) -> Result<Self> {
         Register::read(row)
@@ -180,6 +215,8 @@ impl ZoneList {
             created: self.root.clock.now().0,
             destroyed: false,
             unfinished: false,
+            voter: None,
+            site: None,
         }
     }
 
@@ -205,6 +242,7 @@ impl ZoneList {
         check_name(&ask.name)?;
         let marked = self.zones.put(who, &ask.name, || {
             let zone = Arc::unwrap_or_clone(self.zones.find(&ask.name)?);
+            zone.check_not_shared()?;
             if ask.confirm != ask.name {
                 return Err(Error::invalid(
                     "this permanently destroys all files and history of the zone; to confirm, \

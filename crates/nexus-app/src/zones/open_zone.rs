@@ -73,6 +73,11 @@ impl OpenZone {
         UsageGuard { until, outlasts_by }
     }
 
+    /// Returns whether another clone of this value exists, as it does during a request.
+    pub(super) fn is_held(&self) -> bool {
+        Arc::strong_count(&self.used_until) > 1
+    }
+
     pub(super) fn is_idle_for(&self, time: Duration) -> bool {
         let automation = self.zone.services.automation.as_ref();
         let jobs = self.zone.services.jobs.as_ref();

@@ -24,6 +24,8 @@ pub struct MemberInfo {
     pub is_leaving: bool,
     /// Whether it has yet to catch up with the root zone for the first time.
     pub is_joining: bool,
+    /// The id of its site, or 0 unless the group spans sites.
+    pub site: u64,
 }
 
 #[doc(hidden)]
@@ -55,6 +57,7 @@ impl Cluster {
             is_witness: it.is_witness,
             is_leaving: it.is_leaving,
             is_joining: it.is_joining(),
+            site: it.site,
         }))
     }
 

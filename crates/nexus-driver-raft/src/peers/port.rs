@@ -202,6 +202,7 @@ impl Port {
             id: id_of(&ask.secret),
             address: ask.address,
             is_witness: ask.is_witness,
+            site: crate::sites::invited_site(&nonce),
             ..Member::default()
         };
         new.admission = credentials.sign(&new.admission_text())?;

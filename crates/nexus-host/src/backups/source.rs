@@ -50,7 +50,8 @@ impl Source for NodeSource<'_> {
         }];
         for zone in self.zones.listed().await? {
             let is_in_bucket = self.is_destination(zone.bucket.as_deref());
-            if !zone.destroyed && !zone.unfinished {
+            let is_witness = zone.voter == Some(nexus_services::zones::Voter::Witness);
+            if !zone.destroyed && !zone.unfinished && !is_witness {
                 all.push(SourceZone {
                     name: zone.name.clone(),
                     description: zone.description.clone(),

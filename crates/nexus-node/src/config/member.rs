@@ -29,6 +29,8 @@ pub struct MemberConfig {
     pub replace_after: Duration,
     /// The address at which other nodes on the same database reach this one.
     pub address: Option<String>,
+    /// The first address at which other sites reach this node's replicas.
+    pub sites_address: Option<String>,
     /// Whether writes wait for all members, by zone name. The empty name holds the default for
     /// other zones.
     on_all: BTreeMap<String, bool>,
@@ -44,6 +46,7 @@ impl MemberConfig {
             domain: raw.read(&set::CLUSTER_DOMAIN, word)?,
             replace_after: raw.read(&set::CLUSTER_REPLACE_AFTER, values::interval)?,
             address: raw.read(&set::CLUSTER_ADDRESS, address)?,
+            sites_address: raw.read(&set::SITES_ADDRESS, address)?,
             on_all: raw.read(&set::CLUSTER_COPIES, copies)?,
         })
     }

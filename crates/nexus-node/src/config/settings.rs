@@ -281,6 +281,10 @@ settings! {
     /// A comma-separated list of local paths to hide from sandboxes. The node's own data,
     /// configuration, secrets and home folder are always hidden.
     SANDBOXES_HIDDEN: "sandboxes.hidden" = "";
+    /// The HOST:PORT at which other sites reach this node's replicas of strong and async zones. Each
+    /// such zone keeps the first free one of the 100 ports that begin here (needs the build feature
+    /// driver-raft).
+    SITES_ADDRESS: "sites.address" = "";
     /// What sandboxes may do with the hosts that no other setting names: open or none. If it is empty,
     /// it is none when `sandboxes.allow_hosts` is set, and open otherwise.
     SANDBOXES_NETWORK: "sandboxes.network" = "";

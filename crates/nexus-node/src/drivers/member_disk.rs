@@ -161,7 +161,12 @@ impl MemberDisk {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+/// Returns the file of a metastore whose generation is not 0, given the folder `cluster`.
+pub(super) fn state_file(folder: &std::path::Path, generation: u64) -> PathBuf {
+    folder.join(format!("state-{generation}.redb"))
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
     open: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let opened = tokio::task::spawn_blocking(open).await;
@@ -209,6 +214,7 @@ impl Disk for MemberDisk {
         let mut ids = Vec::new();
         for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
             let zone = ListedZone::read(&row)?;
+            zone.check_not_shared()?;
             if zone.bucket.is_some() && self.is_founding {
                 let message = "a zone stores its contents in a single node's bucket, which a cluster \
                      cannot read; export the zone and destroy it first";
@@ -233,7 +239,7 @@ impl ZoneFiles {
     fn config_of(&self, generation: u64) -> RedbConfig {
         let mut config = self.first.clone();
         if generation > 0 {
-            config.path = self.folder.join(format!("state-{generation}.redb"));
+            config.path = state_file(&self.folder, generation);
         }
         config
     }

@@ -115,12 +115,7 @@ impl nexus_host::Cluster for Raft {
 
     async fn follow(&self, id: &str) -> Result<(SharedZone, BoxFuture<'static, ()>)> {
         let following = self.cluster.follow(id).await?;
-        let (metastore, objects) = (following.metastore(), following.objects());
-        let zone = SharedZone {
-            stores: Stores { metastore, objects },
-            barrier: Arc::new(FollowerBarrier(following.clone())),
-            is_read_only: true,
-        };
+        let zone = followed(&following);
         let cluster = Arc::clone(&self.cluster);
         let ended = async move {
             tokio::select! {
@@ -354,6 +349,16 @@ impl ReadBarrier for LeaderBarrier {
 }
 
 struct FollowerBarrier(Following);
+
+/// Returns a follower's stores of a zone.
+pub(super) fn followed(following: &Following) -> SharedZone {
+    let (metastore, objects) = (following.metastore(), following.objects());
+    SharedZone {
+        stores: Stores { metastore, objects },
+        barrier: Arc::new(FollowerBarrier(following.clone())),
+        is_read_only: true,
+    }
+}
 
 #[async_trait]
 impl ReadBarrier for FollowerBarrier {

@@ -39,6 +39,7 @@ pub(crate) fn storage(config: &Config) -> Storage {
             .unwrap_or_default(),
         is_bucket_on_hold: Arc::default(),
         shared: None,
+        sites: None,
         records: None,
     }
 }
@@ -84,13 +85,14 @@ impl Configured {
 #[async_trait]
 impl Drivers for Configured {
     async fn open(&self, zone: Option<&ListedZone>, folder: &Path) -> Result<OpenStores> {
+        zone.map_or(Ok(()), ListedZone::check_not_shared)?;
         let config = &self.config_of(zone)?;
         StoreOpener { config, folder }.stores().await
     }
 
     async fn open_scratch(&self, folder: &Path, bucket: Option<StoreUri>) -> Result<OpenStores> {
         let config = &mut config_of(&self.0, "", None)?;
-        config.data = folder.to_owned();
+        (config.data, config.member.sites_address) = (folder.to_owned(), None);
         (config.read_only, config.object_cache.adopts) = (bucket.is_some(), false);
         (config.stores.metastore, config.member.address) = (uri("redb:")?, None);
         config.stores.objects = bucket.unwrap_or(uri("local:")?);

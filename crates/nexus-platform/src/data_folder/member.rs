@@ -12,7 +12,8 @@ use crate::folders::write_durably;
 
 /// The subfolder of the data folder that holds the cluster's files.
 pub const CLUSTER: &str = "cluster";
-const CREDENTIALS: &str = "credentials";
+/// The file in that subfolder that holds the credentials.
+pub const CREDENTIALS: &str = "credentials";
 
 /// Reads the credentials that [`finish`] stored.
 pub fn read_credentials(data: &Path) -> Result<Vec<u8>> {

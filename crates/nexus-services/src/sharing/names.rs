@@ -63,7 +63,13 @@ fn guest_subject(name: &str) -> Option<Subject> {
         .filter(|(kind, _)| KINDS.contains(kind));
     let (kind, id) = typed.map_or((None, name), |(kind, id)| (Some(kind), id));
     let (home, id) = guest::split(id).or_else(|| Some((id.strip_prefix('@')?, guest::EVERYONE)))?;
-    check_label("zone", home.strip_prefix(guest::PEER).unwrap_or(home)).ok()?;
+    match home.strip_prefix(guest::SITE) {
+        Some(site) => site
+            .splitn(2, '.')
+            .try_for_each(|it| check_label("site", it))
+            .ok()?,
+        None => check_label("zone", home.strip_prefix(guest::PEER).unwrap_or(home)).ok()?,
+    }
     let is_group = [guest::EVERYONE, guest::ADMINS].contains(&id.rsplit('/').next()?);
     let kind = kind.unwrap_or(if is_group { GROUP } else { "user" });
     (!id.is_empty()).then(|| subject(kind, &guest::qualify(home, id)))

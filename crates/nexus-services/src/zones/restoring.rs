@@ -84,8 +84,8 @@ impl ZoneList {
         self.zones.change_all(who, swapped).await
     }
 
-    /// Applies `change` to a zone's entry, creating the entry if necessary. Use this only while the
-    /// node is not running.
+    /// Applies `change` to a zone's entry, creating the entry if necessary. On a running node,
+    /// the caller must hold the zone's life-cycle lock.
     pub async fn relist(
         &self,
         name: &str,
@@ -112,7 +112,8 @@ impl ZoneList {
                 "this zone exists; add --replace to discard it and use the restored zone instead",
             )
             .with("zone", &ask.name)),
-            old => Ok(old),
+            Some(old) => old.check_not_shared().map(|()| Some(old)),
+            None => Ok(None),
         }
     }
 }

@@ -1,0 +1,61 @@
+//! The interface to the driver that runs the Raft groups of zones that span sites.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nexus_api::CopyStatus;
+use nexus_federation::mechanisms::SiteId;
+use nexus_kernel::Result;
+use nexus_services::zones::ListedZone;
+use tokio::io::DuplexStream;
+
+/// The groups of one node. A zone must be closed while it is founded, joined or detached, and each
+/// of these can be repeated until the list of zones records it.
+#[async_trait]
+pub trait SiteGroups: Send + Sync + 'static {
+    /// Checks that the node's settings and the zone's stores allow a group.
+    fn check(&self, zone: &ListedZone) -> Result<()>;
+
+    /// Prepares a group whose only member is this site, with the zone's present data.
+    async fn found(&self, zone: &ListedZone, site: SiteId) -> Result<()>;
+
+    /// Joins a group, and then discards the zone's present data.
+    async fn join(&self, zone: &ListedZone, token: &str, is_witness: bool) -> Result<()>;
+
+    /// Stops this site's member for good, and leaves its data as the stores of an ordinary zone.
+    async fn detach(&self, zone: &ListedZone) -> Result<()>;
+
+    /// Returns this site's member, after starting it if necessary, or the reason why it has stopped.
+    async fn member(&self, zone: &ListedZone) -> Result<Arc<dyn SiteMember>>;
+
+    /// Waits for a connection from another site, and returns it with the name of its zone.
+    async fn accept(&self) -> Option<(String, DuplexStream)>;
+
+    /// Stops all members for a shutdown, and closes their stores.
+    async fn close(&self);
+}
+
+/// This site's running member of one group.
+#[async_trait]
+pub trait SiteMember: Send + Sync + 'static {
+    /// Returns the leader, if this member is in contact with one. It may be this site.
+    fn leader(&self) -> Option<SiteId>;
+
+    /// Returns whether this member has caught up and votes.
+    fn votes(&self) -> bool;
+
+    /// Returns whether the stores with which the zone was last opened are still valid.
+    fn is_current(&self) -> bool;
+
+    /// Returns a connection to the leader, which ends when that site no longer leads.
+    fn connect(self: Arc<Self>) -> DuplexStream;
+
+    /// Returns the token with which a site may join.
+    async fn invite(&self, site: SiteId) -> Result<String>;
+
+    /// Removes a site, if it is a member.
+    async fn remove(&self, site: SiteId) -> Result<()>;
+
+    /// Describes the members, each named by its address.
+    async fn copies(&self) -> Result<Vec<(SiteId, CopyStatus)>>;
+}

@@ -1,0 +1,359 @@
+//! Founds, joins and leaves the group of a zone that spans sites.
+//!
+//! Each of these closes the zone, prepares its folder, and takes effect with one commit to the list
+//! of zones.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_api::{Consistency, ZoneStatus};
+use nexus_federation::mechanisms::{Consensus, SiteId, SiteInfo, SiteLink};
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_proto::Wire;
+use nexus_service_api::{Context, Service};
+use nexus_services::task::run_to_completion;
+use nexus_services::zones::{ListedZone, Voter};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{PATIENCE, RETRY_AFTER, Replicas, no_leader};
+use crate::site_groups::SiteMember;
+use crate::{ServedZone, Zones};
+
+/// The first byte of a message between sites: a request for a token to join with, a call of the
+/// federation layer, and a request for the leader's status.
+const INVITE: u8 = 1;
+const CALL: u8 = 2;
+const STATUS: u8 = 3;
+
+/// How long the requests in progress may take before a zone is closed for a conversion.
+const FINISH_WITHIN: Duration = Duration::from_secs(2);
+/// How long a joining site may be without contact with the leader.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// The services that act outside their zone, and therefore do not run in a shared one.
+const OUTWARD_SERVICES: [&str; 7] = [
+    "hooks",
+    "workflows",
+    "webhooks",
+    "exporters",
+    "credentials",
+    "mounts",
+    "peers",
+];
+
+enum Conversion {
+    Found(SiteId),
+    Join {
+        token: String,
+        own: SiteInfo,
+        is_new: bool,
+    },
+    Detach,
+}
+
+/// Refuses a zone that relies on something that would stop working.
+async fn check_self_contained(zone: &ServedZone) -> Result<()> {
+    let (settings, mut used) = (zone.app.zone.settings(), Vec::new());
+    for name in OUTWARD_SERVICES {
+        for secret in [false, true] {
+            if let Some(rows) = settings.rows(Service { name, secret })
+                && !rows.list(None, 1).await?.is_empty()
+            {
+                used.push(name);
+                break;
+            }
+        }
+    }
+    if !zone
+        .files(Context::system())
+        .mounted_stores()
+        .await?
+        .is_empty()
+    {
+        used.push("attached stores");
+    }
+    if used.is_empty() {
+        return Ok(());
+    }
+    Err(Error::conflict(format!(
+        "the zone has {}, which a zone with replicas at other sites cannot have; remove them first",
+        used.join(" and ")
+    ))
+    .with("zone", &zone.app.zone_id))
+}
+
+#[compile_once]
+impl Zones {
+    async fn convert(
+        self: Arc<Self>,
+        root: ServedZone,
+        name: String,
+        how: Conversion,
+    ) -> Result<()> {
+        let replicas = root.replicas().expect("only that service converts zones");
+        let _guard = self.open.lock(&name).await;
+        let (zone, groups) = (self.list.find(&name)?, &replicas.groups);
+        if zone.is_shared() != matches!(how, Conversion::Detach) {
+            return Ok(());
+        }
+        root.app.zone.raise_format_for_replicas().await?;
+        self.close_when_unused(&zone).await;
+        replicas.routes.lock().remove(&name);
+        let mut site = zone.site.clone();
+        let voter = match how {
+            Conversion::Found(own) => groups
+                .found(&zone, own)
+                .await
+                .map(|()| Some(Voter::Replica))?,
+            Conversion::Join { token, own, is_new } => {
+                groups.join(&zone, &token, own.is_witness).await?;
+                site = site.or(is_new.then_some(own.name));
+                Some(if own.is_witness {
+                    Voter::Witness
+                } else {
+                    Voter::Replica
+                })
+            }
+            Conversion::Detach => groups.detach(&zone).await.map(|()| None)?,
+        };
+        let record = |zone: &mut ListedZone| (zone.voter, zone.site) = (voter, site);
+        self.list.relist(&name, record).await.map(drop)
+    }
+
+    /// New requests wait for the zone's lock, which the caller must hold.
+    async fn close_when_unused(&self, zone: &ListedZone) {
+        let Some(open) = self.open.zones.write().remove(&zone.name) else {
+            return;
+        };
+        let end = Instant::now() + FINISH_WITHIN;
+        while open.is_held() && Instant::now() < end {
+            sleep(RETRY_AFTER).await;
+        }
+        open.zone.app.closing.cancel();
+        open.zone.stop().await;
+        drop(open);
+        self.host.close_unused(zone).await;
+    }
+}
+
+#[compile_once]
+impl Replicas {
+    fn link(&self, zone: &str) -> Result<Arc<dyn SiteLink>> {
+        self.links
+            .lock()
+            .get(zone)
+            .cloned()
+            .ok_or_else(|| no_sites(zone))
+    }
+
+    async fn own_site(&self, zone: &str) -> Result<SiteInfo> {
+        let sites = self.link(zone)?.sites().await?;
+        sites
+            .into_iter()
+            .find(|it| it.is_here)
+            .ok_or_else(|| no_sites(zone))
+    }
+
+    fn listed(&self, zone: &str) -> Result<Arc<ListedZone>> {
+        self.zones()?.1.list.find(zone)
+    }
+
+    async fn member(&self, name: &str) -> Result<Arc<dyn SiteMember>> {
+        let (_, zones) = self.zones()?;
+        let (groups, name) = (Arc::clone(&self.groups), name.to_owned());
+        run_to_completion(async move {
+            let _guard = zones.open.lock(&name).await;
+            match zones.list.find(&name)? {
+                zone if zone.is_shared() => groups.member(&zone).await,
+                _ => Err(no_sites(&name)),
+            }
+        })
+        .await
+    }
+
+    async fn convert(&self, name: &str, how: Conversion) -> Result<()> {
+        let (root, zones) = self.zones()?;
+        run_to_completion(zones.convert(root, name.to_owned(), how)).await
+    }
+
+    async fn own_copy(&self, name: &str) -> Result<ServedZone> {
+        let (root, zones) = self.zones()?;
+        Ok(zones.own_copy(&root, name).await?.zone)
+    }
+
+    async fn ask_leader(&self, zone: &str, message: Bytes) -> Result<Bytes> {
+        let leader = self
+            .member(zone)
+            .await?
+            .leader()
+            .ok_or_else(|| no_leader(zone))?;
+        match leader == self.own_site(zone).await?.id {
+            true => self.answer(zone, leader, message).await,
+            false => self.link(zone)?.send(leader, message).await,
+        }
+    }
+
+    /// Delivers a call of the federation layer to a zone's leader.
+    pub(crate) async fn call_leader(&self, zone: &str, call: Bytes) -> Result<Bytes> {
+        self.ask_leader(zone, [&[CALL], &call[..]].concat().into())
+            .await
+    }
+
+    async fn leader_status(&self, zone: &str) -> Result<ZoneStatus> {
+        let asking = timeout(PATIENCE, self.ask_leader(zone, vec![STATUS].into()));
+        ZoneStatus::decode(asking.await.map_err(|_| no_leader(zone))??)
+    }
+
+    /// Waits until this site votes and the leader accepts its messages, however long the copy takes.
+    async fn until_voting(&self, zone: &str) -> Result<()> {
+        let mut heard = Instant::now();
+        while heard.elapsed() < SILENCE_MAX {
+            let member = self.member(zone).await?;
+            match member.votes() {
+                true if self.leader_status(zone).await.is_ok() => return Ok(()),
+                false if member.leader().is_some() => heard = Instant::now(),
+                _ => {}
+            }
+            sleep(5 * RETRY_AFTER).await;
+        }
+        Err(Error::unavailable(
+            "this site has no contact with the zone's leader; check that all sites can reach each \
+             other's `sites.address`, and join again",
+        )
+        .with("zone", zone))
+    }
+}
+
+fn no_sites(zone: &str) -> Error {
+    Error::conflict("this site is not a replica of the zone; see `nexus zones status`")
+        .with("zone", zone)
+}
+
+#[async_trait]
+impl Consensus for Replicas {
+    fn attach(&self, link: Arc<dyn SiteLink>) {
+        self.links.lock().insert(link.zone().to_owned(), link);
+    }
+
+    async fn found(&self, zone: &str) -> Result<()> {
+        let listed = self.listed(zone)?;
+        if listed.is_shared() {
+            return Ok(());
+        }
+        self.groups.check(&listed)?;
+        check_self_contained(&self.own_copy(zone).await?).await?;
+        let own = self.own_site(zone).await?;
+        self.convert(zone, Conversion::Found(own.id)).await?;
+        self.catch_up(zone).await
+    }
+
+    async fn join(&self, zone: &str, via: SiteId) -> Result<()> {
+        let listed = self.listed(zone)?;
+        if !listed.is_shared() {
+            self.groups.check(&listed)?;
+            // A site that has used the zone in eventual mode keeps the names of its users.
+            let is_new = !self
+                .own_copy(zone)
+                .await?
+                .services
+                .federation
+                .as_ref()
+                .is_some_and(|it| it.is_referenced());
+            let own = self.own_site(zone).await?;
+            let token = self.link(zone)?.send(via, vec![INVITE].into()).await?;
+            let token = String::from_utf8_lossy(&token).into_owned();
+            self.convert(zone, Conversion::Join { token, own, is_new })
+                .await?;
+        }
+        self.until_voting(zone).await
+    }
+
+    async fn remove(&self, zone: &str, site: SiteId) -> Result<()> {
+        if !self.listed(zone)?.is_shared() {
+            return Ok(());
+        }
+        let removed = async { self.member(zone).await?.remove(site).await }.await;
+        // A member stops as soon as it learns of its own removal.
+        if removed.is_err()
+            && self.own_site(zone).await?.id == site
+            && self
+                .member(zone)
+                .await
+                .is_err_and(|it| it.kind() == Kind::PermissionDenied)
+        {
+            return Ok(());
+        }
+        removed
+    }
+
+    async fn catch_up(&self, zone: &str) -> Result<()> {
+        let (root, zones) = self.zones()?;
+        match self.listed(zone)?.voter {
+            Some(Voter::Replica) => zones.enter_shared(&root, zone).await.map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    async fn detach(&self, zone: &str) -> Result<()> {
+        self.convert(zone, Conversion::Detach).await?;
+        self.own_copy(zone).await.map(drop)
+    }
+
+    async fn answer(&self, zone: &str, from: SiteId, message: Bytes) -> Result<Bytes> {
+        match message.first() {
+            Some(&INVITE) => {
+                let member = self.member(zone).await?;
+                // An interrupted attempt may have left a member that never started.
+                member.remove(from).await?;
+                member.invite(from).await.map(Bytes::from)
+            }
+            Some(&CALL) => {
+                let open = self.enter_as_leader(zone).await?;
+                open.zone.site()?.answer(message.slice(1..)).await
+            }
+            Some(&STATUS) => {
+                let (open, mut status) = (self.enter_as_leader(zone).await?, ZoneStatus::default());
+                if let Some(copies) = &open.zone.services.mechanisms.copies {
+                    status = copies.status().await?;
+                    if copies.is_async() {
+                        status.mode = Consistency::Async;
+                    }
+                }
+                Ok(status.encode())
+            }
+            _ => Err(Error::unsupported(
+                "a message from another site cannot be read; run the same version at all sites",
+            )),
+        }
+    }
+
+    async fn status(&self, zone: &str) -> Result<ZoneStatus> {
+        let copies = async { self.member(zone).await?.copies().await };
+        let (status, copies) = tokio::join!(self.leader_status(zone), copies);
+        let mut status = status.unwrap_or_else(|error| ZoneStatus {
+            problems: vec![error.to_string()],
+            ..ZoneStatus::default()
+        });
+        let (sites, at_leader) = (
+            self.link(zone)?.sites().await?,
+            std::mem::take(&mut status.copies),
+        );
+        for (id, mut copy) in copies.unwrap_or_default() {
+            copy.lag_ms = at_leader
+                .iter()
+                .find(|it| it.name == copy.name)
+                .and_then(|it| it.lag_ms);
+            if let Some(site) = sites.iter().find(|site| site.id == id) {
+                for lost in status.lost.iter_mut().filter(|it| it.leader == copy.name) {
+                    lost.leader.clone_from(&site.name);
+                }
+                copy.name.clone_from(&site.name);
+            }
+            status.copies.push(copy);
+        }
+        Ok(status)
+    }
+}
