@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
+use nexus_driver_raft::{Disk, ROOT};
 use nexus_host::{SharedZone, SiteStores};
 use nexus_kernel::{Error, Kind, Result};
 use nexus_server::mechanisms::SiteId;
@@ -166,6 +167,11 @@ impl SiteGroups for Groups {
 
     async fn detach(&self, zone: &ListedZone) -> Result<()> {
         let mut state = self.state(zone).lock_owned().await;
+        // If another task dropped the object store, its folder could still be locked when it is needed.
+        let _stays_open = match &*state {
+            State::Running(member) => member.disk.open(ROOT).await.ok(),
+            _ => None,
+        };
         state.stop().await;
         Folder::of(&self.config, zone)?.detach().await
     }

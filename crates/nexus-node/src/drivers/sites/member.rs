@@ -37,7 +37,7 @@ type Arrivals = mpsc::Sender<(String, DuplexStream)>;
 #[derive(nexus_macros::SendSync)]
 pub(super) struct Member {
     cluster: Cluster,
-    disk: Arc<MemberDisk>,
+    pub(super) disk: Arc<MemberDisk>,
     folder: Folder,
     opened: Mutex<Option<Opened>>,
     /// Why the member can no longer run.
