@@ -15,6 +15,7 @@ mod polling;
 mod process;
 mod random;
 mod shell;
+mod sites;
 mod tools;
 
 pub use cli::Cli;
@@ -26,4 +27,5 @@ pub use polling::Polling;
 pub use process::{Process, WAIT_MAX};
 pub use random::{Random, widened};
 pub use shell::{WORK_MAX, run, sh};
+pub use sites::Sites;
 pub use tools::{binary, installed_tools, python_with_client, ripgrep, suite};

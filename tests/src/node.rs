@@ -184,6 +184,15 @@ pub struct Node<'home> {
 }
 
 impl Node<'_> {
+    /// Returns a node that can be stored beside its home.
+    pub(crate) fn into_static(self) -> Node<'static> {
+        Node {
+            process: self.process,
+            url: self.url,
+            key: self.key.to_owned().leak(),
+        }
+    }
+
     /// Returns the node's URL, such as `http://127.0.0.1:PORT`.
     #[must_use]
     pub fn url(&self) -> &str {

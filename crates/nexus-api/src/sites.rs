@@ -195,7 +195,7 @@ pub struct Replicated {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ShareReplica {
-    /// The mount point of a whole zone, or `/` in that zone.
+    /// The mount point of a whole zone, or `/zone:NAME`.
     pub path: String,
     /// The name that the invited site gets. By default, that site chooses it.
     pub peer: Option<String>,

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use nexus_api::{CreateZone, DestroyZone, ImportZone, NewKey, ROOT_ZONE, ask};
 use nexus_client::Client;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
-use nexus_federation::{Located, Node, Site};
+use nexus_federation::mechanisms::Mechanisms;
+use nexus_federation::{Federation, Located, Node, Site, WeakSite};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -274,5 +275,47 @@ impl Node for Neighbours {
             .tls
             .as_ref()
             .map(|tls| tls.fingerprint().to_owned())
+    }
+
+    fn mechanisms(&self) -> Mechanisms {
+        self.zone.services.mechanisms.clone()
+    }
+
+    fn has_shared_stores(&self) -> bool {
+        self.zone.services.gate.is_some()
+    }
+
+    fn downgrade(&self) -> WeakSite {
+        let zone = self.zone.downgrade();
+        Box::new(move || zone.upgrade()?.site().ok())
+    }
+
+    async fn close_files(&self) {
+        self.zone.handles.close_all().await;
+    }
+
+    fn root_state(&self) -> Option<Arc<Federation>> {
+        self.zone
+            .root()
+            .as_ref()
+            .unwrap_or(&self.zone)
+            .services
+            .federation
+            .clone()
+    }
+
+    async fn copy_zone(&self, name: &str, to: &str) -> Result<()> {
+        let (root, zones) = self.zone.zones()?;
+        let (zones, request) = (
+            ServedZones::new(root, zones),
+            ask!(ImportZone {
+                name: to.to_owned()
+            }),
+        );
+        let archive = zones.export(name).await?;
+        zones
+            .import(&Context::system(), request, archive)
+            .await
+            .map(drop)
     }
 }

@@ -14,6 +14,7 @@ mod app;
 pub mod audit;
 mod backups;
 mod cluster;
+mod consistency;
 mod cost;
 pub mod encoded;
 mod errors;
@@ -47,7 +48,7 @@ pub use jobs::Jobs;
 pub use local::Local;
 pub use nexus_federation::{
     Federation, GUEST_HEADER, MEMBER_CALLER_HEADER, NewRouter, is_peer_credential,
-    keep_revocations, mechanisms,
+    is_site_credential, keep_revocations, mechanisms,
 };
 pub use nexus_services::identity::{LOGIN_LINK_SECONDS, LoginStep, csrf_token, zone_of_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};

@@ -63,7 +63,16 @@ impl Dispatcher for Local {
                 let reach = reach_of(&request);
                 files.recall_subtrees(reach.as_deref()).await;
             }
-            cost.charge(handler(Call { files, served }, request)).await
+            let write = served
+                .as_ref()
+                .map_or(Ok(None), |zone| zone.admit_write(&request))?;
+            let mut answer = cost
+                .charge(handler(Call { files, served }, request))
+                .await?;
+            if let Some(write) = write {
+                write.finish(&mut answer);
+            }
+            Ok(answer)
         }))
     }
 }

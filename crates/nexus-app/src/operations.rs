@@ -41,6 +41,7 @@ mod quotas;
 mod records;
 mod sandboxes;
 mod sharing;
+mod sites;
 mod snapshots;
 mod stores;
 mod undo;
@@ -78,6 +79,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     zones::serve(&mut table);
     quotas::serve(&mut table);
     federation::serve(&mut table);
+    sites::serve(&mut table);
     backups::serve(&mut table);
     cluster::serve(&mut table);
     knowledge::serve(&mut table);

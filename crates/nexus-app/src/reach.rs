@@ -30,6 +30,8 @@ fn by_path(request: &AnyRequest) -> Option<Vec<Reach<'_>>> {
     reach! { request, |r|
         CheckReady => [];
         Watch => [];
+        Raw<v1::SiteMessage> => [];
+        Raw<v1::DescribePeerRequest> => [];
         StatPath => [Reach::Path(&r.path)];
         OpenFile => [Reach::Path(&r.path)];
         ReadFile => [Reach::Path(&r.0.path)];

@@ -193,8 +193,19 @@ impl ServedZone {
         }
     }
 
-    /// Starts jobs, workflows, webhooks and exporters.
+    /// Starts replication between sites, jobs, workflows, webhooks and exporters.
     pub(crate) fn start_automation(&self) {
+        if let Ok(site) = self.site() {
+            site.attach_mechanisms();
+            if self.is_root() {
+                tokio::spawn(
+                    self.app
+                        .closing
+                        .clone()
+                        .run_until_cancelled_owned(site.keep_in_touch()),
+                );
+            }
+        }
         if let Some(jobs) = &self.services.jobs {
             jobs.serve(self);
             Scheduler::start(self);

@@ -118,17 +118,21 @@ fn error_json(error: &Error) -> Value {
 
 /// Prints the size, version and revision that resulted from a write.
 pub(crate) fn wrote(app: &mut App, path: &str, changed: &Changed) -> Result<()> {
+    let reach = changed
+        .replication
+        .map(|it| format!(", replication {}", it.as_str()))
+        .unwrap_or_default();
     warn_all(&changed.warnings);
     app.out.show_value(changed, |_| match &changed.stat {
         _ if verbosity() == Verbosity::Quiet => String::new(),
         Some(stat) if !stat.is_dir() => {
             let size = format::size(stat.size);
             format!(
-                "{path}: {size}, version {}, revision {}",
+                "{path}: {size}, version {}, revision {}{reach}",
                 stat.version, changed.revision
             )
         }
-        _ => format!("{path}: revision {}", changed.revision),
+        _ => format!("{path}: revision {}{reach}", changed.revision),
     })
 }
 

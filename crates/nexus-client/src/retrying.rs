@@ -79,6 +79,10 @@ impl Client {
         let (mut pause, mut patience) = (FIRST_PAUSE, RATE_WAIT);
         loop {
             let error = match call(client.clone()).await {
+                // A wait for replication has used up its time, which another attempt would exceed.
+                Err(error) if error.fact("reached").is_some() && error.fact("copies").is_some() => {
+                    return Err(error);
+                }
                 Err(error) if error.kind() == Kind::Unavailable => error,
                 // The node can reject a retry before it checks the idempotency key, so the earlier
                 // attempt may still have been applied.

@@ -89,6 +89,7 @@ outward! {
     ChangedFile { path path, path old_path }
     LastChange { path path, name actor, name on_behalf_of }
     CurrentRevision {}
+    Replicated {}
     FileDiff { diff text, part old, part new }
     TreeDiffPage { part changes }
     TreeChange { path path, path old_path, part old, part new }

@@ -14,11 +14,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::managing::Delegated;
+use crate::mechanisms::SiteId;
 use crate::member::GuestCall;
 use crate::names;
 use crate::records::Reference;
 use crate::sent::{Proto, SentContext};
 use crate::site::{Located, Site, no_such_zone};
+use crate::sites::messages::{ModeCall, Payload, RosterCall};
 
 /// How often a repeatable call is sent while its responses are lost.
 const TRIES_MAX: usize = 3;
@@ -67,12 +69,20 @@ pub(crate) enum Call {
     /// Fails if anything refers to the zone, and otherwise returns the references that it holds.
     PrepareDestroy,
     Root(RootCall),
+    Mode(ModeCall),
+    /// Delivers a message from another site to the zone's synchroniser.
+    Synchronise {
+        from: SiteId,
+        body: Payload,
+    },
 }
 
 /// The calls that only the root zone answers.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum RootCall {
     ZoneNames,
+    /// Concerns the sites of the named zone.
+    Roster(String, RosterCall),
     CreateZone {
         name: String,
     },
@@ -110,6 +120,9 @@ impl Call {
         use RootCall::{CreateZone, DestroyZone, Lock, SkipRevisions};
         match self {
             Self::Manage(_) | Self::Guest(_) => !self.is_change(),
+            Self::Synchronise { .. } | Self::Root(RootCall::Roster(_, RosterCall::Send { .. })) => {
+                false
+            }
             Self::Root(
                 CreateZone { .. } | DestroyZone { .. } | SkipRevisions { .. } | Lock { .. },
             ) => false,
@@ -122,6 +135,10 @@ impl Call {
         match self {
             Self::Manage(delegated) => delegated.is_change(),
             Self::Guest(call) => call.is_change(),
+            Self::Mode(call) => matches!(call, ModeCall::Set(_)),
+            Self::Synchronise { .. } | Self::Root(RootCall::Roster(_, RosterCall::Send { .. })) => {
+                true
+            }
             Self::Root(call) => matches!(
                 call,
                 RootCall::CreateZone { .. } | RootCall::DestroyZone { .. }
@@ -305,6 +322,8 @@ impl Site {
                 reply(self.reconcile_zone(also_mounts).map(Proto).map(Ok))
             }
             Call::PrepareDestroy => reply(self.prepare_destroy()),
+            Call::Mode(call) => self.answer_mode_call(call).boxed(),
+            Call::Synchronise { from, body } => reply(self.synchronise(from, body)),
             Call::Root(call) => self.execute_in_root(call).boxed(),
         }
     }
@@ -312,6 +331,7 @@ impl Site {
     async fn execute_in_root(&self, call: RootCall) -> Result<Value> {
         let (node, topology) = (&self.node, &self.state.topology);
         match call {
+            RootCall::Roster(zone, call) => self.roster(&zone).answer(call).await,
             RootCall::ZoneNames => Ok(encode(node.zone_names())),
             RootCall::CreateZone { name } => node.create_zone(&name).await.map(Proto).map(encode),
             RootCall::DestroyZone { name } => node.destroy_zone(&name).await.map(encode),

@@ -30,6 +30,9 @@ pub(crate) struct Ticket {
     pub secret: String,
     /// The path of the shared directory.
     pub path: String,
+    /// Whether the invitation is to keep a copy of the whole zone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_for_replica: bool,
 }
 
 impl Ticket {
@@ -193,6 +196,7 @@ mod tests {
             share: "0".repeat(32),
             secret: "secret".to_owned(),
             path: "/specs".to_owned(),
+            is_for_replica: false,
         }
     }
 

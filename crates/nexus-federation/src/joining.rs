@@ -38,7 +38,11 @@ impl Site {
     pub async fn join(self, who: Context, request: JoinZone) -> Result<ZoneMount> {
         run_to_completion(async move {
             self.state.shares.check_operator(&who.principal)?;
-            Ticket::parse(&request.invitation)?;
+            if Ticket::parse(&request.invitation)?.is_for_replica {
+                return Err(Error::invalid(
+                    "this invitation is to keep a full copy of a zone; join with --replica",
+                ));
+            }
             let path = request.path.clone();
             self.manage(&who, &path, Action::Join(Proto(request))).await
         })

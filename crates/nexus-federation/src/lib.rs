@@ -16,6 +16,7 @@
 //! | `member`, `sent`, `idempotency` | Mounts of zones that another node of the cluster serves |
 //! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
 //! | `replica` | A zone whose Raft group spans sites: its isolation, and forwarding to its leader |
+//! | `sites`, `mechanisms` | Consistency modes, and zones that have copies at several sites |
 //! | `tree_watch` | The change feeds of several zones as one stream |
 #![deny(missing_docs)]
 
@@ -48,6 +49,7 @@ mod sent;
 mod serving;
 mod sharing;
 mod site;
+mod sites;
 mod space;
 mod splitting;
 mod state;
@@ -61,6 +63,7 @@ pub use invitation::is_peer_credential;
 pub use member::{MEMBER_CALLER_HEADER, member_caller};
 pub use router::upload_state;
 pub use sent::SentPrincipal;
-pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, is_root_administrator};
+pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite, is_root_administrator};
+pub use sites::is_site_credential;
 pub use state::{Federation, NewRouter, keep_revocations, session};
 pub use tree_watch::watch_tree;

@@ -15,7 +15,7 @@ pub const SITE_MESSAGE_BYTES_MAX: usize = 16 << 20;
 pub type SiteId = u64;
 
 /// A site that holds a zone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SiteInfo {
     /// The id of the site.
     pub id: SiteId,
@@ -102,6 +102,9 @@ pub trait Consensus: Send + Sync + 'static {
     /// Provides the link of a zone that has sites, in any mode. It is called when the node starts,
     /// and before any other call about a newly shared zone.
     fn attach(&self, link: Arc<dyn SiteLink>);
+
+    /// Fails if this site could not put a local zone in a group. It changes nothing.
+    async fn check(&self, zone: &str) -> Result<()>;
 
     /// Turns a local zone into a group whose only voter is this site, unless it is a group already.
     async fn found(&self, zone: &str) -> Result<()>;

@@ -322,8 +322,11 @@ impl Site {
         destroy: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let topology = self.state.topology.lock().await;
+        self.roster(name).check_unshared()?;
         let held = self.check_unreferenced(name).await?;
         let destroyed = destroy.await?;
+        // An open invitation must not lead to a later zone with the same name.
+        self.roster(name).forget().await?;
         drop(topology);
         self.release_all(name, held).await;
         Ok(destroyed)

@@ -234,6 +234,7 @@ fn changes(rules: &mut Rules) {
 fn history(rules: &mut Rules) {
     rules! { rules, |r, p|
         GetRevision => p;
+        WaitForReplication => p.enters([&mut r.path]);
         ListVersions => p.enters([&mut r.path]);
         ListVersionSources => p.enters([&mut r.path]);
         Rollback => p.enters([&mut r.path]).durability(r.durability);

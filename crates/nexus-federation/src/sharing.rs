@@ -21,7 +21,7 @@ use crate::site::Site;
 
 mod accepting;
 
-const INVITATION_LASTS: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const INVITATION_LASTS: Duration = Duration::from_secs(24 * 60 * 60);
 /// The name of the row that says where the zone has moved.
 const MOVED: &str = "moved";
 
@@ -67,7 +67,7 @@ impl Site {
         self.manage(who, &path, share).await
     }
 
-    fn address(&self, request: &ShareZone) -> Result<Address> {
+    pub(crate) fn address(&self, request: &ShareZone) -> Result<Address> {
         let url = request
             .url
             .clone()
@@ -283,6 +283,7 @@ impl Place {
             share: id,
             secret,
             path: self.path.clone(),
+            is_for_replica: false,
         };
         Ok(Invitation {
             invitation: ticket.to_text(),

@@ -11,6 +11,7 @@ use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
 
+use crate::mechanisms::Mechanisms;
 use crate::state::Federation;
 
 /// The suffix added to the id of a root administrator who acts in another zone. No key of that zone
@@ -22,6 +23,9 @@ pub const ROOT_ADMINISTRATOR_SUFFIX: &str = "@root";
 pub fn is_root_administrator(who: &Principal) -> bool {
     who.id.ends_with(ROOT_ADMINISTRATOR_SUFFIX) && who.guest().is_none()
 }
+
+/// Returns a zone if it is still open, without keeping it open.
+pub type WeakSite = Box<dyn Fn() -> Option<Site> + Send + Sync>;
 
 /// Where a zone is served at present.
 pub enum Located {
@@ -102,6 +106,34 @@ pub trait Node: Send + Sync + 'static {
 
     /// Returns the fingerprint of the node's certificate, if it serves TLS.
     fn fingerprint(&self) -> Option<String>;
+
+    /// Returns the mechanisms that replicate the zone that this value was created for.
+    fn mechanisms(&self) -> Mechanisms {
+        Mechanisms::default()
+    }
+
+    /// Returns whether that zone is stored in a Raft group or a database.
+    fn has_shared_stores(&self) -> bool {
+        false
+    }
+
+    /// Returns a weak reference to that zone.
+    fn downgrade(&self) -> WeakSite {
+        Box::new(|| None)
+    }
+
+    /// Saves and closes the files that clients have open in that zone.
+    async fn close_files(&self) {}
+
+    /// Returns the state of the root zone, on a node that serves all zones itself.
+    fn root_state(&self) -> Option<Arc<Federation>> {
+        None
+    }
+
+    /// Copies a zone with its history to a new zone. Only the root zone calls this.
+    async fn copy_zone(&self, name: &str, _to: &str) -> Result<()> {
+        Err(Error::unsupported("this server cannot copy zones").with("zone", name))
+    }
 }
 
 /// The dispatcher of a zone that follows its mounts, and the operations that manage them.

@@ -17,6 +17,8 @@ use parking_lot::{Mutex, RwLock};
 use crate::records::{
     Address, MountRecord, PeerKey, PeerRecord, Reference, ReferenceKind, RootRecord, Target,
 };
+use crate::sites::group::Group;
+use crate::sites::runtime::Sites;
 use crate::topology::Topology;
 
 /// Creates an empty routing table, for a composed root.
@@ -44,6 +46,7 @@ pub struct Federation {
     pub(crate) peer_keys: Register<PeerKey>,
     pub(crate) roots: Register<RootRecord>,
     pub(crate) location: Register<Address>,
+    pub(crate) sites: Sites,
     /// Encrypts the secrets of peers. Without it, they are stored as they are.
     vault: Option<Arc<Vault>>,
     new_router: NewRouter,
@@ -112,6 +115,7 @@ impl Federation {
             peer_keys: Register::open(settings).await?,
             roots: Register::open(settings).await?,
             location: Register::open(settings).await?,
+            sites: Sites::open(&parts.zone, settings).await?,
             vault: None,
             new_router,
             routers: RwLock::default(),
@@ -161,6 +165,22 @@ impl Federation {
                 .erase_service_history(PeerRecord::SERVICE, true)
                 .await?;
         }
+        if let Some(groups) = self
+            .sites
+            .groups
+            .as_ref()
+            .filter(|_| is_writable && vault.can_seal())
+        {
+            for (zone, group) in groups.all().iter() {
+                let mut group = Group::clone(group);
+                if group.secret.reseal(&vault, PEER_SECRET) {
+                    groups.put(&system, zone, || Ok(group)).await?;
+                    self.files(&system)
+                        .erase_service_history(Group::SERVICE, true)
+                        .await?;
+                }
+            }
+        }
         self.vault = Some(vault);
         Ok(self)
     }
@@ -174,7 +194,11 @@ impl Federation {
     }
 
     pub(crate) fn secret_of(&self, peer: &PeerRecord) -> Result<String> {
-        match (&peer.secret, &self.vault) {
+        self.reveal(&peer.secret)
+    }
+
+    pub(crate) fn reveal(&self, secret: &StoredSecret) -> Result<String> {
+        match (secret, &self.vault) {
             (StoredSecret::Plain(secret), _) => Ok(secret.clone()),
             (sealed, Some(vault)) => sealed.open(vault, PEER_SECRET),
             (_, None) => Err(Error::unavailable(

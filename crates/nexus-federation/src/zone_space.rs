@@ -131,6 +131,14 @@ impl Passage for Site {
         }
         match &mount.target {
             Target::Zone(name) => {
+                if request.row.right != nexus_api::Right::Read
+                    && let Some(root) = self
+                        .node
+                        .root_state()
+                        .filter(|it| it.is_changing_mode(name))
+                {
+                    root.await_mode(name).await;
+                }
                 let claim = Claim::of(&state.shares, &caller.context, point)?;
                 idempotency::shorten(&mut caller);
                 let target = match self.node.locate(name).await? {

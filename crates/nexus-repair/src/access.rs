@@ -23,13 +23,14 @@ const AGENTS: &str = "r\0agents\0";
 const PLUGINS: &str = "r\0plugins\0";
 const RELATIONS: &str = "r\0relations\0";
 /// The services whose rows let somebody in, or send data out.
-const GRANTING: [&str; 10] = [
+const GRANTING: [&str; 11] = [
     KEYS,
     LINKS,
     PLUGINS,
     "r\x01credentials\0",
     "r\x01exporters\0",
     "r\x01peerkeys\0",
+    "r\x01sites\0",
     "r\x01webhooks\0",
     "r\x01workflows\0",
     "r\0commands\0",

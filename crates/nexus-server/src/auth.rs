@@ -115,6 +115,11 @@ async fn peer_context(shared: &Shared, parts: &Parts, credential: &str) -> Resul
             "this is the credential of a share, which only a peer's node can use; use an API key",
         ));
     }
+    if nexus_app::is_site_credential(credential)
+        && parts.uri.path().starts_with("/nexus.v1.SiteLink/")
+    {
+        return shared.site()?.authenticate_site(credential);
+    }
     let guest = parts
         .headers
         .get(GUEST_HEADER)

@@ -64,6 +64,14 @@ async fn enter(
             .filter(|name| *name != ROOT_ZONE)
             .map(|name| (zones, name.to_owned()));
     }
+    if let (Some((_, name)), Some(state)) = (&other, &root.services.federation)
+        && state.is_changing_mode(name)
+        && request.method() != http::Method::GET
+        && RequestClass::of(&request) != RequestClass::Read
+        && !request.uri().path().starts_with("/nexus.v1.Sites/")
+    {
+        state.await_mode(name).await;
+    }
     let mut consistency = None;
     if let Some(barrier) = &root.services.gate
         && !is_probe(&request)

@@ -20,6 +20,7 @@ mod part;
 mod peers;
 mod placement;
 mod restore;
+mod sites;
 
 use checked::Checked;
 use export::Export;
@@ -40,6 +41,8 @@ Examples:
   nexus zones mount design:/public /company/design --read-only
   nexus zones share /team/specs             Print an invitation for another cluster
   nexus zones join INVITATION /partners/specs --peer bob
+  nexus zones consistency eng eventual      Let every site write, also while it is cut off
+  nexus zones share /company/eng --replica  Invite another site to keep a full copy
   nexus zones export zone.nxz               Export all files, history, metadata and the log
   nexus zones export zone.nxz --resume      Resume an interrupted export
   nexus zones export - | ssh backup 'cat > zone.nxz'
@@ -59,6 +62,8 @@ enum Action {
     Mounts(mounts::Mounts),
     #[command(flatten)]
     Peers(peers::Peers),
+    #[command(flatten)]
+    Sites(sites::Sites),
     /// Show which nodes of a cluster store and lead each zone
     Placement,
     /// Move a zone to other nodes of a cluster; the zone stays in use
@@ -77,6 +82,7 @@ impl Zone {
             Action::Manage(manage) => manage.run(app).await,
             Action::Mounts(mounts) => mounts.run(app).await,
             Action::Peers(peers) => peers.run(app).await,
+            Action::Sites(sites) => sites.run(app).await,
             Action::Placement => placement::show(app).await,
             Action::Move(zone) => zone.run(app).await,
             Action::Export(export) => export.run(app).await,

@@ -102,6 +102,8 @@ async fn reserve_message(shared: &Shared, body: &mut Body) -> Result<Reservation
 fn server_of<C: Codec>(shared: &Shared, served: &Served, codec: C) -> Grpc<C> {
     let bytes_max = match served.row.method.split_once('/') {
         Some(("Inodes", _)) => return Grpc::new(codec).max_decoding_message_size(INODES_BYTES_MAX),
+        // The margin is for the envelope.
+        Some(("SiteLink", _)) => nexus_app::mechanisms::SITE_MESSAGE_BYTES_MAX + 1024,
         Some(("Files", _) | ("Skills", "Import")) => usize::MAX,
         Some(("Undo" | "Search" | "Memories" | "Learning" | "Contexts", _)) => MANY_NAMES_BYTES_MAX,
         _ => FEW_NAMES_BYTES_MAX,

@@ -427,6 +427,12 @@ pub(super) fn changed(result: Result<Changed>, conditional: bool) -> Response {
 pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(4);
     headers.insert(REVISION, changed.revision.0.into());
+    if let Some(level) = changed.replication {
+        headers.insert(
+            "x-nexus-replication",
+            http::HeaderValue::from_static(level.as_str()),
+        );
+    }
     if let Some(stat) = &changed.stat {
         headers.insert(VERSION, stat.version.into());
         headers.extend(stat.etag.as_ref().map(|etag| (ETAG, quoted(etag))));

@@ -238,13 +238,21 @@ impl Consensus for Replicas {
         self.links.lock().insert(link.zone().to_owned(), link);
     }
 
-    async fn found(&self, zone: &str) -> Result<()> {
+    async fn check(&self, zone: &str) -> Result<()> {
         let listed = self.listed(zone)?;
         if listed.is_shared() {
             return Ok(());
         }
         self.groups.check(&listed)?;
-        check_self_contained(&self.own_copy(zone).await?).await?;
+        check_self_contained(&self.own_copy(zone).await?).await
+    }
+
+    async fn found(&self, zone: &str) -> Result<()> {
+        let listed = self.listed(zone)?;
+        if listed.is_shared() {
+            return Ok(());
+        }
+        self.check(zone).await?;
         let own = self.own_site(zone).await?;
         self.convert(zone, Conversion::Found(own.id)).await?;
         self.catch_up(zone).await

@@ -4,12 +4,13 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use nexus_api::{
-    AnnounceMove, ForgetPeer, JoinZone, ListPeers, ListZoneShares, Peer, Role, ShareZone,
-    UnshareZone, ZoneShare, ask,
+    AnnounceMove, ForgetPeer, JoinReplica, JoinZone, ListPeers, ListZoneShares, Peer, Role,
+    ShareReplica, ShareZone, UnshareZone, ZoneShare, ask,
 };
 use nexus_client::Result;
 
 use super::mounts::show_mounted;
+use super::sites;
 use crate::app::App;
 use crate::commands::sharing::role;
 use crate::io::read_text;
@@ -86,6 +87,13 @@ pub(super) struct Share {
     /// [default: the node's own certificate]
     #[arg(long, value_name = "SHA256")]
     public_fingerprint: Option<String>,
+    /// Invite the other site to keep a full copy of the zone that is mounted at the path; it must be
+    /// trusted with all of the zone's bytes
+    #[arg(long, conflicts_with_all = ["role", "everyone", "read_only"])]
+    replica: bool,
+    /// With --replica, the name of this site [default: origin]
+    #[arg(long, value_name = "NAME", requires = "replica")]
+    known_as: Option<String>,
 }
 
 #[derive(Args, Debug)]
@@ -93,16 +101,33 @@ pub(super) struct Join {
     /// The invitation; - to read it from standard input
     invitation: Secret,
     /// The mount point, which must not exist yet
-    path: RemotePath,
+    #[arg(required_unless_present = "witness")]
+    path: Option<RemotePath>,
     /// Your name for the other cluster
-    #[arg(long, value_name = "NAME")]
-    peer: String,
-    /// The name by which the other cluster should know this one [default: your name]
+    #[arg(long, value_name = "NAME", required_unless_present = "replica")]
+    #[arg(conflicts_with_all = ["replica", "witness", "public_url", "public_fingerprint"])]
+    peer: Option<String>,
+    /// The name by which the other cluster should know this one [default: your name, or a
+    /// numbered name with --replica]
     #[arg(long, value_name = "NAME")]
     known_as: Option<String>,
     /// Refuse all changes through the mount
     #[arg(long)]
     read_only: bool,
+    /// Keep a full copy of the zone at this site, as an equal of the other sites
+    #[arg(long, conflicts_with = "read_only")]
+    replica: bool,
+    /// With --replica, only vote, so that two other sites can outlast the loss of one
+    #[arg(long, conflicts_with = "path")]
+    witness: bool,
+    /// With --replica, the URL at which the other sites reach this one; an eventual zone needs none
+    /// [default: the node's public_url, or else --url for a voter]
+    #[arg(long, value_name = "URL")]
+    public_url: Option<String>,
+    /// The fingerprint of the certificate there, or `system` if a public authority signed it
+    /// [default: the node's own certificate]
+    #[arg(long, value_name = "SHA256")]
+    public_fingerprint: Option<String>,
 }
 
 /// An argument that is left out of debug output.
@@ -156,6 +181,16 @@ impl Peers {
 
 impl Share {
     async fn run(self, app: &mut App) -> Result<()> {
+        if self.replica {
+            let request = ask!(ShareReplica {
+                path: self.path.to_string(),
+                expires: app.optional_moment(self.expires.as_deref()).await?,
+                url: self.public_url,
+                fingerprint: self.public_fingerprint,
+                ..self.{peer, known_as}
+            });
+            return sites::share(app, request).await;
+        }
         let client = app.client().await?;
         let mut request = ask!(ShareZone {
             path: self.path.to_string(),
@@ -201,10 +236,22 @@ impl Join {
             dash if dash == "-" => read_text(Path::new("-")).await?,
             text => text,
         };
+        let path = self.path.map(|path| path.to_string());
+        if self.replica {
+            let request = ask!(JoinReplica {
+                invitation,
+                path,
+                url: self.public_url,
+                fingerprint: self.public_fingerprint,
+                ..self.{known_as, witness}
+            });
+            return sites::join(app, request).await;
+        }
         let request = ask!(JoinZone {
             invitation,
-            path: self.path.to_string(),
-            ..self.{peer, known_as, read_only}
+            path: path.unwrap_or_default(),
+            peer: self.peer.unwrap_or_default(),
+            ..self.{known_as, read_only}
         });
         let made = app.client().await?.call(request).await?;
         show_mounted(app, made)

@@ -131,7 +131,10 @@ fn zone_table(placement: &Placement) -> String {
 }
 
 /// Aligns rows below their headings. An empty cell is shown as a dash.
-fn table<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+pub(super) fn table<const N: usize>(
+    headings: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
     let shown = |cell: String| match cell.is_empty() {
         true => "-".to_owned(),
         false => format::printable(&cell),

@@ -1,0 +1,81 @@
+//! Applies a zone's consistency mode to its writes: it admits them unless the mode is being changed,
+//! and says in their responses how far they have been replicated.
+
+use nexus_api::{
+    AcquireLock, BatchChanged, Changed, Consistency, Edited, GetZoneStatus, MergedWrite,
+    ReplicationLevel, Right,
+};
+use nexus_dispatch::requests::Raw;
+use nexus_dispatch::{AnyAnswer, AnyRequest};
+use nexus_kernel::Result;
+use nexus_proto::v1;
+use tokio::sync::OwnedRwLockReadGuard;
+
+use crate::ServedZone;
+
+/// A write in progress.
+pub(crate) struct AdmittedWrite {
+    zone: ServedZone,
+    mode: Consistency,
+    _delays_change: Option<OwnedRwLockReadGuard<()>>,
+}
+
+/// Returns whether a request may change files. A request that only waits must not delay a change of mode.
+fn is_write(request: &AnyRequest) -> bool {
+    request.row.right != Right::Read
+        && request.get::<GetZoneStatus>().is_none()
+        && request.get::<AcquireLock>().is_none()
+        && request.get::<Raw<v1::SetFileLockRequest>>().is_none()
+        && request.get::<Raw<v1::AwaitRecallRequest>>().is_none()
+        && request
+            .get::<Raw<v1::AwaitSubtreeRecallRequest>>()
+            .is_none()
+}
+
+impl ServedZone {
+    pub(crate) fn mode(&self) -> Consistency {
+        let state = self.services.federation.as_ref();
+        state.map_or(Consistency::Strong, |it| it.mode(&self.services.mechanisms))
+    }
+
+    /// Returns `None` for a request to which the mode does not apply.
+    pub(crate) fn admit_write(&self, request: &AnyRequest) -> Result<Option<AdmittedWrite>> {
+        if self.is_root() || !is_write(request) {
+            return Ok(None);
+        }
+        let root = self.root();
+        let states = root
+            .as_ref()
+            .and_then(|it| it.services.federation.as_ref())
+            .zip(self.services.federation.as_ref());
+        Ok(Some(AdmittedWrite {
+            _delays_change: states
+                .map(|(root, own)| root.admit_write(own))
+                .transpose()?,
+            zone: self.clone(),
+            mode: self.mode(),
+        }))
+    }
+}
+
+impl AdmittedWrite {
+    /// Marks the response, unless the zone was strong for the whole write.
+    pub(crate) fn finish(self, answer: &mut AnyAnswer) {
+        if [self.mode, self.zone.mode()] == [Consistency::Strong; 2] {
+            return;
+        }
+        let level = Some(ReplicationLevel::Local);
+        if let Some(changed) = answer.get_mut::<Changed>() {
+            changed.replication = level;
+        } else if let Some(written) = answer.get_mut::<MergedWrite>() {
+            written.changed.replication = level;
+        } else if let Some(batch) = answer.get_mut::<BatchChanged>() {
+            batch
+                .changes
+                .iter_mut()
+                .for_each(|it| it.replication = level);
+        } else if let Some(edited) = answer.get_mut::<Edited>() {
+            edited.replication = edited.revision.and(level);
+        }
+    }
+}

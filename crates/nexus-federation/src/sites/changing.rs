@@ -1,0 +1,364 @@
+//! Changes the mode of a zone.
+//!
+//! With several sites, a change to or from eventual mode replaces the mechanism. The site that
+//! received the request coordinates: every site completes a step before any begins the next, and
+//! stores how far it has come. A failure before [`Step::Commit`] abandons the change. After it, the
+//! coordinator repeats the orders until they succeed, also after a restart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use nexus_api::{Consistency, ROOT_ZONE, Role};
+use nexus_kernel::{Error, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::guest::{ADMINS, qualify};
+use nexus_service_api::{Context, Principal, RETRY_AFTER_MS};
+use tokio::sync::OwnedRwLockReadGuard;
+use tokio::time::{sleep, timeout};
+
+use super::group::{Change, Group};
+use super::messages::{CONTROL, Control, ModeCall, Order, to_json, unreadable};
+use super::roster::Roster;
+use crate::calls::{Call, RoleChange};
+use crate::mechanisms::SiteId;
+use crate::records::Reference;
+use crate::sent::SentContext;
+use crate::state::Federation;
+
+/// How long a request waits for a change of mode to end.
+const HOLD_MAX: Duration = Duration::from_secs(30);
+/// The time for the requests that were not held to reach the zone.
+const GRACE: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// New writes wait before they enter the zone.
+    Hold,
+    /// The zone refuses writes.
+    Freeze,
+    Quiesce,
+    /// The other copies receive everything that this one has.
+    Drain,
+    CatchUp,
+    /// A copy that is about to be replaced is saved as another zone.
+    Keep,
+    Commit,
+    Detach,
+    Enable,
+    Disable,
+    /// The coordinator founds the Raft group, and the other sites join it.
+    Unite,
+    Remount,
+    SetMode,
+}
+
+/// Sites store their position in these lists, so the lists must not change. Synchronisation drains
+/// twice, because the first round can merge texts.
+fn steps(to: Consistency) -> &'static [Step] {
+    use Step::*;
+    match to {
+        Consistency::Eventual => &[
+            Hold, Freeze, Quiesce, Drain, CatchUp, Commit, Detach, Enable, Drain, Drain,
+        ],
+        _ => &[
+            Hold, Freeze, Quiesce, Drain, Drain, Keep, Commit, Disable, Unite, Remount, SetMode,
+        ],
+    }
+}
+
+impl Change {
+    fn has_done(&self, step: Step) -> bool {
+        steps(self.to).iter().take(self.done).any(|it| *it == step)
+    }
+}
+
+/// Returns the start of the names under which the replaced copies of a zone are saved.
+pub(super) fn kept_prefix(zone: &str) -> String {
+    format!("{zone:.50}-kept-")
+}
+
+/// Call these methods on the root zone.
+#[compile_once]
+impl Federation {
+    /// Returns whether writes should wait before they enter a zone.
+    #[must_use]
+    pub fn is_changing_mode(&self, zone: &str) -> bool {
+        self.sites.group(zone).is_some_and(|it| it.change.is_some())
+    }
+
+    /// Waits for a limited time until the mode of a zone is no longer being changed.
+    pub async fn await_mode(&self, zone: &str) {
+        let mut changed = self.sites.changed.subscribe();
+        drop(
+            timeout(
+                HOLD_MAX,
+                changed.wait_for(|()| !self.is_changing_mode(zone)),
+            )
+            .await,
+        );
+    }
+
+    /// Admits a write to a zone. A change of mode waits until the guard is dropped.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` while the zone's mechanism is being replaced.
+    pub fn admit_write(&self, zone: &Self) -> Result<OwnedRwLockReadGuard<()>> {
+        let guard = Arc::clone(&zone.sites.changes).try_read_owned().ok();
+        let group = self.sites.group(&zone.name);
+        let is_frozen = group.is_some_and(|it| {
+            it.change
+                .as_ref()
+                .is_some_and(|it| it.has_done(Step::Freeze))
+        });
+        guard.filter(|_| !is_frozen).ok_or_else(|| {
+            Error::unavailable("the zone takes no writes while its consistency mode is being changed; try again, or see `nexus zones status`").with(RETRY_AFTER_MS, 500)
+        })
+    }
+}
+
+impl Roster {
+    #[compile_once]
+    pub(super) async fn change_mode(&self, to: Consistency) -> Result<()> {
+        let _turn = self.turn().await?;
+        let Ok(group) = self.group() else {
+            return self.ask(ModeCall::Set(to)).await;
+        };
+        if let Some(change) = &group.change
+            && (change.coordinator, change.to) == (group.own, to)
+        {
+            return self.coordinate(&change.id, to).await;
+        }
+        self.check_settled(&group)?;
+        if !group.is_shared() {
+            self.stop_voting().await?;
+        } else if group.is_voting == (to == Consistency::Eventual) {
+            // Find a site that is out of reach before any write is held.
+            for site in group.others() {
+                let reached = self.gossip(site).await;
+                reached.map_err(|error| not_changed(&error))?;
+            }
+            return self.coordinate(&self.root.state.random(), to).await;
+        }
+        self.ask(ModeCall::Set(to)).await
+    }
+
+    /// Begins or resumes a change. The caller must hold the zone's turn.
+    #[compile_once]
+    pub(super) async fn coordinate(&self, id: &str, to: Consistency) -> Result<()> {
+        let ordered = self.order_steps(id, to).await;
+        let group = self.group()?;
+        *self
+            .root
+            .state
+            .sites
+            .contact(&group, group.own)
+            .problem
+            .lock() = ordered.as_ref().err().map(Error::to_string);
+        if ordered.is_err()
+            && group
+                .change
+                .as_ref()
+                .is_some_and(|it| it.has_done(Step::Commit))
+        {
+            return ordered.map_err(|error| {
+                error.outcome_unknown().with(
+                    "next",
+                    "the change continues in the background; see `nexus zones status`",
+                )
+            });
+        }
+        self.end_change(id).await?;
+        // A site that misses this message learns of the end from its next gossip.
+        let end = to_json(&Control::End(id.to_owned()));
+        let ending: Vec<_> = group
+            .others()
+            .into_iter()
+            .map(|site| self.send(site, CONTROL, end.clone()))
+            .collect();
+        join_all(ending).await;
+        ordered.map_err(|error| not_changed(&error))
+    }
+
+    async fn order_steps(&self, id: &str, to: Consistency) -> Result<()> {
+        let group = self.group()?;
+        for step in 0..steps(to).len() {
+            let order = Order {
+                id: id.to_owned(),
+                to,
+                step,
+                sites: ids(&group),
+            };
+            self.take_step(group.own, &order).await?;
+            for site in group.others() {
+                self.send(site, CONTROL, to_json(&Control::Step(order.clone())))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    #[compile_once]
+    pub(super) async fn end_change(&self, id: &str) -> Result<()> {
+        self.update(|group| drop(group.change.take_if(|it| it.id == id)))
+            .await
+    }
+
+    /// Carries out an order, unless that has been done. The caller must hold the zone's turn.
+    #[compile_once]
+    pub(super) async fn take_step(&self, coordinator: SiteId, order: &Order) -> Result<()> {
+        let group = self.group()?;
+        let mut change = match &group.change {
+            Some(change) if change.id == order.id && order.step < change.done => return Ok(()),
+            Some(change) if change.id == order.id && order.step == change.done => change.clone(),
+            None if order.step == 0 => {
+                self.check_can_change(&group, order).await?;
+                Change {
+                    id: order.id.clone(),
+                    to: order.to,
+                    coordinator,
+                    done: 0,
+                    mounts: Vec::new(),
+                }
+            }
+            _ => return Err(self.is_busy()),
+        };
+        let step = *steps(change.to).get(order.step).ok_or_else(unreadable)?;
+        tracing::info!(
+            zone = self.zone,
+            to = change.to.as_str(),
+            ?step,
+            "changing the consistency mode"
+        );
+        self.perform(step, &mut change, coordinator == group.own)
+            .await?;
+        change.done += 1;
+        self.update(|group| {
+            // The change may have been abandoned during the step.
+            if step == Step::Hold || group.change.is_some() {
+                group.change = Some(change);
+            }
+        })
+        .await
+    }
+
+    async fn check_can_change(&self, group: &Group, order: &Order) -> Result<()> {
+        self.check_settled(group)?;
+        if ids(group) != order.sites || group.is_voting != (order.to == Consistency::Eventual) {
+            return Err(self.is_busy());
+        }
+        for (id, member) in group.current() {
+            let problem = match member.address {
+                _ if member.is_witness => {
+                    "an eventual zone has no witness; remove it first with `nexus zones remove-site`"
+                }
+                None => "a site without a public URL cannot vote; have it leave first",
+                Some(_) => continue,
+            };
+            return Err(Error::conflict(problem).with("site", group.name(id)));
+        }
+        self.check_can_share(order.to).await
+    }
+
+    async fn perform(&self, step: Step, change: &mut Change, coordinates: bool) -> Result<()> {
+        match step {
+            Step::Hold => self.ask(ModeCall::Recall).await,
+            Step::Freeze if coordinates => {
+                sleep(GRACE).await;
+                Ok(())
+            }
+            Step::Quiesce => self.ask(ModeCall::Quiesce).await,
+            Step::Drain => self.ask(ModeCall::Drain { copies: u32::MAX }).await,
+            Step::CatchUp => self.consensus()?.catch_up(&self.zone).await,
+            Step::Keep if !coordinates => {
+                change.mounts = self.ask(ModeCall::References).await?;
+                let name = format!("{}{:.6}", kept_prefix(&self.zone), change.id);
+                match self.root.node.zone_names().contains(&name) {
+                    true => Ok(()),
+                    false => self.root.node.copy_zone(&self.zone, &name).await,
+                }
+            }
+            Step::Detach => self.stop_voting().await,
+            Step::Enable => self.ask(ModeCall::Set(Consistency::Eventual)).await,
+            Step::Disable => self.ask(ModeCall::Set(Consistency::Strong)).await,
+            Step::Unite => {
+                self.update(|group| group.is_voting = true).await?;
+                match coordinates {
+                    true => self.consensus()?.found(&self.zone).await,
+                    false => self.consensus()?.join(&self.zone, change.coordinator).await,
+                }
+            }
+            Step::Remount => {
+                for (path, reference) in change.mounts.clone() {
+                    self.remount(path, reference).await?;
+                }
+                Ok(())
+            }
+            Step::SetMode if coordinates => self.ask(ModeCall::Set(change.to)).await,
+            Step::Freeze | Step::Keep | Step::Commit | Step::SetMode => Ok(()),
+        }
+    }
+
+    /// Adds the reference of one of this site's mounts to the copy that has replaced its own.
+    async fn remount(&self, path: String, mut reference: Reference) -> Result<()> {
+        let (root, holder) = (&self.root, reference.holder.clone().unwrap_or_default());
+        if root
+            .try_call(
+                &holder,
+                Call::Needs {
+                    reference: reference.id.clone(),
+                },
+            )
+            .await?
+            != Some(true)
+        {
+            return Ok(());
+        }
+        let administrator = Principal {
+            kind: nexus_api::PrincipalKind::User,
+            zone: ROOT_ZONE.to_owned(),
+            ..Principal::system()
+        };
+        let who = SentContext(Context::new(Arc::new(administrator)));
+        reference.directory = root
+            .call(
+                &self.zone,
+                Call::FindDirectory {
+                    who: who.clone(),
+                    path,
+                },
+            )
+            .await?;
+        let role = RoleChange {
+            who: who.clone(),
+            reference: reference.id.clone(),
+            subject: format!("group:{}", qualify(ROOT_ZONE, ADMINS)),
+            role: if reference.read_only {
+                Role::Viewer
+            } else {
+                Role::Owner
+            },
+            is_granted: true,
+        };
+        root.call::<()>(
+            &self.zone,
+            Call::Attach {
+                who,
+                reference: Box::new(reference),
+            },
+        )
+        .await?;
+        root.call(&self.zone, Call::SetRole(role)).await
+    }
+}
+
+fn ids(group: &Group) -> Vec<SiteId> {
+    group.current().into_iter().map(|(id, _)| id).collect()
+}
+
+fn not_changed(error: &Error) -> Error {
+    error
+        .to_not_applied()
+        .with("mode", "unchanged; this change needs every site")
+}

@@ -1,0 +1,238 @@
+//! Sends messages to the other sites of a zone, and authenticates and delivers theirs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use nexus_client::{Client, Options};
+use nexus_dispatch::requests::Raw;
+use nexus_kernel::{Error, Kind, Result};
+use nexus_macros::compile_once;
+use nexus_proto::v1::{DescribePeerRequest, SiteMessage, SiteReply};
+use nexus_service_api::{Context, Principal, PrincipalKind, Rights};
+use nexus_services::task::run_to_completion;
+use tokio::time::{sleep, timeout};
+
+use super::group::{Credential, REMOVED};
+use super::messages::{
+    CONTROL, Control, FETCH, Payload, RAFT, RELAY, RESPOND, SYNC, from_json, to_json, unreadable,
+};
+use super::roster::Roster;
+use crate::calls::Call;
+use crate::mechanisms::{SITE_MESSAGE_BYTES_MAX, SiteId};
+use crate::records::Address;
+use crate::site::{Located, Site};
+
+/// While a call waits, the site is probed at this interval, and has this long to answer a probe.
+const PROBE_EVERY: Duration = Duration::from_secs(3);
+const PROBE_WITHIN: Duration = Duration::from_secs(7);
+const CALL_WITHIN: Duration = Duration::from_secs(600);
+/// The zone of a site's principal. No zone has this name, so the principal has no rights.
+const NO_ZONE: &str = "(site)";
+
+pub(super) fn is_down() -> Error {
+    Error::unavailable("the site does not answer; check that it is running and can be reached")
+}
+
+fn unknown_site() -> Error {
+    Error::denied(
+        "the receiving site does not know the sender as a site of this zone; if it has left the zone or lost its disk, remove it with `nexus zones remove-site`",
+    )
+}
+
+#[compile_once]
+pub(super) async fn connect(address: &Address) -> Result<Client> {
+    let connecting = Client::connect_trusting(
+        address.url.trim_end_matches('/'),
+        Options::default(),
+        address.trust()?,
+    );
+    match timeout(PROBE_WITHIN, connecting).await {
+        Ok(Ok(client)) => Ok(client),
+        Ok(Err(error)) if error.kind() != Kind::Unavailable => Err(Error::unavailable(format!(
+            "cannot trust the site: {}",
+            error.message()
+        ))),
+        _ => Err(is_down().with("url", &address.url)),
+    }
+}
+
+/// Awaits a call. Returns `None` if the site stops answering probes, or takes too long.
+pub(super) async fn watched(
+    client: &Client,
+    call: BoxFuture<'_, Result<Raw<SiteReply>>>,
+) -> Option<Result<Bytes>> {
+    let probing = async {
+        loop {
+            sleep(PROBE_EVERY).await;
+            if timeout(
+                PROBE_WITHIN,
+                client.call(Raw(DescribePeerRequest::default())),
+            )
+            .await
+            .is_err()
+            {
+                break;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        reply = call => Some(reply.map(|it| it.0.body)),
+        _ = timeout(CALL_WITHIN, probing) => None,
+    }
+}
+
+impl Roster {
+    #[compile_once]
+    pub(super) async fn send(&self, to: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
+        let group = self.group()?;
+        let sent = match group.address(to) {
+            _ if !group.has(group.own) => return Err(self.was_removed()),
+            _ if !group.has(to) => Err(Error::unavailable("the site is not a member of the zone")),
+            _ if body.len() > SITE_MESSAGE_BYTES_MAX => {
+                Err(Error::limit("a message between sites has at most 16 MiB"))
+            }
+            Some(_) => self.dial(to, channel, body).await,
+            None => self.send_through_tunnel(to, channel, body).await,
+        };
+        sent.map_err(|error| error.with("site", group.name(to)))
+    }
+
+    /// Sends a message to a site that has an address.
+    #[compile_once]
+    pub(super) async fn dial(&self, to: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
+        let (state, group) = (&self.root.state, self.group()?);
+        let contact = state.sites.contact(&group, to);
+        let open = contact.client.lock().clone();
+        let client = match open {
+            Some(client) => client,
+            None => {
+                let client = connect(group.address(to).ok_or_else(is_down)?).await?;
+                let key =
+                    Credential::issue(&state.reveal(&group.secret)?, &self.zone, group.own, to);
+                contact
+                    .client
+                    .lock()
+                    .get_or_insert(client.with_key(&key)?)
+                    .clone()
+            }
+        };
+        let call = Box::pin(client.call(Raw(SiteMessage { channel, body })));
+        watched(&client, call).await.unwrap_or_else(|| {
+            *contact.client.lock() = None;
+            Err(is_down().outcome_unknown())
+        })
+    }
+
+    /// Passes a message from another site to its recipient.
+    #[compile_once]
+    pub(super) async fn deliver(&self, from: SiteId, channel: u32, body: Bytes) -> Result<Bytes> {
+        match channel {
+            CONTROL => run_to_completion(self.clone().obey(from, from_json(&body)?)).await,
+            RAFT => self.consensus()?.answer(&self.zone, from, body).await,
+            SYNC if self.group()?.is_voting => Err(self.is_busy()),
+            SYNC => {
+                let synchroniser = match self.root.node.locate(&self.zone).await? {
+                    Located::Here(zone) => zone.synchroniser()?,
+                    _ => {
+                        let call = Call::Synchronise {
+                            from,
+                            body: Payload(body),
+                        };
+                        return Ok(self.root.call::<Payload>(&self.zone, call).await?.0);
+                    }
+                };
+                synchroniser.answer(from, body).await
+            }
+            _ => Err(unreadable()),
+        }
+    }
+
+    #[compile_once]
+    pub(super) async fn obey(self, from: SiteId, control: Control) -> Result<Bytes> {
+        match control {
+            Control::Gossip(members) => {
+                self.merge(members).await?;
+                let group = self.group()?;
+                return Ok(to_json(&(
+                    &group.members,
+                    group.change.as_ref().map(|it| &it.id),
+                )));
+            }
+            Control::Step(order) => {
+                let _turn = self.turn().await?;
+                self.take_step(from, &order).await?;
+            }
+            Control::End(id) => self.end_change(&id).await?,
+        }
+        Ok(Bytes::new())
+    }
+}
+
+#[compile_once]
+impl Site {
+    /// Authenticates another site. The result is good only for [`receive`](Self::receive).
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` unless the credential is that of a current site of its zone.
+    pub fn authenticate_site(&self, token: &str) -> Result<Context> {
+        let credential = Credential::parse(token).ok_or_else(unknown_site)?;
+        let group = self
+            .state
+            .sites
+            .group(credential.zone)
+            .ok_or_else(unknown_site)?;
+        let member = group
+            .members
+            .get(&credential.from)
+            .ok_or_else(unknown_site)?;
+        let contact = self.state.sites.contact(&group, credential.from);
+        let hash = Some(blake3::hash(token.as_bytes()));
+        if *contact.verified.lock() != hash {
+            if !credential.is_valid(&member.key, group.own) {
+                return Err(unknown_site());
+            }
+            *contact.verified.lock() = hash;
+        }
+        Ok(Context::new(Arc::new(Principal {
+            kind: PrincipalKind::User,
+            id: format!("{}/{}", credential.zone, credential.from),
+            zone: NO_ZONE.to_owned(),
+            rights: Rights::ReadOnly,
+            ..Principal::system()
+        })))
+    }
+
+    /// Responds to a message from another site.
+    ///
+    /// # Errors
+    ///
+    /// `PermissionDenied` unless the caller is a current site, and the errors of the recipient.
+    pub async fn receive(&self, who: &Context, message: SiteMessage) -> Result<Bytes> {
+        let sender = who
+            .principal
+            .id
+            .split_once('/')
+            .filter(|_| who.principal.zone == NO_ZONE);
+        let (zone, from) = sender.ok_or_else(unknown_site)?;
+        let (roster, from) = (self.roster(zone), from.parse().map_err(|_| unknown_site())?);
+        let check_member = || match roster.group()? {
+            group if !group.has(group.own) => Err(unknown_site()),
+            group if !group.has(from) => Err(roster.was_removed().with(REMOVED, true)),
+            _ => Ok(()),
+        };
+        check_member()?;
+        let reply = match message.channel {
+            FETCH => roster.hand_out(from).await,
+            RESPOND => roster.take_response(from, message.body),
+            RELAY => roster.relay(from, message.body).await,
+            CONTROL => return roster.deliver(from, CONTROL, message.body).await,
+            channel => roster.deliver(from, channel, message.body).await,
+        };
+        // The sender may have been removed during a long poll.
+        check_member().map_err(Error::outcome_unknown).and(reply)
+    }
+}

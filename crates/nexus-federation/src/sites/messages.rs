@@ -1,0 +1,122 @@
+//! The messages about sites and modes. Different versions exchange them, so each must keep its form.
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use bytes::Bytes;
+use nexus_api::Consistency;
+use nexus_kernel::{Error, Result};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::group::{Member, Members};
+use crate::mechanisms::SiteId;
+
+/// The channels of the link between sites. The last three belong to the tunnel.
+pub(super) const CONTROL: u32 = 0;
+pub(super) const RAFT: u32 = 1;
+pub(super) const SYNC: u32 = 2;
+pub(super) const FETCH: u32 = 3;
+pub(super) const RESPOND: u32 = 4;
+pub(super) const RELAY: u32 = 5;
+
+/// A call to the leader of a zone. It concerns that zone alone.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum ModeCall {
+    Status,
+    /// Sets the mode of this copy, without regard to other sites.
+    Set(Consistency),
+    /// Waits until this many copies, or all, have everything that this one has.
+    Drain {
+        copies: u32,
+    },
+    /// Makes FUSE clients send the changes that they have deferred.
+    Recall,
+    /// Waits for the changes in progress, and closes the open files.
+    Quiesce,
+    /// Returns the references of local mounts, each with the path of its directory.
+    References,
+    HasMounts,
+    SitesChanged,
+}
+
+/// A call from a zone to the root zone of its own site.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum RosterCall {
+    Status,
+    Sites,
+    Send {
+        to: SiteId,
+        channel: u32,
+        body: Payload,
+    },
+}
+
+/// A message on the channel [`CONTROL`].
+#[derive(Serialize, Deserialize)]
+pub(super) enum Control {
+    /// Exchanges the lists of members. The response also has the id of the change in progress.
+    Gossip(Members),
+    Step(Order),
+    /// Ends the change with this id, whether it is complete or was abandoned.
+    End(String),
+}
+
+/// Tells a site to carry out one step of a change of mode.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Order {
+    pub id: String,
+    pub to: Consistency,
+    pub step: usize,
+    /// The sites that the coordinator knows.
+    pub sites: Vec<SiteId>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Enrolment {
+    pub id: SiteId,
+    pub member: Member,
+    /// Why the site can join only an eventual zone.
+    pub cannot_vote: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Welcome {
+    pub inviter: SiteId,
+    pub members: Members,
+    pub is_voting: bool,
+}
+
+/// Bytes inside a JSON message.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Payload(pub Bytes);
+
+impl From<Payload> for String {
+    fn from(payload: Payload) -> Self {
+        BASE64.encode(payload.0)
+    }
+}
+
+impl TryFrom<String> for Payload {
+    type Error = base64::DecodeError;
+
+    fn try_from(text: String) -> std::result::Result<Self, Self::Error> {
+        BASE64.decode(text).map(|bytes| Self(bytes.into()))
+    }
+}
+
+pub(super) fn to_json(message: &impl Serialize) -> Bytes {
+    serde_json::to_vec(message)
+        .expect("a message is plain data")
+        .into()
+}
+
+pub(super) fn from_json<T: DeserializeOwned>(message: &[u8]) -> Result<T> {
+    serde_json::from_slice(message).map_err(|_| unreadable())
+}
+
+pub(super) fn unreadable() -> Error {
+    Error::invalid(
+        "a message between two sites cannot be read; run the same version of Nexus at all sites",
+    )
+}

@@ -1,0 +1,230 @@
+//! The mode of one copy of a zone, and waiting for its changes to be replicated.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_api::{Consistency, Replicated, ReplicationLevel, WaitForReplication, ZoneStatus};
+use nexus_fs::At;
+use nexus_kernel::{Error, Result, Revision};
+use nexus_macros::compile_once;
+use nexus_service_api::{Context, Expect};
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::messages::{ModeCall, Payload};
+use super::runtime::ASYNC;
+use crate::calls::encode;
+use crate::mechanisms::{Mechanisms, Progress, SiteId, Synchroniser};
+use crate::records::{Reference, ReferenceKind};
+use crate::sent::Proto;
+use crate::site::Site;
+use crate::state::Federation;
+
+const WAIT_MS: u64 = 30_000;
+const WAIT_MS_MAX: u64 = 60_000;
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+const QUIET_WITHIN: Duration = Duration::from_secs(20);
+
+fn level_of(progress: Progress) -> ReplicationLevel {
+    match progress.reached {
+        reached if reached >= progress.copies => ReplicationLevel::All,
+        reached if reached > progress.copies / 2 => ReplicationLevel::Quorum,
+        _ => ReplicationLevel::Local,
+    }
+}
+
+impl Federation {
+    /// Returns the consistency mode of the zone, given its mechanisms.
+    #[must_use]
+    pub fn mode(&self, mechanisms: &Mechanisms) -> Consistency {
+        match (&mechanisms.synchroniser, &mechanisms.copies) {
+            (Some(synchroniser), _) if synchroniser.is_enabled() => Consistency::Eventual,
+            (_, Some(copies)) if copies.is_async() => Consistency::Async,
+            (_, None) if self.sites.is_async.load(Ordering::Acquire) => Consistency::Async,
+            _ => Consistency::Strong,
+        }
+    }
+}
+
+#[compile_once]
+impl Site {
+    pub(super) fn synchroniser(&self) -> Result<Arc<dyn Synchroniser>> {
+        self.node.mechanisms().synchroniser.ok_or_else(|| {
+            Error::unsupported(
+                "this server cannot put the zone in eventual mode; run a node to use it",
+            )
+        })
+    }
+
+    #[compile_once]
+    pub(crate) async fn synchronise(&self, from: SiteId, body: Payload) -> Result<Payload> {
+        self.allow_moves();
+        self.synchroniser()?.answer(from, body.0).await.map(Payload)
+    }
+
+    #[compile_once]
+    pub(crate) async fn answer_mode_call(&self, call: ModeCall) -> Result<Value> {
+        let files = self.state.files(&Context::system());
+        match call {
+            ModeCall::Status => return self.copy_status().await.map(Proto).map(encode),
+            ModeCall::HasMounts => {
+                return Ok(encode(
+                    self.state.has_mounts() || !self.state.mounted_zones(true).is_empty(),
+                ));
+            }
+            ModeCall::References => return self.local_references().await.map(encode),
+            ModeCall::Set(mode) => self.set_mode(mode).await?,
+            ModeCall::Drain { copies } => {
+                self.await_progress(files.sync().await?, ReplicationLevel::All, copies, WAIT_MS)
+                    .await?;
+            }
+            ModeCall::Recall => files.recall_subtrees(None).await,
+            ModeCall::Quiesce => {
+                let quiet = timeout(QUIET_WITHIN, self.state.sites.changes.write()).await;
+                drop(quiet.map_err(|_| {
+                    Error::unavailable(
+                        "a long request is still changing the zone; try again when it has ended",
+                    )
+                })?);
+                self.node.close_files().await;
+                files.sync().await?;
+            }
+            ModeCall::SitesChanged => self.synchroniser()?.sites_changed(),
+        }
+        Ok(Value::Null)
+    }
+
+    async fn copy_status(&self) -> Result<ZoneStatus> {
+        let mechanisms = self.node.mechanisms();
+        let mode = self.state.mode(&mechanisms);
+        let mut status = match mechanisms.copies {
+            Some(copies) => copies.status().await?,
+            None => ZoneStatus::default(),
+        };
+        if mode == Consistency::Eventual {
+            let sites = self.synchroniser()?.status().await?;
+            status.copies = sites.copies;
+            status.problems.extend(sites.problems);
+            status.notes.extend(sites.notes);
+        }
+        Ok(ZoneStatus { mode, ..status })
+    }
+
+    async fn local_references(&self) -> Result<Vec<(String, Reference)>> {
+        let mut found = Vec::new();
+        for reference in self.state.references.all().values() {
+            if matches!(reference.kind, ReferenceKind::Local)
+                && let Some(path) = self.state.path_of(reference.directory).await?
+            {
+                found.push((path, Reference::clone(reference)));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn set_mode(&self, mode: Consistency) -> Result<()> {
+        let (mechanisms, is_async) = (self.node.mechanisms(), mode == Consistency::Async);
+        if is_async && mechanisms.copies.is_none() && self.node.has_shared_stores() {
+            return Err(Error::unsupported(
+                "a zone in a database is replicated by that database, so it has no async mode; configure the database's replication instead",
+            ));
+        }
+        if mode != Consistency::Eventual && self.state.mode(&mechanisms) == Consistency::Eventual {
+            self.synchroniser()?.disable().await?;
+        }
+        if let Some(copies) = &mechanisms.copies
+            && (is_async || copies.is_async())
+        {
+            copies.set_async(is_async).await?;
+        }
+        if self.state.sites.is_async.load(Ordering::Acquire) != is_async {
+            let mark = is_async.then(|| Bytes::from_static(b"1"));
+            self.state
+                .zone
+                .settings()
+                .put(ASYNC, mark, Expect::Any)
+                .await?;
+            self.state.sites.is_async.store(is_async, Ordering::Release);
+        }
+        if mode == Consistency::Eventual {
+            self.synchroniser()?.enable().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the changes of this zone have reached a level of replication.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the caller cannot see the path, `Unavailable` if the time runs out, and
+    /// `Conflict` if a failover lost the revision.
+    pub async fn wait_for_replication(
+        &self,
+        who: &Context,
+        request: WaitForReplication,
+    ) -> Result<Replicated> {
+        let wait_ms = request.wait_ms.unwrap_or(WAIT_MS);
+        if wait_ms > WAIT_MS_MAX {
+            return Err(Error::limit(
+                "one request waits at most 60 seconds for replication; repeat it to wait longer",
+            )
+            .with("wait_ms_max", WAIT_MS_MAX));
+        }
+        self.state
+            .files(who)
+            .stat(&request.path, At::Latest)
+            .await?;
+        let latest = self.state.files(&Context::system()).sync().await?;
+        let revision = request.revision.map_or(latest, Revision);
+        if revision > latest {
+            return Err(Error::invalid("the zone has not reached this revision; give a revision that this site returned for a change in this zone").with("revision", revision));
+        }
+        let progress = self
+            .await_progress(revision, request.level, u32::MAX, wait_ms)
+            .await?;
+        Ok(Replicated {
+            revision,
+            level: level_of(progress),
+            reached: progress.reached,
+            copies: progress.copies,
+        })
+    }
+
+    /// Waits until a revision has reached `level`, or `enough` copies.
+    async fn await_progress(
+        &self,
+        revision: Revision,
+        level: ReplicationLevel,
+        enough: u32,
+        wait_ms: u64,
+    ) -> Result<Progress> {
+        let (mechanisms, begun) = (self.node.mechanisms(), Instant::now());
+        loop {
+            let progress = match (self.state.mode(&mechanisms), &mechanisms.copies) {
+                (Consistency::Eventual, _) => self.synchroniser()?.progress(revision).await?,
+                (_, Some(copies)) => copies.progress(revision).await?,
+                (_, None) if self.node.has_shared_stores() => {
+                    return Err(Error::unsupported(
+                        "the copies of a cluster's root zone, and of a zone in a database, are not counted; such a zone is always strong, so there is no need to wait",
+                    ));
+                }
+                (_, None) => Progress {
+                    reached: 1,
+                    copies: 1,
+                },
+            };
+            if level_of(progress) >= level || progress.reached >= enough {
+                return Ok(progress);
+            }
+            if begun.elapsed() >= Duration::from_millis(wait_ms) {
+                return Err(Error::unavailable("the changes have not reached enough copies yet; wait again, or see `nexus zones status`")
+                    .with("revision", revision)
+                    .with("reached", progress.reached)
+                    .with("copies", progress.copies));
+            }
+            sleep((begun.elapsed() / 8).clamp(PAUSE_MAX / 20, PAUSE_MAX)).await;
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Assembles the status of a zone from its roster and its mechanism.
+
+use nexus_api::{Consistency, CopyStatus, ZoneStatus};
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+
+use super::changing::kept_prefix;
+use super::group::Group;
+use super::messages::ModeCall;
+use super::roster::Roster;
+use crate::sent::Proto;
+
+/// Returns what an administrator should know about a zone with this many sites.
+pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> {
+    let mut notes = Vec::new();
+    if sites > 1 {
+        notes.push("Every site holds all of the zone's bytes, whatever the roles say, and must be trusted with them.".to_owned());
+    }
+    notes.extend(match (mode, sites) {
+        (Consistency::Strong, 2) => Some(format!(
+            "With two sites, both are needed for a write. To keep writing when one is down, add a \
+             witness with `nexus zones join --replica --witness`, or run `nexus zones consistency {zone} eventual`."
+        )),
+        (Consistency::Strong, _) => None,
+        (Consistency::Async, _) => Some("A failover loses the acknowledged writes that no other copy has; `nexus zones wait` waits for more copies.".to_owned()),
+        (Consistency::Eventual, _) => Some("Revisions, locks and compare-and-set do not span sites; `nexus conflicts` lists concurrent writes.".to_owned()),
+    });
+    notes
+}
+
+impl Roster {
+    #[compile_once]
+    pub(super) async fn mode(&self) -> Result<Consistency> {
+        Ok(self.report().await?.mode)
+    }
+
+    /// Returns what the zone's mechanism reports.
+    async fn report(&self) -> Result<ZoneStatus> {
+        match self.group().is_ok_and(|it| it.is_voting) {
+            true => self.consensus()?.status(&self.zone).await,
+            false => Ok(self.ask::<Proto<ZoneStatus>>(ModeCall::Status).await?.0),
+        }
+    }
+
+    #[compile_once]
+    pub(super) async fn status(&self) -> Result<ZoneStatus> {
+        let group = self.group().ok();
+        let mut status = match (self.report().await, &group) {
+            (Err(error), Some(group)) if group.is_shared() => ZoneStatus {
+                mode: if group.is_voting {
+                    Consistency::Strong
+                } else {
+                    Consistency::Eventual
+                },
+                problems: vec![format!(
+                    "the state of this site's copy cannot be read: {error}"
+                )],
+                ..ZoneStatus::default()
+            },
+            (report, _) => report?,
+        };
+        status.zone.clone_from(&self.zone);
+        status
+            .notes
+            .extend(notes(&self.zone, status.mode, self.sites().len()));
+        for kept in self.root.node.zone_names() {
+            if kept.starts_with(&kept_prefix(&self.zone)) {
+                status.notes.push(format!("The zone {kept} has this site's history from eventual mode; destroy it when you no longer need it."));
+            }
+        }
+        if let Some(group) = group {
+            self.add_sites(&group, &mut status);
+        }
+        Ok(status)
+    }
+
+    fn add_sites(&self, group: &Group, status: &mut ZoneStatus) {
+        let state = &self.root.state;
+        let problem_of = |id| state.sites.contact(group, id).problem.lock().clone();
+        let open = group
+            .invitations
+            .iter()
+            .filter(|(_, it)| it.used_by.is_none() && it.expires > state.clock.now().0);
+        status.invitations = open.map(|(id, _)| id.clone()).collect();
+        for site in self.sites().into_iter().filter(|_| group.is_shared()) {
+            if !status.copies.iter().any(|it| it.name == site.name) {
+                status.copies.push(CopyStatus {
+                    problem: problem_of(site.id).filter(|_| !site.is_here),
+                    name: site.name,
+                    role: "site".to_owned(),
+                    here: site.is_here,
+                    ..CopyStatus::default()
+                });
+            }
+        }
+        if !group.has(group.own) {
+            status
+                .problems
+                .push(self.was_removed().message().to_owned());
+        }
+        if group.joining.is_some() {
+            status.problems.push("this site has not finished joining; repeat `nexus zones join` with the same invitation, or give up with `nexus zones leave --force`".to_owned());
+        }
+        if let Some(change) = &group.change {
+            status.changing_to = Some(change.to);
+            status.problems.push(format!(
+                "writes wait until the site {} has finished changing the mode; if that site is lost for good, run `nexus zones leave --force`",
+                group.name(change.coordinator)
+            ));
+            status.problems.extend(problem_of(group.own));
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The background work of the root zone: it spreads the lists of members, and finishes what a crash
+//! or a lost message has interrupted.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use futures::future::join_all;
+use nexus_kernel::Result;
+use nexus_macros::compile_once;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+use super::group::{Members, REMOVED};
+use super::messages::{CONTROL, Control, from_json, to_json};
+use super::roster::Roster;
+use crate::mechanisms::SiteId;
+use crate::site::Site;
+
+const GOSSIP_EVERY: Duration = Duration::from_secs(5);
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+
+#[compile_once]
+impl Site {
+    /// Runs one task for each site of each shared zone, until the future is dropped. Call this on
+    /// the root zone.
+    pub async fn keep_in_touch(self) {
+        let sites = &self.state.sites;
+        let (mut changed, mut tasks) = (sites.changed.subscribe(), JoinSet::new());
+        let mut running = HashMap::<(SiteId, SiteId), AbortHandle>::new();
+        loop {
+            let mut wanted = HashSet::new();
+            for zone in sites.zones() {
+                let Some(group) = sites.group(&zone).filter(|it| it.has(it.own)) else {
+                    continue;
+                };
+                for (site, _) in group.current() {
+                    wanted.insert((group.own, site));
+                    running
+                        .entry((group.own, site))
+                        .or_insert_with(|| tasks.spawn(self.roster(&zone).attend_to(site)));
+                }
+            }
+            running
+                .extract_if(|key, _| !wanted.contains(key))
+                .for_each(|(_, task)| task.abort());
+            while tasks.try_join_next().is_some() {}
+            if changed.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+impl Roster {
+    #[compile_once]
+    pub(super) async fn attend_to(self, site: SiteId) {
+        let Ok(group) = self.group() else { return };
+        if site == group.own {
+            loop {
+                sleep(RETRY_EVERY).await;
+                if let Err(error) = self.finish_interrupted().await {
+                    tracing::warn!(%error, zone = self.zone, "cannot finish a change of the zone's mode or sites yet; will retry");
+                }
+            }
+        }
+        let gossiping = async {
+            loop {
+                sleep(RETRY_EVERY).await;
+                if self.gossip(site).await.is_ok() && !self.root.state.is_changing_mode(&self.zone)
+                {
+                    sleep(GOSSIP_EVERY).await;
+                }
+            }
+        };
+        let must_fetch = group.address(group.own).is_none() && group.address(site).is_some();
+        tokio::select! {
+            () = gossiping => {}
+            () = self.keep_fetching(site), if must_fetch => {}
+        }
+    }
+
+    async fn finish_interrupted(&self) -> Result<()> {
+        let Ok(_turn) = self.turn().await else {
+            return Ok(());
+        };
+        let group = self.group()?;
+        match &group.change {
+            Some(change) if change.coordinator == group.own => {
+                self.coordinate(&change.id, change.to).await
+            }
+            None if !group.is_shared() => self.stop_voting().await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Exchanges the lists of members with a site.
+    #[compile_once]
+    pub(super) async fn gossip(&self, site: SiteId) -> Result<()> {
+        let group = self.group()?;
+        let reply = self
+            .send(
+                site,
+                CONTROL,
+                to_json(&Control::Gossip(group.members.clone())),
+            )
+            .await;
+        *self.root.state.sites.contact(&group, site).problem.lock() =
+            reply.as_ref().err().map(|it| it.message().to_owned());
+        if reply
+            .as_ref()
+            .is_err_and(|error| error.fact(REMOVED).is_some())
+        {
+            self.update(|now| now.mark_removed(group.own)).await?;
+        }
+        let (members, their_change): (Members, Option<String>) = from_json(&reply?)?;
+        // The change was known here before the question was sent, so the coordinator has ended it.
+        if let Some(change) = &group.change
+            && change.coordinator == site
+            && their_change.as_ref() != Some(&change.id)
+        {
+            self.end_change(&change.id).await?;
+        }
+        self.merge(members).await
+    }
+
+    /// Tells the sites that respond promptly. The background tasks tell the rest.
+    #[compile_once]
+    pub(super) async fn gossip_with_all(&self, sites: Vec<SiteId>) {
+        let telling: Vec<_> = sites.into_iter().map(|site| self.gossip(site)).collect();
+        drop(timeout(GOSSIP_EVERY, join_all(telling)).await);
+    }
+}
