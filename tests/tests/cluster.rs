@@ -12,6 +12,7 @@ use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cli, Cluster, Home, Http, Polling, Process, Random, WAIT_MAX, run, widened};
 use rustix::process::{Pid, Signal, kill_process};
 
+mod asynchronous;
 mod bucket;
 mod care;
 mod database;

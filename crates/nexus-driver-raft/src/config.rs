@@ -11,6 +11,15 @@ pub(crate) const HEARTBEAT_TICKS: usize = 2;
 /// The leader lease. A follower refuses to vote for `ELECTION_TICKS - 1` ticks after it hears from
 /// the leader, and the leader relies on two thirds of that time.
 pub(crate) const LEASE: Duration = Duration::from_millis(300);
+/// In async mode, a leader acknowledges alone for this long after a quorum has confirmed its term.
+pub(crate) const ASYNC_LEASE: Duration = Duration::from_secs(3);
+/// It asks for a new confirmation at this interval.
+pub(crate) const RENEW_TICKS: u64 = 5;
+/// It acknowledges at most this many uncommitted entries, so a failover skips as many revisions. The
+/// tests lower this limit so that they can reach it.
+pub(crate) const EARLY_ENTRIES_MAX: u64 = if cfg!(test) { 16 } else { 4096 };
+/// It acknowledges none while its log has more than this multiple of the bytes that it retains.
+pub(crate) const EARLY_LOG_FACTOR: usize = 5;
 /// How long a follower waits to confirm that its state is current. After that it is quicker to send
 /// the request to the leader.
 pub(crate) const CONFIRM_WITHIN: Duration = Duration::from_millis(500);

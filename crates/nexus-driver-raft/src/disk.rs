@@ -65,6 +65,21 @@ pub trait ZoneDisk: Send + Sync + 'static {
     /// Closes and deletes the metastore of the given generation, if it exists, even if it is damaged.
     async fn discard_state(&self, generation: u64) -> Result<()>;
 
+    /// Closes the metastore of the given generation while its flush barrier fails, so that it keeps
+    /// only its durable commits. Only async mode needs this.
+    #[doc(hidden)]
+    async fn close_state(&self, _generation: u64) -> Result<()> {
+        Err(Error::unsupported(
+            "this member cannot undo uncommitted changes while it runs; restart it",
+        ))
+    }
+
+    /// Returns whether a change of this row must reach a quorum even in async mode.
+    #[doc(hidden)]
+    fn needs_quorum(&self, _key: &[u8]) -> bool {
+        false
+    }
+
     /// Returns whether the stores have work of their own, for which an idle zone stays open.
     fn is_busy(&self) -> bool {
         false

@@ -5,6 +5,7 @@ use nexus_kernel::{Op, Result, Revision, Txn};
 use nexus_service_api::Entropy;
 use prost::Message;
 
+use crate::async_rows::{FAILOVERS, MODE, PERIOD};
 use crate::credentials::{Credentials, read_token};
 use crate::disk::{Disk, ROOT};
 use crate::log::{FORMAT, Log, PLACED_FORMAT};
@@ -78,10 +79,12 @@ pub(crate) async fn begin(disk: &dyn Disk, zone: &str, mut head: Head) -> Result
             revision: revision.next().0,
             recent: Bytes::new(),
         };
-        let ops = vec![Op::Put(
+        let mut ops = vec![Op::Put(
             Bytes::from_static(&POSITION),
             position.encode_to_vec().into(),
         )];
+        // The rows may have belonged to another group.
+        ops.extend([MODE, PERIOD, FAILOVERS].map(|key| Op::Delete(key.into())));
         rows.commit(Txn {
             ops,
             ..Txn::default()

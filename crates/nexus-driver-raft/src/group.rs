@@ -16,16 +16,18 @@ use crate::error::{removed, unreadable};
 use crate::log::Write;
 use crate::network::{Envelope, Network, SnapshotParts};
 use crate::placement::SharedPlacement;
-use crate::state::View;
+use crate::state::{Uncommitted, View};
 use crate::wire::{Head, Member, Membership};
 
 mod alignment;
 mod catching_up;
 mod checks;
 mod compaction;
+mod early;
 mod entries;
 mod health;
 mod keys;
+mod lag;
 mod leading;
 mod logger;
 mod members;
@@ -40,6 +42,7 @@ pub(crate) use alignment::TargetMembership;
 use catching_up::CatchingUp;
 use entries::Entries;
 pub use health::Health;
+pub use lag::CopyLag;
 use leading::Leading;
 pub(crate) use leading::{Proposal, Term};
 pub(crate) use non_root::Root;
@@ -69,6 +72,8 @@ pub(crate) enum Task {
     DiscardFetched,
     View(oneshot::Sender<Arc<View>>),
     Switch(u64),
+    /// Undoes the uncommitted entries. It has the compacted index and the committed commands after it.
+    Rewind(u64, Vec<Option<Bytes>>),
 }
 
 /// The channels and shared handles through which a group communicates.
@@ -85,6 +90,7 @@ pub(crate) struct GroupChannels {
     pub(crate) has_won: Arc<Notify>,
     pub(crate) members: watch::Sender<Membership>,
     pub(crate) confirmed: Confirmed,
+    pub(crate) uncommitted: Arc<Uncommitted>,
     pub(crate) placement: SharedPlacement,
     pub(crate) health: watch::Sender<Health>,
 }
@@ -136,6 +142,8 @@ pub(crate) struct Group {
     stops_at: Option<u64>,
     rest: non_root::IdleState,
     election: placed::Election,
+    early: early::Early,
+    revisions: VecDeque<lag::Sample>,
     /// Makes the Raft loop stand still for this long, as in a paused process.
     #[cfg(test)]
     pub(crate) pause: Option<std::time::Duration>,
@@ -177,6 +185,8 @@ impl Group {
         let raw = RawNode::new(&config, Entries::new(head, entries), &logger::logger());
         let mut group = Self {
             raw: raw.map_err(|why| unreadable("the log").because(why))?,
+            early: early::Early::new(Arc::clone(&out.uncommitted)),
+            revisions: VecDeque::new(),
             out,
             tuning,
             ticks: 0,
@@ -258,7 +268,7 @@ impl Group {
         self.members().get(id).or_else(|| self.unlisted.get(&id))
     }
 
-    /// Returns the index of the last entry that was sent to the state machine task.
+    /// Returns the index of the last committed entry that was sent to the state machine task.
     fn handed(&self) -> u64 {
         self.raw.raft.raft_log.applied
     }
@@ -277,6 +287,7 @@ impl Group {
         if self.is_switching() {
             return;
         }
+        self.tick_async();
         match self.out.root {
             None => self.tick_as_root(),
             Some(_) => self.tick_after_root(),
@@ -416,7 +427,11 @@ impl Group {
 
     /// Records that the state machine has applied the entries up to `index`.
     pub(crate) fn applied(&mut self, index: u64, revision: u64, rows: Arc<dyn Metastore>) {
+        if self.early.is_rewinding {
+            return;
+        }
         (self.applied, self.revision, self.rows) = (index, revision, rows);
+        self.sample_revision();
         self.moved[1] = self.ticks;
         self.pass_reached();
     }

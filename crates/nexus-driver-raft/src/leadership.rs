@@ -23,6 +23,7 @@ mod objects;
 ///
 /// A change is acknowledged when a quorum has it on disk, even if relaxed durability was requested.
 /// Its outcome is unknown only if the term has ended.
+/// In async mode, most changes are acknowledged once they are on the leader's disk.
 #[derive(Clone)]
 pub struct Leadership {
     pub(crate) replica: Replica,
@@ -92,7 +93,24 @@ impl Leadership {
     async fn prove_since(&self, then: Instant, proof: Proof) -> Result<()> {
         match self.replica.confirmed.is_after(then) {
             true => self.lasting(Ok(())),
+            false if self.has_async_lease() => self.catch_up().await,
             false => self.prove(proof).await,
+        }
+    }
+
+    fn has_async_lease(&self) -> bool {
+        self.replica.confirmed.has_async_lease(self.term.number)
+    }
+
+    /// Returns whether a rewind could undo an entry, and the zone could afford to lose it.
+    fn may_be_early(&self, what: &What) -> bool {
+        // The rows of drivers begin with 0xFF. Those of a shared bucket permit deletions there.
+        let needs_quorum =
+            |key: &[u8]| key.starts_with(&[0xFF]) || self.replica.stores.needs_quorum(key);
+        match what {
+            What::Transaction(txn) => !txn.operations.iter().any(|it| needs_quorum(&it.key)),
+            What::PutBlob(put) => put.if_absent,
+            What::DeleteBlob(_) | What::Check(_) => false,
         }
     }
 
@@ -154,6 +172,8 @@ impl Leadership {
     /// Proposes an entry and waits for its outcome. Once the entry has its share of the memory
     /// budget, dropping this future does not cancel the proposal.
     pub(crate) async fn propose(&self, what: What) -> Result<Outcome> {
+        let is_early = self.has_async_lease() && self.may_be_early(&what);
+        let is_transaction = matches!(what, What::Transaction(_));
         let command = Command { what: Some(what) }.encode_to_vec();
         let bytes = u32::try_from(command.len())
             .unwrap_or(u32::MAX)
@@ -164,6 +184,8 @@ impl Leadership {
         let (term, (reply, answer)) = (self.term.number, oneshot::channel());
         let proposal = Proposal {
             reply,
+            is_early,
+            is_transaction,
             _room: self.lasting(room.map_err(|_| stopped()))?,
         };
         let proposed = Instant::now();
@@ -171,6 +193,15 @@ impl Leadership {
             .tell(move |group| group.propose(term, command.into(), proposal));
         match answer.await {
             Ok(Ok(Outcome::Refused(error)) | Err(error)) => Err(error),
+            // The lease may have ended while the entry was being stored.
+            Ok(Ok(outcome)) if is_early => match self.has_async_lease() {
+                true => Ok(outcome),
+                false => self
+                    .confirm()
+                    .await
+                    .map(|()| outcome)
+                    .map_err(Error::outcome_unknown),
+            },
             Ok(Ok(outcome)) => {
                 self.replica.confirmed.note(proposed);
                 Ok(outcome)

@@ -14,6 +14,7 @@
 //! | `host` | all zones of a member, over any network and disk, on the runtime's clock |
 //! | `placement` | which members are assigned to lead and to hold each zone |
 //! | `leadership` | the leader's stores for one term |
+//! | `copies`, `async_rows` | async mode, its failovers, and the lag of each copy |
 //! | `following` | a follower's read-only stores |
 //! | `replica` | one zone on one member, which runs the three tasks below |
 //! | `group` | the Raft loop, which never blocks on I/O |
@@ -34,8 +35,10 @@
 //! | `reports` | the output of the `nexus-node cluster` commands |
 #![deny(missing_docs)]
 
+mod async_rows;
 mod command;
 mod config;
+mod copies;
 mod credentials;
 mod disk;
 mod driver;
@@ -74,5 +77,11 @@ pub use leadership::Leadership;
 pub use operator::{Checked, ClusterStatus, MemberStatus, Operator};
 pub use peers::Connection;
 pub use recovery::{REVISIONS_LEFT_OUT, RecoveredZone, Recovery};
+#[doc(hidden)]
+pub use {
+    async_rows::is_async,
+    copies::{Loss, ZoneCopies},
+    group::CopyLag,
+};
 #[doc(hidden)]
 pub use {driver::MemberInfo, peers::lanes::Lane, placement::Assignment};

@@ -4,11 +4,12 @@
 use nexus_kernel::{Error, Result};
 use raft::eraftpb::EntryType;
 
+use crate::async_rows;
 use crate::disk::{Disk, ROOT};
 use crate::error::removed;
 use crate::log::{Log, Write};
 use crate::state::State;
-use crate::wire::{Member, Membership, shown};
+use crate::wire::{Failovers, Member, Membership, shown};
 
 /// The number of revisions that a recovery skips. Changes that only the lost members had may have
 /// been given revisions, which clients may hold as fencing tokens or cursors. Skipping ensures that
@@ -124,6 +125,20 @@ impl Recovery {
     }
 }
 
+/// Records where the surviving revisions end, if the recovery interrupts an async period.
+async fn note_failover(state: &mut State) -> Result<()> {
+    let rows = state.rows();
+    let mut failovers = Failovers::read(&*rows).await?;
+    if let Some(period) = async_rows::period(&*rows).await?
+        && !failovers.has(&period)
+    {
+        failovers.add(period, state.revision(), REVISIONS_LEFT_OUT, 0);
+        let entry = async_rows::entry(failovers.ops());
+        state.apply(state.index(), Some(entry.into())).await?;
+    }
+    Ok(())
+}
+
 /// Commits the whole log of a stopped replica and skips revisions. `isolate` must make this member
 /// the only one in the membership.
 pub(crate) async fn force_single_member(
@@ -142,6 +157,7 @@ pub(crate) async fn force_single_member(
                 .await?;
         }
     }
+    Box::pin(note_failover(&mut state)).await?;
     head.revision = state.skip_revisions(REVISIONS_LEFT_OUT).await?;
     head.generation += 1;
     head.commit = head.compacted_index;

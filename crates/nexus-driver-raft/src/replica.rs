@@ -86,6 +86,7 @@ impl Replica {
             root,
             members: tell_members,
             confirmed: confirmed.clone(),
+            uncommitted: state.uncommitted(),
             network: Arc::clone(&network),
             log: to_log,
             state: to_state,
@@ -213,51 +214,69 @@ impl Replica {
     }
 
     async fn apply(self, mut state: State, mut work: mpsc::UnboundedReceiver<Task>) -> Result<()> {
+        let uncommitted = state.uncommitted();
         while let Some(task) = work.recv().await {
-            match task {
-                Task::Apply(entries) => {
-                    for (index, command, proposal) in entries {
-                        let outcome = state.apply(index, command).await?;
-                        // If the snapshot fails, this member is left out of the check.
-                        if let Some(Outcome::Check(_)) = outcome
-                            && let Ok(rows) = state.rows().snapshot().await
-                        {
-                            self.tell(move |group| group.keep_checked(index, rows));
-                        }
-                        if let (Some(outcome), Some(proposal)) = (outcome, proposal) {
-                            // Sending fails only if the caller has stopped waiting.
-                            let _ = proposal.reply.send(Ok(outcome));
-                        }
-                        // A store may apply an entry without ever yielding, which would starve the
-                        // Raft loop.
-                        tokio::task::consume_budget().await;
-                    }
-                    if let Some((index, revision)) = state.newly_flushed().await {
-                        self.tell(move |group| group.flushed(index, revision));
-                    }
-                }
-                Task::Sync => {
-                    let (revision, index) = (state.sync().await?, state.index());
-                    self.tell(move |group| group.synced(index, revision));
-                }
-                Task::Snapshot {
-                    term,
-                    membership,
-                    reply,
-                } => drop(reply.send(state.snapshot(term, membership).await)),
-                Task::Fetch(from) => {
-                    let head = state.receiver().fetch(&self.sources(from)).await;
-                    self.tell(|group| group.fetched(head));
-                }
-                Task::DiscardFetched => state.receiver().discard_fetched().await?,
-                Task::View(reply) => drop(reply.send(state.view().await)),
-                Task::Switch(index) => state.switch(index).await?,
+            // Once entries are abandoned, flushes fail, and a rewind is queued that repeats this work.
+            let is_repeated = matches!(task, Task::Apply(_) | Task::Sync);
+            let is_void = || is_repeated && uncommitted.is_abandoned();
+            if !is_void()
+                && let Err(error) = self.run_task(&mut state, task).await
+                && !is_void()
+            {
+                return Err(error);
             }
             let (index, revision, rows) = (state.index(), state.revision(), state.rows());
             self.tell(move |group| group.applied(index, revision, rows));
         }
         // The Raft loop has failed, and its task reports the error.
         std::future::pending().await
+    }
+
+    async fn run_task(&self, state: &mut State, task: Task) -> Result<()> {
+        match task {
+            Task::Apply(entries) => {
+                for (index, command, proposal) in entries {
+                    let outcome = state.apply(index, command).await?;
+                    // If the snapshot fails, this member is left out of the check.
+                    if let Some(Outcome::Check(_)) = outcome
+                        && let Ok(rows) = state.rows().snapshot().await
+                    {
+                        self.tell(move |group| group.keep_checked(index, rows));
+                    }
+                    if let (Some(outcome), Some(proposal)) = (outcome, proposal) {
+                        // Sending fails only if the caller has stopped waiting.
+                        let _ = proposal.reply.send(Ok(outcome));
+                    }
+                    // A store may apply an entry without ever yielding, which would starve the
+                    // Raft loop.
+                    tokio::task::consume_budget().await;
+                }
+                if let Some((index, revision)) = state.newly_flushed().await {
+                    self.tell(move |group| group.flushed(index, revision));
+                }
+            }
+            Task::Sync => {
+                let (revision, index) = (state.sync().await?, state.index());
+                self.tell(move |group| group.synced(index, revision));
+            }
+            Task::Snapshot {
+                term,
+                membership,
+                reply,
+            } => drop(reply.send(state.snapshot(term, membership).await)),
+            Task::Fetch(from) => {
+                let head = state.receiver().fetch(&self.sources(from)).await;
+                self.tell(|group| group.fetched(head));
+            }
+            Task::DiscardFetched => state.receiver().discard_fetched().await?,
+            Task::View(reply) => drop(reply.send(state.view().await)),
+            Task::Switch(index) => state.switch(index).await?,
+            Task::Rewind(compacted, committed) => {
+                Box::pin(state.rewind(compacted, committed)).await?;
+                self.tell(Group::rewound);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -24,9 +24,11 @@ use crate::wire::command::What;
 use crate::wire::{self, Command, Head, Position, Transaction};
 
 mod snapshot;
+mod uncommitted;
 mod view;
 
 pub(crate) use snapshot::{Receiver, RowPages, blob_names};
+pub(crate) use uncommitted::Uncommitted;
 pub(crate) use view::View;
 
 /// The row key of the [`Position`]. It is the highest possible key. A range excludes its end, so no
@@ -71,11 +73,12 @@ pub(crate) struct State {
 }
 
 /// The object store, acting as the metastore's flush barrier. The position row implies that all
-/// earlier blobs exist, so blobs must become durable first.
+/// earlier blobs exist, so blobs must become durable first. The applied entries must also be committed.
 struct Blobs {
     store: Arc<dyn ObjectStore>,
     changes: AtomicU64,
     durable: AtomicU64,
+    uncommitted: Arc<Uncommitted>,
 }
 
 impl State {
@@ -280,6 +283,7 @@ impl Blobs {
             // Start dirty, because blobs written by an earlier process may not be durable yet.
             changes: AtomicU64::new(1),
             durable: AtomicU64::new(0),
+            uncommitted: Arc::default(),
         })
     }
 
@@ -305,10 +309,12 @@ impl Blobs {
 impl FlushBarrier for Blobs {
     fn is_clean(&self) -> bool {
         self.durable.load(Ordering::Acquire) >= self.changes.load(Ordering::Acquire)
+            && self.uncommitted.is_empty()
     }
 
     async fn flush(&self) -> Result<()> {
         let changes = self.changes.load(Ordering::Acquire);
+        self.uncommitted.committed().await?;
         self.store.sync().await?;
         self.durable.fetch_max(changes, Ordering::AcqRel);
         Ok(())

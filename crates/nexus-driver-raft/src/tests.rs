@@ -1,5 +1,6 @@
 //! Tests complete replicas in one process, on a simulated network and disks with injected faults.
 
+mod asynchronous;
 mod checks;
 mod contracts;
 mod coordinator;

@@ -65,6 +65,9 @@ pub trait Copies: Send + Sync + 'static {
 
     /// Returns the fields `copies`, `lost` and `problems` of the zone's status.
     async fn status(&self) -> Result<ZoneStatus>;
+
+    /// Waits briefly until a quorum has all acknowledged changes, because the zone is being closed.
+    async fn close(&self) {}
 }
 
 /// The synchronisation of an open zone in eventual mode.

@@ -120,6 +120,8 @@ use nexus_tree::{
     resolve, steps, tree, tx, types, view,
 };
 
+#[doc(hidden)]
+pub use nexus_tree::lost::needs_quorum;
 pub use nexus_tree::time;
 
 #[doc(hidden)]

@@ -51,13 +51,19 @@ impl RecordSource for Projection {
         self.tree.metastore.changed(after).await
     }
 
+    fn check_not_lost(&self, revision: Revision) -> Result<()> {
+        self.tree.lost.check(revision)
+    }
+
     async fn fit(&self, mark: Mark) -> Result<Fit> {
         if mark.zone != self.born().await? {
             return Ok(Fit::Foreign);
         }
         let kept = self.tree.oldest_readable()..=self.tree.revision().await?;
         let seen = mark.revision.max(mark.witness.0);
-        let follows = kept.contains(&mark.revision) && self.witness(seen).await? == mark.witness;
+        let follows = kept.contains(&mark.revision)
+            && self.check_not_lost(seen).is_ok()
+            && self.witness(seen).await? == mark.witness;
         Ok(if follows { Fit::Follows } else { Fit::Astray })
     }
 

@@ -204,6 +204,7 @@ impl OpenZone {
             .clone()
             .map(|folder| Arc::new(Audit::new(folder, by_key.clone())));
         services.gate.clone_from(&self.stores.gate);
+        services.mechanisms.copies.clone_from(&self.stores.copies);
         if self.parts.zone == ROOT_ZONE {
             services.system_files = Some(Arc::clone(&environment.system_files));
             if let (Some(knowledge), true) = (&self.knowledge, environment.indexes_at_start) {

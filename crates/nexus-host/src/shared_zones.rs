@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use nexus_fs::Stores;
 use nexus_kernel::Result;
 use nexus_server::ConsistencyCheck;
+use nexus_server::mechanisms::Copies;
 use tokio::time::Instant;
 
 /// The stores of the zones that several nodes share, addressed by zone id. The root zone's id is
@@ -59,6 +60,11 @@ pub struct SharedZone {
 pub trait ReadBarrier: Send + Sync + 'static {
     /// Succeeds if a request that arrived by `then` may be served.
     async fn confirm_since(&self, then: Instant) -> Result<()>;
+
+    /// Returns the zone's Raft group, if this node leads one.
+    fn copies(&self) -> Option<Arc<dyn Copies>> {
+        None
+    }
 
     /// Succeeds if a change may be attempted. Its response is confirmed afterwards.
     async fn admit_change(&self) -> Result<()> {

@@ -12,6 +12,7 @@ use nexus_platform::folders::{make_folder, zone_folder};
 use nexus_platform::managed::{self, Opened};
 use nexus_platform::store_uri::StoreUri;
 use nexus_server::ConsistencyCheck;
+use nexus_server::mechanisms::Copies;
 use nexus_service_api::{SystemClock, SystemEntropy};
 use nexus_services::authorizer::KeyAuthorizer;
 use nexus_services::identity::KeyParts;
@@ -157,6 +158,7 @@ impl Storage {
                 false => self.drivers.record_store(zone, &folder)?,
             },
             is_read_only: shared.is_read_only,
+            copies: shared.barrier.copies(),
             gate: Some(Arc::new(BarrierGate(shared.barrier))),
             managed: Vec::from_iter(driver),
         })
@@ -186,6 +188,8 @@ pub struct OpenStores {
     pub is_read_only: bool,
     /// The read barrier that each request must pass, if the zone is shared.
     pub gate: Option<Arc<dyn ConsistencyCheck>>,
+    /// The zone's Raft group, if this node leads one.
+    pub copies: Option<Arc<dyn Copies>>,
     /// The drivers, in the order in which they are closed. The metastore closes before the object
     /// store, so that no later commit can refer to new blobs.
     pub managed: Vec<Arc<dyn Managed>>,
@@ -197,6 +201,9 @@ impl OpenStores {
     pub async fn close_after<T>(self, outcome: Result<T>) -> Result<T> {
         drop(self.stores);
         let closed = managed::close(self.managed).await;
+        if let Some(copies) = self.copies {
+            copies.close().await;
+        }
         outcome.and_then(|value| closed.map(|()| value))
     }
 }

@@ -404,6 +404,7 @@ impl<'a> StoreOpener<'a> {
             records,
             is_read_only,
             gate: None,
+            copies: None,
             managed,
         })
     }

@@ -161,6 +161,7 @@ impl Records {
     pub async fn wait(&self, who: &Context, ask: WaitForRecords) -> Result<RecordsStatus> {
         administer(&*self.authorizer, who).await?;
         let wanted = ask.revision.unwrap_or(self.projector.newest().await?);
+        self.projector.source.check_not_lost(wanted)?;
         let progress = &self.projector.progress;
         progress
             .reach(wanted, time(ask.timeout_ms)?, OnFailure::OutlastOutage)

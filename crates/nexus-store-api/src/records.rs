@@ -104,6 +104,11 @@ pub trait RecordSource: Send + Sync + 'static {
     /// Waits for a revision later than `after`, and returns the newest revision.
     async fn changed(&self, after: Revision) -> Result<Revision>;
 
+    /// Fails if a failover of an async zone has lost this revision.
+    fn check_not_lost(&self, _revision: Revision) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns how tables at this mark relate to the zone.
     async fn fit(&self, mark: Mark) -> Result<Fit>;
 

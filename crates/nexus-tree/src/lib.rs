@@ -30,6 +30,7 @@ pub mod journal;
 pub mod keys;
 mod lease_holders;
 pub mod log;
+pub mod lost;
 pub mod metadata;
 pub mod moments;
 pub mod mounts;

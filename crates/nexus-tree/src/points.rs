@@ -47,7 +47,7 @@ impl Tree {
     pub async fn check_reached(&self, revision: Revision) -> Result<()> {
         let newest = self.revision().await?;
         if revision <= newest {
-            return Ok(());
+            return self.lost.check(revision);
         }
         Err(Error::invalid(
             "the revision does not exist yet; specify a revision that a write has returned",

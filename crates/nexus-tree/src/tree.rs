@@ -23,6 +23,7 @@ use crate::forks::{PARTS_KEPT, Part};
 use crate::inos::InoAllocator;
 use crate::intercept::Interceptor;
 use crate::keys;
+use crate::lost::LostRevisions;
 use crate::moments::Moments;
 use crate::mounts::MountPoints;
 use crate::quota::{Meter, MeteredObjects, MeteredRows, Quotas};
@@ -73,6 +74,7 @@ pub struct Tree {
     pub(crate) row_followers: crate::observer::RowFollowers,
     /// The oldest readable revision.
     pub floor: Floor,
+    pub lost: LostRevisions,
     /// Signals that a tree was detached and needs to be purged.
     pub detached: Notify,
     pub counters: Counters,
@@ -156,6 +158,7 @@ impl Tree {
         let topology = topology.map_or(0, |value| value.revision.0);
         let newest = crate::log::newest(&*metastore).await?;
         let floor = Floor::load(&*metastore).await?;
+        let lost = LostRevisions::load(&*metastore).await?;
         let content = ContentStore::new(
             Arc::clone(&metastore),
             stores.objects,
@@ -179,6 +182,7 @@ impl Tree {
             subtree_leases: SubtreeLeases::default(),
             row_followers: Default::default(),
             floor,
+            lost,
             detached: Notify::new(),
             counters: Counters::default(),
             meter: None,

@@ -22,7 +22,7 @@ fn wait_until_stored_on(cluster: &Cluster, expected: [bool; 4]) {
 
 /// Appends to a file through member `at` while `change` runs, and checks that each line is there once.
 #[track_caller]
-fn appending_during(cluster: &Cluster, at: usize, key: &str, change: impl FnOnce()) {
+pub(super) fn appending_during(cluster: &Cluster, at: usize, key: &str, change: impl FnOnce()) {
     let (cli, is_done) = (
         Cli::new(&format!("http://{}", cluster.doors(at)), key),
         AtomicBool::new(false),

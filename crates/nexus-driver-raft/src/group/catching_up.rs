@@ -131,7 +131,7 @@ impl Group {
         }
         let membership = self.members().clone();
         let is_settled = self.catching_up.is_none() && membership.index.max(1) <= self.handed();
-        match self.raw.raft.raft_log.term(self.handed()) {
+        match self.raw.raft.raft_log.term(self.last_sent()) {
             Ok(term) if is_settled => self.send_to_state(Task::Snapshot {
                 term,
                 membership,

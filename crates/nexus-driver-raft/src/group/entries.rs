@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use raft::eraftpb::{Entry, HardState, Snapshot};
+use bytes::Bytes;
+use raft::eraftpb::{Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::wire::{Head, Position, SnapshotHead};
@@ -43,6 +44,16 @@ impl Entries {
         Ok(index
             .checked_sub(self.first())
             .ok_or(StorageError::Compacted)? as usize)
+    }
+
+    /// Returns the command of each entry up to `index`. An entry without one is internal to Raft.
+    pub(super) fn commands_until(&self, index: u64) -> Vec<Option<Bytes>> {
+        let entries = self.entries.iter().take_while(|it| it.index <= index);
+        let is_command =
+            |it: &Entry| it.get_entry_type() == EntryType::EntryNormal && !it.data.is_empty();
+        entries
+            .map(|it| is_command(it).then(|| it.data.clone()))
+            .collect()
     }
 
     /// Appends entries, replacing any existing ones from the first new index onwards.

@@ -32,6 +32,9 @@ pub(crate) struct Term {
 /// unknown" error.
 pub(crate) struct Proposal {
     pub(crate) reply: oneshot::Sender<Result<Outcome>>,
+    /// Whether the entry may be applied before it is committed.
+    pub(crate) is_early: bool,
+    pub(crate) is_transaction: bool,
     /// The entry's share of the memory budget for unapplied entries.
     pub(crate) _room: OwnedSemaphorePermit,
 }
@@ -74,9 +77,8 @@ impl Drop for Leading {
 }
 
 impl Group {
-    pub(super) fn note_role(&mut self) {
-        self.resign_with_root();
-        self.forget_reads_of_other_leaders();
+    /// Begins or ends this member's term to match Raft's state, and returns the term if it leads.
+    fn note_term(&mut self) -> Option<u64> {
         let raft = &self.raw.raft;
         let term = (raft.state == StateRole::Leader).then_some(raft.term);
         if self.leading.as_ref().map(|leading| leading.term) != term {
@@ -96,7 +98,16 @@ impl Group {
                 proposed_at: Instant::now(),
                 proposed: BTreeMap::new(),
             });
+            self.end_async_term();
         }
+        term
+    }
+
+    pub(super) fn note_role(&mut self) {
+        self.resign_with_root();
+        self.forget_reads_of_other_leaders();
+        let term = self.note_term();
+        let raft = &self.raw.raft;
         let other = self
             .member(raft.leader_id)
             .filter(|_| term.is_none())
@@ -170,7 +181,12 @@ impl Group {
         let (leading, log) = (self.leading.as_ref()?, &self.raw.raft.raft_log);
         let bytes: usize = leading.gathered.iter().map(|(data, _)| data.len()).sum();
         let until = leading.proposed_at + GATHER_FOR;
-        let waits = log.committed < log.last_index() && (1..GATHER_BYTES).contains(&bytes);
+        let done = if self.early.is_in_period() {
+            log.persisted
+        } else {
+            log.committed
+        };
+        let waits = done < log.last_index() && (1..GATHER_BYTES).contains(&bytes);
         (waits && Instant::now() < until).then_some(until)
     }
 
@@ -202,9 +218,16 @@ impl Group {
         };
         let first = raft.raft_log.last_index() + 1;
         if raft.step(message).is_ok() {
-            let proposals = leading.gathered.drain(..).map(|(_, proposal)| proposal);
-            leading.proposed.extend((first..).zip(proposals));
+            for (index, (data, proposal)) in (first..).zip(leading.gathered.drain(..)) {
+                self.early.note_proposed(
+                    index,
+                    proposal.is_transaction,
+                    proposal.is_early.then_some(data),
+                );
+                leading.proposed.insert(index, proposal);
+            }
             leading.proposed_at = Instant::now();
+            self.note_acknowledged();
         }
     }
 

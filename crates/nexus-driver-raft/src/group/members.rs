@@ -306,6 +306,7 @@ impl Group {
             )
         })?;
         if self.raw.raft.lead_transferee.is_none() {
+            self.set_period(false);
             self.raw.transfer_leader(successor);
             self.leading
                 .iter_mut()

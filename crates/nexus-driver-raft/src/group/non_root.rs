@@ -158,6 +158,8 @@ impl Group {
         self.written < self.writes
             || self.applied < self.handed()
             || self.is_syncing
+            || self.early.is_in_period()
+            || self.early.uncommitted.last().is_some()
             || self.catching_up.is_some()
             || self.checked.is_some()
     }

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Group;
-use crate::config::LEASE;
+use crate::config::{ASYNC_LEASE, LEASE};
 
 /// A follower repeats its read-index request after this long. Raft itself repeats the leader's
 /// request with each heartbeat.
@@ -40,6 +40,8 @@ struct Currency {
     at: Option<Instant>,
     /// Whether this member has applied every entry that it knows to be committed.
     is_applied: bool,
+    /// The term in which this member has begun an async period, until it ends that period.
+    async_term: Option<u64>,
 }
 
 impl Confirmed {
@@ -50,6 +52,16 @@ impl Confirmed {
 
     pub(crate) fn is_after(&self, moment: Instant) -> bool {
         self.0.lock().at > Some(moment)
+    }
+
+    pub(super) fn set_async_term(&self, term: Option<u64>) {
+        self.0.lock().async_term = term;
+    }
+
+    /// Returns whether this member may answer alone, because no later leader can be serving yet.
+    pub(crate) fn has_async_lease(&self, term: u64) -> bool {
+        let known = self.0.lock();
+        known.async_term == Some(term) && known.at.is_some_and(|at| at.elapsed() < ASYNC_LEASE)
     }
 
     pub(crate) fn is_applied(&self) -> bool {
@@ -96,6 +108,8 @@ pub(super) struct Reads {
     gathered: Vec<ReadWaiter>,
     round: Option<Round>,
     awaited: VecDeque<Awaited>,
+    /// The followers' confirmed requests whose read index is an entry that was applied early.
+    uncommitted: VecDeque<(u64, Box<Message>)>,
 }
 
 impl Reads {
@@ -150,12 +164,33 @@ impl Group {
     /// arrived twice, Raft would count a late heartbeat response for it as confirming other
     /// requests.
     pub(super) fn handle_read_index(&mut self, question: Message) {
-        match self.serves() && self.reads.gathered.len() < QUESTIONS_MAX {
+        match self.serves()
+            && self.reads.gathered.len() + self.reads.uncommitted.len() < QUESTIONS_MAX
+        {
             true => self
                 .reads
                 .gathered
                 .push(ReadWaiter::Follower(Box::new(question))),
             false => self.answer(question, None),
+        }
+    }
+
+    /// Begins a round that no caller waits for, unless one is in flight.
+    pub(super) fn renew_lease(&mut self) {
+        if !self.reads.is_asking() {
+            self.reads
+                .gathered
+                .push(ReadWaiter::Here(oneshot::channel().0));
+        }
+    }
+
+    /// Sends the read indexes that have been committed. A follower takes a read index for committed.
+    pub(super) fn answer_committed(&mut self) {
+        let committed = self.committed();
+        while let Some((index, question)) =
+            self.reads.uncommitted.pop_front_if(|it| it.0 <= committed)
+        {
+            self.answer(*question, Some(index));
         }
     }
 
@@ -231,7 +266,16 @@ impl Group {
             for waiter in round.waiters {
                 match waiter {
                     ReadWaiter::Here(reply) => replies.push(reply),
-                    ReadWaiter::Follower(question) => self.answer(*question, Some(read.index)),
+                    ReadWaiter::Follower(question) => match self.early.uncommitted.last() {
+                        Some(index) => self
+                            .reads
+                            .uncommitted
+                            .push_back((index.max(read.index), question)),
+                        None => self.answer(
+                            *question,
+                            Some(read.index.max(self.early.uncommitted.last_ever())),
+                        ),
+                    },
                 }
             }
             self.await_state(read.index, Some(round.began), replies);

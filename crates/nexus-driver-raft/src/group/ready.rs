@@ -39,6 +39,8 @@ impl Group {
             self.note_role();
             self.confirm_gathered();
         }
+        self.apply_early();
+        self.answer_committed();
         Ok(())
     }
 
@@ -163,7 +165,9 @@ impl Group {
             return Ok(());
         };
         let mut work = Vec::with_capacity(committed.len());
-        for entry in committed {
+        let early = self.early.uncommitted.last().unwrap_or(0);
+        self.early.uncommitted.commit_to(last);
+        for entry in committed.into_iter().filter(|it| it.index > early) {
             let is_command = entry.get_entry_type() == EntryType::EntryNormal;
             if !is_command {
                 self.change_members(&entry)?;
@@ -171,7 +175,9 @@ impl Group {
             let command = Some(entry.data).filter(|data| is_command && !data.is_empty());
             work.push((entry.index, command, self.proposal_of(entry.index)));
         }
-        self.send_to_state(Task::Apply(work));
+        if !work.is_empty() {
+            self.send_to_state(Task::Apply(work));
+        }
         self.raw.advance_apply_to(last);
         Ok(())
     }

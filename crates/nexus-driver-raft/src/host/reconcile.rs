@@ -131,6 +131,10 @@ impl Host {
         };
         for zone in zones {
             let head = self.stored_head(&zone).await?;
+            if let Some(head) = &head {
+                logs.acknowledged
+                    .insert(zone.clone(), head.acknowledged.unwrap_or_default());
+            }
             heads.extend(
                 head.filter(|it| it.compacted_index > 0)
                     .map(|it| (zone, it)),

@@ -85,6 +85,7 @@ impl State {
         term: u64,
         membership: Membership,
     ) -> Result<SnapshotParts> {
+        self.blobs.uncommitted.committed().await?;
         let (mut pages, objects) = (
             RowPages::of(self.rows.snapshot().await?),
             Arc::clone(&self.blobs.store),

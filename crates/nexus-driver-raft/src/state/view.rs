@@ -2,11 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
-use nexus_kernel::{Commit, CommitObserver, Metastore, MetastoreSnapshot, Result, Txn};
+use nexus_kernel::{Commit, CommitObserver, Metastore, MetastoreSnapshot, Op, Result, Txn};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::State;
+use crate::async_rows::SKIPPED;
+use crate::wire::Failovers;
 
 pub(crate) struct View {
     pub(crate) rows: Arc<dyn Metastore>,
@@ -39,6 +41,11 @@ impl State {
             observer: Mutex::default(),
         });
         self.view = Arc::downgrade(&view);
+        // No reader may see a revision that a failover is skipping.
+        let failovers = Failovers::read(&*self.rows).await;
+        if failovers.is_ok_and(|it| it.skips(self.revision())) {
+            self.end_view().await;
+        }
         view
     }
 
@@ -52,6 +59,13 @@ impl State {
     }
 
     pub(super) async fn commit_in_view(&mut self, txn: Txn) -> Result<Commit> {
+        if txn
+            .ops
+            .iter()
+            .any(|op| matches!(op, Op::Put(key, _) if key[..] == *SKIPPED))
+        {
+            self.end_view().await;
+        }
         let Some(view) = self.view.upgrade() else {
             return self.rows.commit(txn).await;
         };

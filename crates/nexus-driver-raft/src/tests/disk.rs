@@ -88,6 +88,8 @@ pub(super) struct Rows {
     cleared: AtomicUsize,
     /// If set, every read of a row fails.
     pub(super) is_damaged: AtomicBool,
+    /// If set, a relaxed commit never waits for a flush.
+    pub(super) is_lazy: AtomicBool,
     barrier: Mutex<Option<Arc<dyn FlushBarrier>>>,
     drive: Drive,
 }
@@ -100,6 +102,7 @@ impl Rows {
             flushed: Mutex::default(),
             cleared: AtomicUsize::new(0),
             is_damaged: AtomicBool::new(false),
+            is_lazy: AtomicBool::new(false),
             barrier: Mutex::default(),
             drive: drive.clone(),
         }
@@ -159,7 +162,8 @@ impl Metastore for Rows {
 
     async fn commit(&self, txn: Txn) -> Result<Commit> {
         let commit = self.store.commit(txn.clone()).await?;
-        let flushes = txn.durability == Durability::Sync || self.drive.chance.one_in(20);
+        let flushes = txn.durability == Durability::Sync
+            || !self.is_lazy.load(Ordering::Relaxed) && self.drive.chance.one_in(20);
         let steps = self.history.note(Step::Commit(txn));
         if self.barrier.lock().as_ref().is_some_and(|it| it.is_clean()) {
             self.cleared.fetch_max(steps, Ordering::Relaxed);
@@ -405,6 +409,14 @@ impl ZoneDisk for TestZone {
 
     async fn durable_revision(&self, generation: u64) -> Option<Revision> {
         *self.states.lock().get(&generation)?.flushed.lock()
+    }
+
+    async fn close_state(&self, generation: u64) -> Result<()> {
+        let rows = self.states.lock()[&generation].clone();
+        rows.flush().await.unwrap_err();
+        let durable = Arc::new(rows.after_crash().await);
+        self.states.lock().insert(generation, durable);
+        Ok(())
     }
 
     async fn discard_state(&self, generation: u64) -> Result<()> {

@@ -21,6 +21,7 @@ use super::world::{NetworkFaults, SharedRng, World};
 use crate::state::read_blob;
 use crate::{Leadership, ROOT, ZoneDisk};
 
+mod asynchronous;
 mod faults;
 
 use faults::{disturb_time, fault, lose_rows, restart_all};

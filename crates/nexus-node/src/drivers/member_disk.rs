@@ -303,11 +303,20 @@ impl ZoneDisk for ZoneFiles {
         Some(self.states.lock().await.get(&generation)?.last_flushed())
     }
 
-    async fn discard_state(&self, generation: u64) -> Result<()> {
+    fn needs_quorum(&self, key: &[u8]) -> bool {
+        nexus_fs::needs_quorum(key)
+    }
+
+    async fn close_state(&self, generation: u64) -> Result<()> {
         if let Some(open) = self.states.lock().await.remove(&generation) {
-            // A damaged store does not close cleanly, and nothing in this one is needed.
+            // The store does not close cleanly if it is damaged or its barrier fails.
             drop(RedbMetastore::close(&open).await);
         }
+        Ok(())
+    }
+
+    async fn discard_state(&self, generation: u64) -> Result<()> {
+        self.close_state(generation).await?;
         let config = self.config_of(generation);
         blocking(move || RedbMetastore::remove(&config)).await
     }

@@ -8,20 +8,25 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use nexus_driver_raft::{self as driver, Cluster, Following, Leadership, ROOT};
+use nexus_driver_raft::{self as driver, Cluster, Following, Leadership, ROOT, ZoneCopies};
 use nexus_fs::{Housekeeper, Stores};
 use nexus_host::{ReadBarrier, SharedZone, SharedZones, Term, for_the_leader};
 use nexus_kernel::{Error, Kind, Metastore, Result, Revision};
 use nexus_placement::{Assignment, Member, NodeId};
 use nexus_server::gateway::{Lane, Transport};
+use nexus_server::mechanisms::Copies;
 use nexus_server::member::{Condition, MemberZones, Replication};
 use nexus_server::{ClusterAdmin, Stream};
+use nexus_service_api::{Clock, SystemClock};
 use nexus_store_api::{Metric, metrics};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::member_disk::MemberDisk;
 use crate::config::MemberConfig;
+use copies::RaftCopies;
+
+mod copies;
 
 pub(crate) struct Raft {
     cluster: Arc<Cluster>,
@@ -289,18 +294,12 @@ impl SharedZones for Raft {
 
     async fn open(&self, id: &str, name: &str) -> Result<SharedZone> {
         let term = self.lead(id).await?;
-        // Every request passes the read barrier, which confirms the term, so the metastore need not
-        // confirm it again.
-        let (metastore, by_lease) = (term.metastore_unconfirmed(), self.config.lease_reads);
-        let objects = match self.config.waits_for_all(name) {
-            true => term.objects_on_all(),
-            false => term.objects(),
-        };
-        Ok(SharedZone {
-            stores: Stores { metastore, objects },
-            barrier: Arc::new(LeaderBarrier { term, by_lease }),
-            is_read_only: false,
-        })
+        led(
+            term,
+            self.config.lease_reads,
+            self.config.waits_for_all(name),
+        )
+        .await
     }
 
     async fn erase(&self, id: &str) -> Result<()> {
@@ -327,11 +326,35 @@ impl SharedZones for Raft {
     }
 }
 
+/// Returns the stores of a zone that this node leads, in the zone's consistency mode.
+pub(super) async fn led(term: Leadership, by_lease: bool, on_all: bool) -> Result<SharedZone> {
+    let copies = Arc::new(RaftCopies(
+        ZoneCopies::open(term.clone(), SystemClock.now()).await?,
+    ));
+    // Every request passes the read barrier, which confirms the term, so the metastore need not
+    // confirm it again.
+    let metastore = term.metastore_unconfirmed();
+    let objects = match on_all {
+        true => term.objects_on_all(),
+        false => term.objects(),
+    };
+    Ok(SharedZone {
+        stores: Stores { metastore, objects },
+        barrier: Arc::new(LeaderBarrier {
+            term,
+            by_lease,
+            copies,
+        }),
+        is_read_only: false,
+    })
+}
+
 /// The leader's read barrier. A leader that was paused or partitioned may not know that it has been
 /// replaced, and must not serve reads from memory without confirming its term.
 struct LeaderBarrier {
     term: Leadership,
     by_lease: bool,
+    copies: Arc<RaftCopies>,
 }
 
 #[async_trait]
@@ -341,6 +364,10 @@ impl ReadBarrier for LeaderBarrier {
             true => self.term.confirm_by_lease(then).await,
             false => self.term.confirm_since(then).await,
         }
+    }
+
+    fn copies(&self) -> Option<Arc<dyn Copies>> {
+        Some(self.copies.clone())
     }
 
     async fn admit_change(&self) -> Result<()> {

@@ -181,6 +181,7 @@ fn tombstone(head: &Head, epoch: u64) -> Head {
         vote: head.vote,
         is_witness: head.is_witness,
         listed_at: head.listed_at,
+        acknowledged: head.acknowledged,
         membership: Some(Membership {
             recovered_at: head.members().recovered_at,
             ..Membership::default()
