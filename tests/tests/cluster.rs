@@ -13,6 +13,7 @@ use nexus_tests::{Cli, Cluster, Home, Http, Polling, Process, Random, WAIT_MAX, 
 use rustix::process::{Pid, Signal, kill_process};
 
 mod asynchronous;
+mod atomic;
 mod bucket;
 mod care;
 mod database;

@@ -5,6 +5,7 @@ use nexus_tests::{Cli, Node};
 
 use crate::sharing::ok;
 
+mod atomic;
 mod bad_peers;
 mod border;
 mod commands;
@@ -54,6 +55,10 @@ fn mounts_work_between_the_members_of_a_cluster() {
         "tags_are_found",
         // It restarts only one member with the key.
         "has_a_master_key",
+        // These need a single node's data folder, hook programs or modes.
+        "zone_format_11",
+        "hooks_of_each_zone",
+        "what_cannot_be_atomic",
     ];
     let skips = for_single_nodes
         .into_iter()

@@ -31,6 +31,8 @@ const WIDE: &[&str] = &[
     "a_large_directory_is_listed_whole",
     "killed_at_every_commit",
     "doubles_no_step",
+    "concurrent_transfers_keep_the_total",
+    "no_reader_sees_half_of_a_batch",
     "runs_go_on_where",
     "reopened_and_collected_agrees",
     "on_local_stores_agrees",

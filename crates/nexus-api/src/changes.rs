@@ -193,7 +193,7 @@ pub enum BatchStep {
 /// The result of a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct BatchChanged {
-    /// The result of each step, in order. All results have the same revision.
+    /// The result of each step, in order. All results in one zone have the same revision.
     pub changes: Vec<Changed>,
 }
 

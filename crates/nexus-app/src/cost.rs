@@ -5,6 +5,7 @@
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::*;
 use nexus_dispatch::{Answering, AnyRequest};
+use nexus_federation::BatchPart;
 use nexus_kernel::{ByteStream, Result};
 use nexus_resources::cpu::offload;
 use nexus_resources::memory::{self, Growing};
@@ -40,7 +41,10 @@ impl Cost {
         let lists_tree = request
             .get()
             .is_some_and(|list: &ListDirectory| list.recursive);
-        if let Some(batch) = request.get() {
+        if let Some(batch) = request
+            .get::<Batch>()
+            .or(request.get::<BatchPart>().map(BatchPart::batch))
+        {
             Self::of_batch(batch)
         } else if is!(
             Copy,

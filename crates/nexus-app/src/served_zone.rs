@@ -196,6 +196,12 @@ impl ServedZone {
     /// Starts replication between sites, jobs, workflows, webhooks and exporters.
     pub(crate) fn start_automation(&self) {
         if let Ok(site) = self.site() {
+            tokio::spawn(
+                self.app
+                    .closing
+                    .clone()
+                    .run_until_cancelled_owned(site.resolve_parts()),
+            );
             site.attach_mechanisms();
             if self.is_root() {
                 tokio::spawn(

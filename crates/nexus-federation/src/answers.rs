@@ -116,6 +116,7 @@ outward! {
     SearchStatus { part unreadable, part incomplete }
     Unreadable { path path }
     FileText {}
+    crate::two_phase::Destination {}
 }
 
 /// Implements [`Outward`] for the two types of log record. A change from before the mounted

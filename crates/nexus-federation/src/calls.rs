@@ -21,6 +21,7 @@ use crate::records::Reference;
 use crate::sent::{Proto, SentContext};
 use crate::site::{Located, Site, no_such_zone};
 use crate::sites::messages::{ModeCall, Payload, RosterCall};
+use crate::two_phase::TransactionCall;
 
 /// How often a repeatable call is sent while its responses are lost.
 const TRIES_MAX: usize = 3;
@@ -69,6 +70,7 @@ pub(crate) enum Call {
     /// Fails if anything refers to the zone, and otherwise returns the references that it holds.
     PrepareDestroy,
     Root(RootCall),
+    Transaction(TransactionCall),
     Mode(ModeCall),
     /// Delivers a message from another site to the zone's synchroniser.
     Synchronise {
@@ -116,6 +118,15 @@ pub(crate) struct RoleChange {
 }
 
 impl Call {
+    /// Returns whether the call is a step of a transaction, which cannot commit on a node that has
+    /// lost the zone.
+    fn is_fenced_by_commit(&self) -> bool {
+        match self {
+            Self::Guest(call) => call.is_from_coordinator(),
+            call => matches!(call, Self::Transaction(TransactionCall::Finish { .. })),
+        }
+    }
+
     fn is_repeatable(&self) -> bool {
         use RootCall::{CreateZone, DestroyZone, Lock, SkipRevisions};
         match self {
@@ -146,6 +157,7 @@ impl Call {
             Self::Attach { .. }
             | Self::Release { .. }
             | Self::SetRole(_)
+            | Self::Transaction(_)
             | Self::CloseHistory { .. }
             | Self::Reconcile { .. } => true,
             Self::FindDirectory { .. }
@@ -289,7 +301,9 @@ impl Site {
     fn run(self, call: Call) -> Replying<'static> {
         Box::pin(run_to_completion(async move {
             // Replies come from memory, which is out of date on a node that has lost the zone.
-            self.node.confirm_leadership().await?;
+            if !call.is_fenced_by_commit() {
+                self.node.confirm_leadership().await?;
+            }
             self.execute(call).await
         }))
     }
@@ -321,6 +335,7 @@ impl Site {
             Call::Reconcile { also_mounts } => {
                 reply(self.reconcile_zone(also_mounts).map(Proto).map(Ok))
             }
+            Call::Transaction(call) => self.execute_transaction_call(call).boxed(),
             Call::PrepareDestroy => reply(self.prepare_destroy()),
             Call::Mode(call) => self.answer_mode_call(call).boxed(),
             Call::Synchronise { from, body } => reply(self.synchronise(from, body)),

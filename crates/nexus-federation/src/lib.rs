@@ -15,6 +15,7 @@
 //! | `calls`, `managing`, `topology`, `lease` | What zones ask of each other to manage mounts |
 //! | `member`, `sent`, `idempotency` | Mounts of zones that another node of the cluster serves |
 //! | `invitation`, `sharing`, `joining`, `peer` | Mounts between clusters |
+//! | `two_phase` | Batches and renames that are atomic across zones |
 //! | `replica` | A zone whose Raft group spans sites: its isolation, and forwarding to its leader |
 //! | `sites`, `mechanisms` | Consistency modes, and zones that have copies at several sites |
 //! | `tree_watch` | The change feeds of several zones as one stream |
@@ -56,6 +57,7 @@ mod state;
 mod topology;
 mod trash;
 mod tree_watch;
+mod two_phase;
 mod zone_space;
 
 pub use claim::GUEST_HEADER;
@@ -67,3 +69,4 @@ pub use site::{Located, Node, ROOT_ADMINISTRATOR_SUFFIX, Site, WeakSite, is_root
 pub use sites::is_site_credential;
 pub use state::{Federation, NewRouter, keep_revocations, session};
 pub use tree_watch::watch_tree;
+pub use two_phase::BatchPart;

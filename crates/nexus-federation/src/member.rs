@@ -7,7 +7,7 @@ use async_stream::try_stream;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures::stream::BoxStream;
-use nexus_api::{Changed, LineageEntry, LogPage, ReadLog, Record, Right, Version};
+use nexus_api::{BatchChanged, Changed, LineageEntry, LogPage, ReadLog, Record, Right, Version};
 use nexus_dispatch::requests::{ListVersionSources, RemoveDirectory, Watch};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher, Idempotency, Items, Remote};
 use nexus_kernel::{Error, Result};
@@ -24,6 +24,7 @@ use crate::entrance::check_watch;
 use crate::idempotency;
 use crate::sent::{Proto, SentContext, SentPrincipal};
 use crate::site::Site;
+use crate::two_phase::{BatchPart, Destination, LocateZones};
 
 use key_watch::KeyWatch;
 
@@ -77,6 +78,8 @@ pub(crate) struct GuestCall {
 
 #[derive(Serialize, Deserialize)]
 enum GuestRequest {
+    LocateZones(LocateZones),
+    BatchPart(BatchPart),
     RemoveDirectory {
         path: String,
         recursive: bool,
@@ -90,12 +93,28 @@ enum GuestRequest {
 
 impl GuestCall {
     pub(crate) fn is_change(&self) -> bool {
-        matches!(self.request, GuestRequest::RemoveDirectory { .. })
+        matches!(
+            self.request,
+            GuestRequest::RemoveDirectory { .. } | GuestRequest::BatchPart(_)
+        )
+    }
+
+    pub(crate) fn is_from_coordinator(&self) -> bool {
+        matches!(
+            self.request,
+            GuestRequest::LocateZones(_) | GuestRequest::BatchPart(_)
+        )
     }
 }
 
 impl GuestRequest {
     fn of(request: &AnyRequest) -> Option<Self> {
+        if let Some(paths) = request.get::<LocateZones>() {
+            return Some(Self::LocateZones(paths.clone()));
+        }
+        if let Some(part) = request.get::<BatchPart>() {
+            return Some(Self::BatchPart(part.clone()));
+        }
         if let Some(RemoveDirectory { path, recursive }) = request.get().cloned() {
             return Some(Self::RemoveDirectory { path, recursive });
         }
@@ -242,15 +261,26 @@ impl Site {
             via: caller.via,
             request,
         });
-        let is_change = call.is_change();
+        let read: fn(Value) -> Result<AnyAnswer> = match call.request {
+            GuestRequest::LocateZones(_) => {
+                |reply| decode::<Vec<Destination>>(reply).map(AnyAnswer::new)
+            }
+            GuestRequest::BatchPart(_) => |reply| {
+                let changes = decode::<Option<Proto<BatchChanged>>>(reply)?;
+                Ok(AnyAnswer::new(changes.map(|it| it.0)))
+            },
+            GuestRequest::RemoveDirectory { .. } => {
+                |reply| Ok(AnyAnswer::new(decode::<Proto<Changed>>(reply)?.0))
+            }
+            GuestRequest::ListVersionSources { .. } => |reply| {
+                let versions = decode::<SentVersions>(reply)?.into_iter();
+                let versions =
+                    versions.map(|(version, source)| (version.0, source.map(|it| it.0.0)));
+                Ok(AnyAnswer::new(versions.collect::<Versions>()))
+            },
+        };
         let reply = self.try_call(zone, Call::Guest(call)).await?;
-        let reply = reply.ok_or_else(mount_ended)?;
-        if is_change {
-            return Ok(AnyAnswer::new(decode::<Proto<Changed>>(reply)?.0));
-        }
-        let versions = decode::<SentVersions>(reply)?.into_iter();
-        let versions = versions.map(|(version, source)| (version.0, source.map(|it| it.0.0)));
-        Ok(AnyAnswer::new(versions.collect::<Versions>()))
+        read(reply.ok_or_else(mount_ended)?)
     }
 
     pub(crate) async fn serve_guest_call(&self, call: GuestCall) -> Result<Value> {
@@ -268,6 +298,16 @@ impl Site {
             via: call.via,
         };
         match call.request {
+            GuestRequest::LocateZones(paths) => {
+                let answer = self.dispatch(&caller, AnyRequest::new(paths)).await?;
+                Ok(encode(answer.into_inner::<Vec<Destination>>()))
+            }
+            GuestRequest::BatchPart(part) => {
+                let answer = self.dispatch(&caller, AnyRequest::new(part)).await?;
+                Ok(encode(
+                    answer.into_inner::<Option<BatchChanged>>().map(Proto),
+                ))
+            }
             GuestRequest::RemoveDirectory { path, recursive } => {
                 let request = AnyRequest::new(RemoveDirectory { path, recursive });
                 let changed: Changed = self.dispatch(&caller, request).await?.into_inner();

@@ -16,7 +16,7 @@ use crate::sent::Proto;
 use crate::site::Site;
 
 /// The fact that names what keeps a zone from being destroyed.
-const HELD_BY: &str = "held_by";
+pub(crate) const HELD_BY: &str = "held_by";
 
 /// A reference that a zone holds, with all that is needed to release it once that zone is destroyed.
 #[derive(Serialize, Deserialize)]
@@ -234,6 +234,7 @@ impl Site {
             let holder = reference.holder.as_deref().unwrap_or("an invitation");
             return Err(still_mounted(&self.state.name, holder));
         }
+        self.resolve_participants().await?;
         let mounts = self.state.mounts.all();
         Ok(mounts.values().filter_map(|it| self.held_by(it)).collect())
     }

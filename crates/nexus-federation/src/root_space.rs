@@ -48,6 +48,10 @@ impl Space for RootSpace {
         self
     }
 
+    fn site(&self) -> &Site {
+        &self.site
+    }
+
     fn home(&self, who: &Context) -> Session {
         self.site.state.files(who)
     }

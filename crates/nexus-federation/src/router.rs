@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures::{FutureExt, StreamExt, stream};
 use nexus_api::{
-    At, Copy, ErasePath, FindByMetadata, FindByTag, GetSearchStatus, Glob, Grep, ListDirectory,
-    ListLocks, ListMounts, MakeSymlink, MeasureUsage, Right, SearchPassages, Undo, Whoami,
-    ZONE_MOUNT,
+    At, Batch, Copy, ErasePath, FindByMetadata, FindByTag, GetSearchStatus, Glob, Grep,
+    ListDirectory, ListLocks, ListMounts, MakeSymlink, MeasureUsage, Rename, Right, SearchPassages,
+    Undo, Whoami, ZONE_MOUNT,
 };
 use nexus_dispatch::requests::{
     BeginUpload, Body, ContinueUpload, Feed, FindMissingGlobBase, Watch, WriteFile,
@@ -23,6 +23,7 @@ use crate::feeds;
 use crate::mapping::split_resource;
 use crate::rules::{Rule, rule_of};
 use crate::space::{Point, Space};
+use crate::two_phase::{BatchPart, LocateZones};
 
 mod copying;
 mod erasing;
@@ -40,9 +41,11 @@ pub use uploading::upload_state;
 /// During a split, a streamed content of up to this size is kept, so that its write can be repeated.
 const REPEATABLE_BYTES_MAX: usize = 4 << 20;
 
+const SEVERAL_ZONES: &str = "the paths are in different zones, and this operation works in one zone; copy the files to one zone first";
+
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Router {
-    space: Arc<dyn Space>,
+    pub space: Arc<dyn Space>,
 }
 
 #[compile_once]
@@ -101,6 +104,8 @@ impl Router {
             SearchPassages => search,
             GetSearchStatus => search_status,
             Copy => copy,
+            LocateZones => locate_zones,
+            BatchPart => batch_part,
             MakeSymlink => symlink,
             Undo => undo,
             ErasePath => erase,
@@ -118,14 +123,21 @@ impl Router {
             self.check_stays(&caller.context, &mut request).await?;
             return self.space.own().dispatch(caller, request).await;
         };
-        match self.locate(&caller.context, rule, &mut request).await? {
-            Some(point) => point.dispatch(caller, request).await,
-            None => self.space.own().dispatch(caller, request).await,
+        match self.locate(&caller.context, rule, &mut request).await {
+            Ok(Some(point)) => point.dispatch(caller, request).await,
+            Ok(None) => self.space.own().dispatch(caller, request).await,
+            Err(error)
+                if error.message() == SEVERAL_ZONES
+                    && (request.get::<Batch>().is_some() || request.get::<Rename>().is_some()) =>
+            {
+                self.across_zones(caller, request).await
+            }
+            Err(error) => Err(error),
         }
     }
 
     /// Returns the mount point that a request passes through, after making its paths relative to it.
-    async fn locate(
+    pub(crate) async fn locate(
         &self,
         who: &Context,
         rule: &Rule,
@@ -140,23 +152,24 @@ impl Router {
             resource.truncate(inner.len());
             return self.space.point(who, ino).await.map(Some);
         }
-        let (mut found, mut stays) = (None::<Point>, false);
+        let (mut found, mut stays, mut rests) = (None::<Point>, false, Vec::new());
         for (path, enters) in parts.paths {
             match self.space.locate(who, path, &parts.at, enters).await? {
                 Some((point, rest)) => {
                     stays |= found.is_some_and(|other| other.mount.ino != point.mount.ino);
-                    (found, *path) = (Some(point), rest);
+                    found = Some(point);
+                    rests.push((path, rest));
                 }
                 None => stays = true,
             }
         }
         match found {
-            Some(point) if stays => Err(point.across(
-                "the paths are in different zones, and one operation works in one zone; copy and \
-                 then remove, as `nexus mv` does",
-            )),
+            Some(point) if stays => Err(point.across(SEVERAL_ZONES)),
             None if is_change => check_fences(who).map(|()| None),
-            found => Ok(found),
+            found => {
+                rests.into_iter().for_each(|(path, rest)| *path = rest);
+                Ok(found)
+            }
         }
     }
 
@@ -216,7 +229,7 @@ impl Router {
     }
 
     /// Serves a request that is one of several that serve the caller's.
-    async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
+    pub(crate) async fn call<R: Request>(&self, who: &Context, request: R) -> Result<R::Answer> {
         let caller = Caller::new(who.clone());
         Ok(self
             .serve(&caller, AnyRequest::new(request))

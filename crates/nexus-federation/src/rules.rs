@@ -16,6 +16,7 @@ use nexus_proto::v1;
 
 use crate::answers::Outward;
 use crate::mapping::Mapping;
+use crate::two_phase::{BatchPart, LocateZones};
 
 /// The fields of a request that depend on the zone that it is sent to.
 #[derive(Default)]
@@ -93,13 +94,24 @@ impl<'a> Parts<'a> {
         self
     }
 
-    fn step(self, step: &'a mut BatchStep) -> Self {
+    pub(crate) fn step(self, step: &'a mut BatchStep) -> Self {
         match step {
             BatchStep::Write { path, .. } | BatchStep::Mkdir { path, .. } => self.enters([path]),
             BatchStep::Remove { path, .. } => self.entries([path]),
             BatchStep::Rename { from, to, .. } => self.entries([from, to]),
             BatchStep::Copy { from, to, .. } => self.enters([from, to]),
         }
+    }
+
+    fn part(self, part: &'a mut BatchPart) -> Self {
+        let steps = part.batch.0.steps.iter_mut().zip(&part.transfers);
+        steps.fold(self, |parts, (step, transfer)| {
+            let mut parts = parts.step(step);
+            if let (Some(_), Some((_, enters))) = (transfer, parts.paths.last_mut()) {
+                *enters = false;
+            }
+            parts
+        })
     }
 
     fn log(self, log: &'a mut ReadLog) -> Self {
@@ -227,6 +239,8 @@ fn changes(rules: &mut Rules) {
         Remove => p.entries([&mut r.path]).durability(r.durability);
         RemoveDirectory => p.entries([&mut r.path]);
         Batch => r.steps.iter_mut().fold(p, Parts::step).durability(r.durability);
+        BatchPart, by never => p.part(r);
+        LocateZones => Parts { paths: r.0.iter_mut().map(|it| (&mut it.0, it.1)).collect(), ..p };
         Sync => p;
     }
 }

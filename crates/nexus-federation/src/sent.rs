@@ -163,6 +163,7 @@ impl From<ContextFields> for SentContext {
 }
 
 /// A request or response of the API, which is serialised as its protobuf message.
+#[derive(Clone)]
 pub(crate) struct Proto<T>(pub T);
 
 impl<T: Wire + Clone> Serialize for Proto<T> {

@@ -10,6 +10,7 @@ use crate::root_space::RootSpace;
 use crate::router::Router;
 use crate::site::Site;
 use crate::splitting::Narrowing;
+use crate::two_phase;
 
 impl Dispatcher for Site {
     fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
@@ -41,7 +42,12 @@ impl Site {
             Narrowing::of(&request),
             request.get::<ErasePath>().is_some(),
         );
-        if !self.state.has_mounts() && caller.via.is_empty() && narrowing.is_none() && !erases {
+        if !self.state.has_mounts()
+            && caller.via.is_empty()
+            && narrowing.is_none()
+            && !erases
+            && !two_phase::is_from_coordinator(&request)
+        {
             return self.own.dispatch(caller, request);
         }
         Box::pin(async move {

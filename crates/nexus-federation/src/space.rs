@@ -14,6 +14,7 @@ use nexus_service_api::{Context, Fence};
 use crate::mapping::{Mapping, Side, split_resource};
 use crate::records::{MountRecord, Target};
 use crate::rules::rule_of;
+use crate::site::Site;
 
 /// A tree that a caller sees: a zone, or a composed root. Its methods return only the mount points
 /// that the caller may see.
@@ -21,6 +22,9 @@ use crate::rules::rule_of;
 pub(crate) trait Space: Send + Sync + 'static {
     /// Returns the dispatcher for the part of the tree that is not mounted.
     fn own(&self) -> &dyn Dispatcher;
+
+    /// Returns the zone that stores the tree's mounts.
+    fn site(&self) -> &Site;
 
     /// Returns the caller's handle on its home zone.
     fn home(&self, who: &Context) -> Session;

@@ -42,6 +42,10 @@ impl Space for Site {
         &*self.own
     }
 
+    fn site(&self) -> &Site {
+        self
+    }
+
     fn home(&self, who: &Context) -> Session {
         self.state.files(who)
     }

@@ -57,6 +57,8 @@
 //! }
 //! ```
 
+#[doc(hidden)]
+pub mod across_zones;
 mod activity;
 mod archive;
 mod attached;

@@ -401,6 +401,17 @@ impl Session {
         if steps.is_empty() {
             return Ok(Vec::new());
         }
+        let steps = self.store_batch(steps, durability).await?;
+        self.run_all(&steps, durability).await
+    }
+
+    /// Stores the contents of a batch, and returns its steps.
+    #[nexus_macros::declare_send]
+    pub(crate) async fn store_batch(
+        &self,
+        steps: Vec<BatchStep>,
+        durability: Durability,
+    ) -> Result<Vec<Step>> {
         self.check_batch(&steps).await?;
         for step in &steps {
             if let BatchStep::Copy { from, .. } = step {
@@ -418,7 +429,7 @@ impl Session {
         if durability == Durability::Sync && prepared.iter().any(Step::brings_a_blob) {
             self.zone.content.sync().await?;
         }
-        self.run_all(&prepared, durability).await
+        Ok(prepared)
     }
 
     /// Checks the caller's permissions for a batch before its contents are stored.

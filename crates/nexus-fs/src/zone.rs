@@ -110,6 +110,7 @@ impl Zone {
         quota: Option<Quota>,
     ) -> Result<Self> {
         let shared = open_shared(stores, authorizer, config, quota).await?;
+        shared.recover_prepared().await?;
         shared.look_for_run_forks().await?;
         handles::remove_orphans(&shared.tree).await?;
         crate::quotas::load(&shared.tree).await?;
@@ -175,7 +176,8 @@ impl Zone {
     }
 
     /// Runs one pass of retention, for a zone that is about to be closed for a long time. Returns
-    /// `false`, without doing so, while deleted trees are still being purged.
+    /// `false`, without doing so, while deleted trees are still being purged or a change across
+    /// zones is unfinished.
     ///
     /// # Errors
     ///
@@ -184,7 +186,9 @@ impl Zone {
         if self.background.is_none() {
             return Ok(true);
         }
-        if self.shared.first_row(keys::purge_queue()).await?.is_some() {
+        if self.shared.prepared.is_holding()
+            || self.shared.first_row(keys::purge_queue()).await?.is_some()
+        {
             return Ok(false);
         }
         Box::pin(crate::retention::run_once(&self.shared))

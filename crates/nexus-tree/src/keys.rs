@@ -34,7 +34,7 @@
 //! | `s` | name | a setting |
 //! | `r` | 1 if secret or 0, service, 0, name | a service row |
 //! | `R` | the same, 0, end revision | the service row until that revision |
-//! | `v` | name | the filesystem's own variables: format, counters |
+//! | `v` | name | the filesystem's own variables: format, counters, and [transactions across zones](crate::prepared) |
 //! | `j` | session, 0, revision | empty; an index of operations by session |
 //! | `g` | name | a snapshot |
 //! | `G` | directory ino, number | the name of a snapshot of the directory; under 0, the last number used |

@@ -39,6 +39,7 @@ pub mod path;
 pub mod pins;
 pub mod places;
 pub mod points;
+pub mod prepared;
 pub mod quota;
 pub mod receipts;
 pub mod records;

@@ -32,7 +32,7 @@ impl Tree {
             .observe(Arc::new(Observer { tree, settled }))
             .await?;
         self.floor.raise(Floor::load(&*self.metastore).await?.get());
-        Ok(())
+        self.follow_prepared().await
     }
 
     /// Lets a service follow its rows, so that their changes do not end [`follow`](Self::follow).
@@ -103,6 +103,7 @@ impl CommitObserver for Observer {
     fn before(&self, ops: &[Op]) -> Option<AfterCommit> {
         let tree = self.tree.upgrade()?;
         let services = self.prepare_services(&tree, ops)?;
+        let prepared = tree.observe_prepared(ops).ok()?;
         let (mut changing, mut floor, mut may_move) = (Changing::default(), Revision::ZERO, false);
         for op in ops {
             match op {
@@ -120,6 +121,9 @@ impl CommitObserver for Observer {
             }
         }
         Some(Box::new(move |applied| {
+            if let Some(prepared) = prepared {
+                prepared(applied);
+            }
             let Some(revision) = applied else {
                 return tree.cache.unchanged(changing);
             };
@@ -133,7 +137,7 @@ impl CommitObserver for Observer {
     }
 }
 
-fn drop_from_cache(tree: &Tree, changing: &mut Changing, key: &Bytes) {
+pub(crate) fn drop_from_cache(tree: &Tree, changing: &mut Changing, key: &Bytes) {
     let Some(([tag, ino @ ..], name)) = key.split_first_chunk::<9>() else {
         return;
     };

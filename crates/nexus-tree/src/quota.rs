@@ -170,6 +170,11 @@ impl Meter {
         self.state.lock().0 = quota;
     }
 
+    /// Counts the files and bytes of a commit that had no reservation.
+    pub(crate) fn add(&self, (files, bytes): (i64, i64)) {
+        self.state.lock().1 += Load { files, bytes };
+    }
+
     /// Returns the number of files and bytes that count against the quota.
     pub fn used(&self) -> (u64, u64) {
         let held = self.state.lock().1.growth();
@@ -256,6 +261,11 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
+    /// Returns the files and bytes that the commit adds.
+    pub(crate) fn change(&self) -> (i64, i64) {
+        (self.change.files, self.change.bytes)
+    }
+
     pub(crate) fn applied(mut self) {
         self.back = self.back - self.change;
     }

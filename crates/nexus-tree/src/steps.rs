@@ -19,6 +19,7 @@ use crate::types::{
     Changed, Ino, MkdirOptions, MoveOptions, RemoveOptions, SetAttributes, WriteOptions,
 };
 
+mod across_zones;
 mod attributes;
 mod by_inode;
 mod copy;
@@ -27,15 +28,18 @@ mod link;
 mod make;
 mod remove;
 mod rename;
+mod transfer;
 mod warnings;
 mod write;
 
+pub use across_zones::Phase;
 pub use attributes::{FACT_KEYS, KEY_BYTES_MAX, KEYS_MAX, VALUE_BYTES_MAX};
 pub use attributes::{put_metadata, set_attributes_of, set_metadata_of};
 pub use by_inode::{ByInode, Child, no_such_key};
 pub use helpers::{Slot, set_author};
 pub use link::LINKS_MAX;
 pub use remove::{clear_metadata, is_empty, stays_empty, unlink};
+pub use transfer::Transfer;
 pub use write::replace_content;
 
 /// The maximum number of attempts for a change that keeps conflicting. Each conflict means that
@@ -213,11 +217,7 @@ impl Caller {
                 }
                 tokio::task::yield_now().await;
             }
-            Err(Error::conflict(
-                "the change kept conflicting with concurrent changes to the same files; \
-                     try again",
-            )
-            .with("attempts", ATTEMPTS_MAX))
+            Err(kept_conflicting())
         })
     }
 
@@ -231,6 +231,13 @@ impl Caller {
             Err(refused) => Err(refused),
         }
     }
+}
+
+fn kept_conflicting() -> Error {
+    Error::conflict(
+        "the change kept conflicting with concurrent changes to the same files; try again",
+    )
+    .with("attempts", ATTEMPTS_MAX)
 }
 
 /// Applies the steps in order, and returns the warnings of each step.

@@ -26,6 +26,7 @@ use crate::keys;
 use crate::lost::LostRevisions;
 use crate::moments::Moments;
 use crate::mounts::MountPoints;
+use crate::prepared::Prepared;
 use crate::quota::{Meter, MeteredObjects, MeteredRows, Quotas};
 use crate::records::{self, InodeRecord};
 use crate::subtree_leases::SubtreeLeases;
@@ -69,6 +70,7 @@ pub struct Tree {
     pub topology: AtomicU64,
     pub moments: Moments,
     pub mounts: MountPoints,
+    pub prepared: Arc<Prepared>,
     pub directory_leases: DirectoryLeases,
     pub subtree_leases: SubtreeLeases,
     pub(crate) row_followers: crate::observer::RowFollowers,
@@ -146,8 +148,13 @@ impl Tree {
         mut config: TreeConfig,
     ) -> Result<Self> {
         let quotas = Quotas::default();
+        let prepared = Arc::new(Prepared::default());
         let stores = Stores {
-            metastore: Arc::new(MeteredRows(stores.metastore, Arc::clone(&quotas.storage))),
+            metastore: Arc::new(MeteredRows(
+                stores.metastore,
+                Arc::clone(&quotas.storage),
+                Arc::clone(&prepared),
+            )),
             objects: Arc::new(MeteredObjects(stores.objects, Arc::clone(&quotas.storage))),
         };
         let metastore = Arc::clone(&stores.metastore);
@@ -178,6 +185,7 @@ impl Tree {
             run_forks: AtomicBool::new(false),
             topology: AtomicU64::new(topology),
             mounts: MountPoints::default(),
+            prepared,
             directory_leases: DirectoryLeases::default(),
             subtree_leases: SubtreeLeases::default(),
             row_followers: Default::default(),

@@ -46,6 +46,7 @@ mod quotas;
 mod replacing;
 
 pub use commit::Committed;
+pub(crate) use commit::Preparation;
 use erasing::Erased;
 use forked::Forked;
 use lineage::Derived;

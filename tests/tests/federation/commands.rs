@@ -126,7 +126,10 @@ fn a_move_between_zones_never_loses_a_file_or_a_restriction() {
     assert_eq!(ok(&cli, "ls /eng/d"), "f");
     ok(&cli, "write /own other");
     ok(&cli, "ln -s f /eng/d/link");
-    refused(&cli, "mv /own /eng/d/link", "symbolic link");
+    ok(&cli, "write /alias/g other");
+    refused(&cli, "mv /alias/g /eng/d/link", "symbolic link");
+    ok(&cli, "mv /own /eng/d/link");
+    assert_eq!(ok(&cli, "cat /eng/d/link"), "other");
     assert_eq!(ok(&cli, "cat /eng/d/f"), "kept");
     for line in [
         "ln -s a /one",

@@ -128,7 +128,7 @@ fn a_watch_follows_the_zones_below_it_and_resumes() {
 }
 
 #[test]
-fn a_rename_between_zones_is_refused_and_mv_copies_instead() {
+fn a_rename_of_a_tree_between_zones_is_refused_and_mv_copies_instead() {
     let (home, other) = (Home::new(), Home::new());
     let (node, peer) = (home.start(), other.start());
     let (cli, http) = (node.cli(), node.http());

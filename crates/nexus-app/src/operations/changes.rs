@@ -6,6 +6,7 @@ use nexus_api::{
 };
 use nexus_dispatch::expected_etag;
 use nexus_dispatch::requests::RemoveDirectory;
+use nexus_federation::BatchPart;
 use nexus_fs::{
     EditOptions, MkdirOptions, MoveOptions, Precondition, RemoveOptions, SetAttributes,
     WriteOptions,
@@ -47,6 +48,21 @@ pub(super) fn serve(table: &mut Table) {
     table.handle(|call, RemoveDirectory { path, recursive }| async move {
         let options = ask!(RemoveOptions { recursive });
         call.files.rmdir(&path, options).await.map(Into::into)
+    });
+    table.handle(|call, part: BatchPart| async move {
+        let steps = part
+            .batch()
+            .steps
+            .iter()
+            .map(|one| step(one.clone(), Durability::Sync))
+            .collect::<Result<_>>()?;
+        let changes = call
+            .files
+            .batch_part(steps, part.transfers, part.phase)
+            .await?;
+        Ok(changes.map(|changes| BatchChanged {
+            changes: changes.into_iter().map(Into::into).collect(),
+        }))
     });
     contents(table);
 }

@@ -22,8 +22,9 @@ Examples:
   nexus mv /a.txt /docs/           Move a file into a directory
   nexus mv /live /staged --exchange
 
-A directory of any size is moved in one commit. Between zones, everything is copied before the source
-is removed; if that is interrupted, run the same command again.")]
+A directory of any size is moved in one commit. A file of up to 32 MiB also moves atomically between
+the strong zones of a cluster. Anything else is copied to the other zone before the source is removed;
+if that is interrupted, run the same command again.")]
 pub struct Mv {
     /// The file or directory to move
     from: RemotePath,

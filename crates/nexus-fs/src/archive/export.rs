@@ -13,6 +13,7 @@ use nexus_kernel::{ByteStream, Entry, Error, KeyRange, Kind, MetastoreSnapshot, 
 use nexus_macros::compile_once;
 use nexus_resources::cpu::offload;
 use nexus_resources::memory::{self, Reservation};
+use nexus_tree::prepared::is_prepared_row;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
@@ -52,6 +53,7 @@ impl Session {
     /// [`EXPORTS_MAX`] other exports are running, and any error from the stores.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
         let mut held = self.hold_content().await?;
+        self.zone.prepared.admit_export().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
         let housekeeping = self.zone.housekeeping.get().cloned();
         held.exporting = housekeeping.map(|it| it.exporting(snapshot.revision()));
@@ -192,7 +194,10 @@ impl Export {
         let mut range = keys::everything();
         while let Some(page) = next_page(snapshot, &mut range).await? {
             for row in page {
-                if (keys::is_secret(&row.key) && !options.secrets) || is_upload_row(&row.key) {
+                if (keys::is_secret(&row.key) && !options.secrets)
+                    || is_upload_row(&row.key)
+                    || is_prepared_row(&row.key)
+                {
                     continue;
                 }
                 let bytes = row.key.len() + row.value.bytes.len();

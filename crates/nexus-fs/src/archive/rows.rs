@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use nexus_archive::{HashAlgorithm as ArchiveHash, Header};
 use nexus_kernel::{Entry, Error, Result, Revision};
+use nexus_tree::prepared::is_prepared_row;
 use prost::Message;
 
 use crate::content::{CONTENT_BYTES_MAX, Delta};
@@ -306,6 +307,8 @@ impl ZoneRows {
                     _ => Err("the next inode number would reuse a number that is in use"),
                 }
             }
+            // Its operations would be applied without these checks.
+            whole if is_prepared_row(whole) => Err("an archive cannot contain a prepared change"),
             _ => text(key),
         };
         checked.map_err(|why| invalid_row(row, why))

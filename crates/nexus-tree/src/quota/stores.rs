@@ -1,4 +1,5 @@
-//! Wraps a zone's stores, so that the [`StorageMeter`] sees the changes of every feature.
+//! Wraps a zone's stores, so that the [`StorageMeter`] sees the changes of every feature, and so
+//! that every feature waits for a [prepared part](crate::prepared).
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -17,12 +18,17 @@ use nexus_kernel::{
 use nexus_service_api::helpers::Scanner;
 
 use super::storage::{StorageMeter, Store};
+use crate::prepared::Prepared;
 
 /// The number of rows that are read at a time to learn their sizes.
 const PAGE: usize = 256;
 
 /// Counts commits. Only a `Tx` knows whether a commit may be refused.
-pub(crate) struct MeteredRows(pub Arc<dyn Metastore>, pub Arc<StorageMeter>);
+pub(crate) struct MeteredRows(
+    pub Arc<dyn Metastore>,
+    pub Arc<StorageMeter>,
+    pub Arc<Prepared>,
+);
 
 impl MeteredRows {
     async fn counted_commit(&self, txn: Txn) -> Result<Commit> {
@@ -92,18 +98,26 @@ impl Metastore for MeteredRows {
     }
 
     async fn get(&self, key: &[u8], freshness: Freshness) -> Result<Option<Value>> {
+        self.2.admit_read(|part| part.writes(key)).await?;
         self.0.get(key, freshness).await
     }
 
     async fn get_many(&self, keys: &[Bytes], freshness: Freshness) -> Result<Vec<Option<Value>>> {
+        self.2
+            .admit_read(|part| keys.iter().any(|key| part.writes(key)))
+            .await?;
         self.0.get_many(keys, freshness).await
     }
 
     async fn scan(&self, scan: Scan, freshness: Freshness) -> Result<Page> {
+        self.2
+            .admit_read(|part| part.writes_in(&scan.range))
+            .await?;
         self.0.scan(scan, freshness).await
     }
 
     async fn commit(&self, txn: Txn) -> Result<Commit> {
+        let _in_flight = self.2.admit_commit(&txn).await?;
         match self.1.is_on() {
             true => Box::pin(self.counted_commit(txn)).await,
             false => self.0.commit(txn).await,

@@ -22,6 +22,10 @@ use crate::records::{DentryRecord, InodeRecord, unreadable};
 use crate::tree::Tree;
 use crate::view::View;
 
+mod preparing;
+
+pub(crate) use preparing::Preparation;
+
 #[nexus_macros::declare_send]
 impl Tx<'_> {
     /// Commits the transaction, provided that the request's leases are still held. Returns `None`
@@ -30,7 +34,19 @@ impl Tx<'_> {
     /// # Cancel safety
     ///
     /// If the future is dropped after the commit was sent, the commit continues in the background.
-    pub async fn commit(mut self, durability: Durability) -> Result<Option<Committed>> {
+    pub fn commit(
+        self,
+        durability: Durability,
+    ) -> impl Future<Output = Result<Option<Committed>>> + Send {
+        self.commit_or_prepare(durability, None)
+    }
+
+    /// Works like [`commit`](Self::commit). With a preparation, the transaction is only stored.
+    pub(crate) async fn commit_or_prepare(
+        mut self,
+        durability: Durability,
+        preparation: Option<&Preparation<'_>>,
+    ) -> Result<Option<Committed>> {
         if !self.unconditional {
             self.check_conditions().await?;
         }
@@ -70,6 +86,9 @@ impl Tx<'_> {
         }
         let mut effect = self.into_effect(room, unmounts);
         effect.admitted = admitted;
+        if let Some(preparation) = preparation {
+            return Box::pin(preparation.store(&tree, txn, effect, intents)).await;
+        }
         let (answer, effect) = InFlightCommit::new(&tree, txn, effect).answer().await;
         match answer? {
             Commit::Applied(revision) => {

@@ -14,6 +14,10 @@ impl Tx<'_> {
         self.partly = true;
     }
 
+    pub(crate) fn has_no_changes(&self) -> bool {
+        self.changes.is_empty()
+    }
+
     pub fn record(&mut self, change: ChangeRecord) -> &mut ChangeRecord {
         self.changes.push(change);
         self.changes.last_mut().expect("just pushed")

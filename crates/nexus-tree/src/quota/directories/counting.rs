@@ -31,14 +31,30 @@ impl Tree {
             return Ok(());
         }
         turn.freeze([dir].into()).await;
-        let none = BTreeSet::new();
-        let held = match dir == Ino::ROOT.0 {
-            true => Load::of_zone(&*self.metastore).await?,
-            false => self.load_below(dir, &none, &none).await?,
-        };
+        let held = self.load_of(dir).await?;
         let meter = Arc::new(Meter::of_directory(quota, held));
         quotas.change(|marks| _ = marks.meters.insert(dir, meter));
         Ok(())
+    }
+
+    /// Counts all directories with a quota again, after a commit that had no reservation.
+    pub async fn recount_directories(&self) -> Result<()> {
+        let quotas = &self.quotas.directories;
+        let turn = quotas.turn().await;
+        for (dir, meter) in &quotas.marks().meters {
+            turn.freeze([*dir].into()).await;
+            let held = self.load_of(*dir).await?;
+            meter.state.lock().1 = held;
+        }
+        Ok(())
+    }
+
+    async fn load_of(&self, dir: u64) -> Result<Load> {
+        let none = BTreeSet::new();
+        match dir == Ino::ROOT.0 {
+            true => Load::of_zone(&*self.metastore).await,
+            false => self.load_below(dir, &none, &none).await,
+        }
     }
 
     /// Returns the directories that have a quota of files or bytes, including deleted ones.

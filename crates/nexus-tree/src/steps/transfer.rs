@@ -1,0 +1,105 @@
+//! The two halves of moving a file to another zone.
+
+use async_trait::async_trait;
+use nexus_kernel::{Error, Result};
+use nexus_service_api::Action;
+use serde::{Deserialize, Serialize};
+
+use super::remove::{clear_metadata, remove_place};
+use super::{CustomStep, Step};
+use crate::errors::{exists, is_a_directory};
+use crate::prepared::transactions::MAY_RESTART;
+use crate::resolve::End;
+use crate::tx::Tx;
+use crate::types::{FileKind, Precondition, RemoveOptions};
+
+/// What turns a removal or a write into one half of a move.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Transfer {
+    /// The removed file must be in the state that was read.
+    Leaves { ino: u64, revision: u64 },
+    /// The written file gets these attributes, and keeps no metadata of a file that it replaces.
+    Arrives {
+        mode: u32,
+        uid: u32,
+        gid: u32,
+        modified: i64,
+    },
+}
+
+struct Half(Transfer, Step);
+
+impl Transfer {
+    /// Returns the step that applies a removal or a write as this half.
+    pub fn with(self, step: Step) -> Step {
+        Step::Custom(Box::new(Half(self, step)))
+    }
+}
+
+#[async_trait]
+impl CustomStep for Half {
+    async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+        match (self.0, &self.1) {
+            (Transfer::Leaves { ino, revision }, Step::Remove { path, .. }) => {
+                check_unchanged(tx, path, ino, revision).await?;
+                self.1.apply(tx).await
+            }
+            (
+                Transfer::Arrives {
+                    mode,
+                    uid,
+                    gid,
+                    modified,
+                },
+                Step::Write { path, options, .. },
+            ) => {
+                make_room(
+                    tx,
+                    path,
+                    matches!(options.precondition, Precondition::Absent),
+                )
+                .await?;
+                let ino = self.1.apply(tx).await?.expect("a write leaves a file");
+                let record = tx.inode_mut(ino).await?;
+                (record.mode, record.uid, record.gid, record.modified) = (mode, uid, gid, modified);
+                Ok(Some(ino))
+            }
+            _ => Err(Error::invalid(
+                "a move between zones consists of a removal and a write",
+            )),
+        }
+    }
+}
+
+async fn check_unchanged(tx: &mut Tx<'_>, path: &str, ino: u64, revision: u64) -> Result<()> {
+    let place = tx.resolve(path, false).await?;
+    tx.permit(Action::Delete, &place).await?;
+    if place.found()?.ino == ino {
+        let now = tx.inode(ino).await?.cloned();
+        let stored = tx.view().inode(ino).await?;
+        if stored.is_some_and(|it| it.revision.0 == revision && Some(&it.record) == now.as_ref()) {
+            return Ok(());
+        }
+    }
+    let error =
+        Error::conflict("the file changed while it was being moved to another zone; try again");
+    Err(error.with("path", path).with(MAY_RESTART, true))
+}
+
+/// Prepares the destination. A file with one name stays, so that it keeps its versions and roles.
+async fn make_room(tx: &mut Tx<'_>, path: &str, must_be_new: bool) -> Result<()> {
+    let place = tx.resolve(path, false).await?;
+    tx.permit(Action::Create, &place).await?;
+    let End::Found(dentry) = place.end else {
+        return Ok(());
+    };
+    if must_be_new {
+        return Err(exists(&place.path));
+    }
+    let has_one_name = tx.inode_mut(dentry.ino).await?.links == 1;
+    match place.kind() {
+        Some(FileKind::Directory) => Err(is_a_directory(&place.path)),
+        Some(FileKind::File) if has_one_name => clear_metadata(tx, dentry.ino).await,
+        _ => remove_place(tx, &place, &RemoveOptions::default(), false).await,
+    }
+}
