@@ -39,9 +39,13 @@ impl LostRevisions {
 }
 
 /// Returns whether a change of this row must reach a quorum even in async mode. Losing it could bring
-/// back a revoked right, give a lock two holders, or give two files the same inode number.
+/// back a revoked right, give a lock two holders, give two files the same inode number, or leave half
+/// of a change across zones that began in strong mode.
 #[must_use]
 pub fn needs_quorum(key: &[u8]) -> bool {
     // These are the tags of service rows and of locks.
-    matches!(key.first(), Some(b'r' | b'k')) || key == keys::NEXT_INO || key == keys::NEXT_PART
+    matches!(key.first(), Some(b'r' | b'k'))
+        || key == keys::NEXT_INO
+        || key == keys::NEXT_PART
+        || crate::prepared::is_transaction_row(key)
 }

@@ -20,8 +20,8 @@ mod holding;
 mod part;
 pub mod transactions;
 
-pub(crate) use part::PreparedPart;
 pub use part::is_prepared_row;
+pub(crate) use part::{PreparedPart, is_transaction_row};
 
 /// How long a part waits for its coordinator. Its zone then asks the deciding zone for the outcome.
 pub const PREPARED_FOR: Duration = Duration::from_secs(10);

@@ -70,6 +70,8 @@ impl Site {
         match call {
             ModeCall::Status => return self.copy_status().await.map(Proto).map(encode),
             ModeCall::HasMounts => {
+                // Once the zone is shared, it can no longer ask a deciding zone.
+                self.resolve_held_part().await?;
                 return Ok(encode(
                     self.state.has_mounts() || !self.state.mounted_zones(true).is_empty(),
                 ));

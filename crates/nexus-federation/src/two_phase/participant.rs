@@ -133,6 +133,15 @@ impl Site {
         }
     }
 
+    /// Ends the held part, if there is one.
+    #[compile_once]
+    pub(crate) async fn resolve_held_part(&self) -> Result<()> {
+        match self.state.zone.transactions().prepared() {
+            Some((id, decider)) => self.resolve_part(id, &decider).await,
+            None => Ok(()),
+        }
+    }
+
     /// Ends a part as the deciding zone says. If that zone was destroyed, the part is aborted.
     async fn resolve_part(&self, id: String, decider: &str) -> Result<()> {
         let call = Call::Transaction(TransactionCall::Outcome {

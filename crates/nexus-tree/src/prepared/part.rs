@@ -12,6 +12,15 @@ use crate::records::{self, unreadable};
 const PREFIX: &str = "vprepared/";
 /// The id of the last part that was applied. The row's revision is that of the part.
 pub(super) const APPLIED: &[u8] = b"vapplied-part";
+pub(super) const DECISIONS: &str = "vdecided/";
+/// Rewritten by every abort. Its revision is the zone's epoch, and a transaction commits only in the
+/// epoch in which it began.
+pub(super) const ABORTS: &[u8] = b"vaborts";
+
+/// Returns whether a row stores a prepared part or an outcome.
+pub(crate) fn is_transaction_row(key: &[u8]) -> bool {
+    is_prepared_row(key) || key.starts_with(DECISIONS.as_bytes()) || key == ABORTS
+}
 
 /// Returns whether a row stores a prepared part.
 pub fn is_prepared_row(key: &[u8]) -> bool {

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::PreparedPart;
-use super::part::APPLIED;
+use super::part::{ABORTS, APPLIED, DECISIONS};
 use crate::keys;
 use crate::records::{self, LogRecord};
 use crate::tree::Tree;
@@ -22,11 +22,6 @@ use crate::tx::Tx;
 
 /// The fact of an error after which the whole transaction may succeed if it starts again.
 pub const MAY_RESTART: &str = "may_restart";
-
-const DECISIONS: &str = "vdecided/";
-/// Rewritten by every abort. Its revision is the zone's epoch, and a transaction commits only in the
-/// epoch in which it began.
-const ABORTS: &[u8] = b"vaborts";
 
 fn decision_key(participant: &str) -> Bytes {
     format!("{DECISIONS}{participant}").into()
