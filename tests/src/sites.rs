@@ -103,12 +103,18 @@ impl Sites {
 
     /// Kills the node of a site, and starts it again.
     pub fn restart(&mut self, site: usize) {
+        self.restart_with(site, &[]);
+    }
+
+    /// Like [`restart`](Self::restart), with extra environment variables for this start.
+    pub fn restart_with(&mut self, site: usize, extra: &[(&str, &str)]) {
         self.kill(site);
         let mut environment = vec![
             ("NEXUS_PUBLIC_URL", &*self.urls[site]),
             ("NEXUS_SITES_ADDRESS", &*self.raft_addresses[site]),
         ];
         environment.extend(self.environment.iter().map(|it| (&*it.0, &*it.1)));
+        environment.extend(extra);
         let node = self.homes[site].start_with(&environment).into_static();
         lock(&self.network).running[site] = Some((node.process().id(), node.address().to_owned()));
         self.nodes[site] = Some(node);

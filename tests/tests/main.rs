@@ -47,6 +47,7 @@ mod released;
 mod runs;
 mod settings_paths;
 mod sharing;
+mod sites;
 mod streaming;
 mod tenants;
 mod terminal;

@@ -41,12 +41,6 @@ impl Federation {
         self.leads_sites == Some(false)
     }
 
-    /// Returns whether anything mounts the zone, or is invited to.
-    #[must_use]
-    pub fn is_referenced(&self) -> bool {
-        !self.references.all().is_empty()
-    }
-
     /// Refuses what would lead out of a [shared](Self::is_shared) zone.
     ///
     /// # Errors

@@ -46,11 +46,7 @@ const OUTWARD_SERVICES: [&str; 7] = [
 
 enum Conversion {
     Found(SiteId),
-    Join {
-        token: String,
-        own: SiteInfo,
-        is_new: bool,
-    },
+    Join { token: String, own: SiteInfo },
     Detach,
 }
 
@@ -108,9 +104,9 @@ impl Zones {
                 .found(&zone, own)
                 .await
                 .map(|()| Some(Voter::Replica))?,
-            Conversion::Join { token, own, is_new } => {
+            Conversion::Join { token, own } => {
                 groups.join(&zone, &token, own.is_witness).await?;
-                site = site.or(is_new.then_some(own.name));
+                site = site.or(Some(own.name));
                 Some(if own.is_witness {
                     Voter::Witness
                 } else {
@@ -262,19 +258,11 @@ impl Consensus for Replicas {
         let listed = self.listed(zone)?;
         if !listed.is_shared() {
             self.groups.check(&listed)?;
-            // A site that has used the zone in eventual mode keeps the names of its users.
-            let is_new = !self
-                .own_copy(zone)
-                .await?
-                .services
-                .federation
-                .as_ref()
-                .is_some_and(|it| it.is_referenced());
+
             let own = self.own_site(zone).await?;
             let token = self.link(zone)?.send(via, vec![INVITE].into()).await?;
             let token = String::from_utf8_lossy(&token).into_owned();
-            self.convert(zone, Conversion::Join { token, own, is_new })
-                .await?;
+            self.convert(zone, Conversion::Join { token, own }).await?;
         }
         self.until_voting(zone).await
     }

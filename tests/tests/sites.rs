@@ -1,0 +1,3 @@
+//! Tests of zones that span sites.
+
+mod replicas;
