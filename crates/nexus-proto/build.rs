@@ -25,6 +25,7 @@ const FILES: &[&str] = &[
     "nexus/v1/sharing.proto",
     "nexus/v1/zones.proto",
     "nexus/v1/quotas.proto",
+    "nexus/v1/conflicts.proto",
     "nexus/v1/federation.proto",
     "nexus/v1/zone_api.proto",
     "nexus/v1/sites.proto",

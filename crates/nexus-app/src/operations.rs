@@ -22,6 +22,7 @@ mod automation;
 mod backups;
 mod changes;
 mod cluster;
+mod conflicts;
 mod content;
 mod erase;
 mod federation;
@@ -61,6 +62,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     metadata::serve(&mut table);
     history::serve(&mut table);
     undo::serve(&mut table);
+    conflicts::serve(&mut table);
     locks::serve(&mut table);
     snapshots::serve(&mut table);
     workspaces::serve(&mut table);

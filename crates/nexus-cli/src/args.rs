@@ -5,10 +5,10 @@ use nexus_client::Result;
 
 use crate::app::App;
 use crate::commands::{
-    agents, archive, cluster, completions, console, context, copy, credentials, cursors, delegate,
-    diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance, mcp,
-    memories, metadata, models, mount, mount_store, names, passages, playbooks, profile, quotas,
-    read, records, refusals, relations, retention, runs, search, sessions, sharing, skills,
+    agents, archive, cluster, completions, conflicts, console, context, copy, credentials, cursors,
+    delegate, diff, edit, grep, history, hooks, keys, lineage, links, list, lock, log, maintenance,
+    mcp, memories, metadata, models, mount, mount_store, names, passages, playbooks, profile,
+    quotas, read, records, refusals, relations, retention, runs, search, sessions, sharing, skills,
     snapshot, sql, subscriptions, trajectories, undo, uploads, users, watch, workflow, workspace,
     write, zone,
 };
@@ -131,6 +131,8 @@ commands! {
     Diff(diff::Diff),
     /// Show the sources of a file and the files that were derived from it
     Lineage(lineage::Lineage),
+    /// List and resolve the conflicts between the sites of eventual zones
+    Conflicts(conflicts::Conflicts),
     /// Make an earlier version of a file the current version
     Rollback(history::Rollback),
     /// Revert one operation, a range of operations or a whole session

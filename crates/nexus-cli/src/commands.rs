@@ -5,6 +5,7 @@ pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod completions;
+pub(crate) mod conflicts;
 pub(crate) mod console;
 pub(crate) mod context;
 pub(crate) mod copy;

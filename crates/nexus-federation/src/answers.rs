@@ -83,6 +83,8 @@ outward! {
     Edited { diff diff, part stat }
     FileBytes { part stat }
     Version { name author }
+    ConflictPage { part conflicts }
+    SiteConflict { path path, name author, name winner_author }
     ActivityPage { part sessions }
     SessionSummary { name actor, name other_actors, name on_behalf_of, path directory, path paths }
     SessionReview { part summary, part files }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nexus_api::ZoneStatus;
+use nexus_api::{ConflictPage, ListConflicts, ResolveConflict, ZoneStatus};
+use nexus_fs::Session;
 use nexus_kernel::{Result, Revision};
 
 /// The maximum size of a message between sites, and of its response.
@@ -85,6 +86,12 @@ pub trait Synchroniser: Send + Sync + 'static {
 
     /// Leaves eventual mode durably, and forgets what was exchanged. Files and versions stay.
     async fn disable(&self) -> Result<()>;
+
+    /// Lists the conflicts that the caller of `files` may read.
+    async fn conflicts(&self, files: &Session, request: ListConflicts) -> Result<ConflictPage>;
+
+    /// Resolves a conflict, if the caller of `files` may change its path.
+    async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision>;
 
     /// Reports that a site has joined or was removed.
     fn sites_changed(&self);

@@ -251,6 +251,8 @@ fn history(rules: &mut Rules) {
         WaitForReplication => p.enters([&mut r.path]);
         ListVersions => p.enters([&mut r.path]);
         ListVersionSources => p.enters([&mut r.path]);
+        ListConflicts => p.enters([&mut r.path]);
+        ResolveConflict => p.entries([&mut r.path]).entries(&mut r.restore_to);
         Rollback => p.enters([&mut r.path]).durability(r.durability);
         ListActivity => p.searches(r.path_prefix.get_or_insert_default()).names(&mut r.actor);
         ReviewSession => p.searches(r.path_prefix.get_or_insert_default()).names(&mut r.actor);

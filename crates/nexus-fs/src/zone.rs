@@ -220,6 +220,13 @@ impl Zone {
         Arc::new(ZoneSettings(Arc::clone(&self.shared.tree)))
     }
 
+    /// Returns the zone's tree, for the synchronisation between sites.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn synchronised_tree(&self) -> Arc<Tree> {
+        Arc::clone(&self.shared.tree)
+    }
+
     /// Returns the progress records of this zone's services.
     #[must_use]
     pub fn journal(&self) -> ProgressRecords {

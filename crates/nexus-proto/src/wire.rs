@@ -11,6 +11,7 @@ mod audit;
 mod backups;
 mod changes;
 mod cluster;
+mod conflicts;
 mod contexts;
 mod credentials;
 mod federation;

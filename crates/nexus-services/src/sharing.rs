@@ -8,6 +8,7 @@
 
 mod authorizer;
 mod barriers;
+mod copies;
 mod effective_access;
 mod entities;
 mod files;

@@ -18,6 +18,9 @@ use crate::view::View;
 mod intercepted;
 mod links;
 
+/// The start of the key id under which the changes of other sites are logged. No API key has it.
+pub const SITE_KEY: &str = "site:";
+
 /// A tree and the context of the caller that accesses it.
 #[derive(Clone, nexus_macros::SendSync)]
 pub struct Caller {
@@ -42,6 +45,15 @@ impl Caller {
     /// Returns the principal's name as it appears in records.
     pub fn actor(&self) -> String {
         self.context.principal.actor()
+    }
+
+    /// Returns whether the caller repeats changes that another site has already accepted.
+    pub(crate) fn is_another_site(&self) -> bool {
+        let who = &self.context.principal;
+        who.key_id
+            .as_ref()
+            .is_some_and(|id| id.starts_with(SITE_KEY))
+            && who.guest().is_none()
     }
 
     /// Checks that the caller may perform `action` on a path. Every read and change passes this

@@ -24,6 +24,7 @@ pub mod errors;
 pub mod external;
 pub mod floor;
 pub mod forks;
+pub mod holds;
 pub mod inos;
 pub mod intercept;
 pub mod journal;

@@ -55,6 +55,11 @@ async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {
             Err(error) => report.unfinished.push(format!("{step}: {error}")),
         }
     }
+    if super::conflicts::eventual(&call).is_some() {
+        let others = "the other sites of this eventual zone only delete the path, so erase it at each \
+            of them; until they have caught up, this site also keeps hashes and custom metadata for them";
+        report.out_of_reach.push(others.to_owned());
+    }
     report.out_of_reach.dedup();
     report.out_of_reach.extend(OUT_OF_REACH.map(String::from));
     Ok(report)

@@ -41,7 +41,13 @@ impl Pass<'_> {
         } = page;
         let rows = entries.into_iter().map(Row::of_inode);
         let rows: Vec<Row> = rows.collect::<Result<_>>()?;
-        let pins = self.pins_of(&rows).await?;
+        let mut pins = self.pins_of(&rows).await?;
+        if let (Some(_), Some(first), Some(last)) =
+            (self.plan.held_since, rows.first(), rows.last())
+        {
+            pins.0
+                .extend(self.zone.held_states(first.ino()..=last.ino()).await?);
+        }
         let groups: Vec<&[Row]> = rows.chunk_by(|a, b| a.ino() == b.ino()).collect();
         let live = self.live(&groups).await?;
         let last = groups.len().saturating_sub(1);

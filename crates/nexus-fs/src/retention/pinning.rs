@@ -15,7 +15,7 @@ const PAGE: usize = 1_000;
 
 /// The pinned revisions within a range.
 #[derive(Default)]
-pub(super) struct Pins(BTreeSet<u64>);
+pub(super) struct Pins(pub BTreeSet<u64>);
 
 impl Pins {
     /// Reads the pins from `since` up to but excluding `end`, ignoring the rows in `left_out`.

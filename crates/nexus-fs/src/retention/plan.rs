@@ -15,6 +15,8 @@ use crate::shared::Shared;
 pub(super) struct Plan {
     /// Every unpinned state that ended at or before this revision is deleted, whatever its path.
     pub floor: Revision,
+    /// No state that ended after this revision is deleted, because another site may need it.
+    pub held_since: Option<Revision>,
     /// The rules, most specific first.
     rules: Vec<Rule>,
 }
@@ -85,8 +87,14 @@ impl Plan {
         // Without a default policy, the paths that match no policy keep everything.
         let floors = rules.iter().map(|rule| rule.limits.floor());
         let allowed = floors.min().flatten().filter(|_| has_default);
+        let held_since = zone.held_since().await?;
+        let allowed = allowed.min(held_since.or(allowed));
         let floor = zone.floor.get().max(allowed.unwrap_or_default());
-        Ok(Self { floor, rules })
+        Ok(Self {
+            floor,
+            held_since,
+            rules,
+        })
     }
 
     /// Returns whether the plan allows nothing to be deleted.

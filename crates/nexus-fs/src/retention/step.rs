@@ -178,7 +178,8 @@ impl Pass<'_> {
     /// Returns whether a state is deleted, given the newest version of its file.
     pub(super) fn goes(&self, row: &Row, limits: &Limits, newest: u64, pins: &Pins) -> bool {
         let is_allowed = row.end <= self.plan.floor || limits.allow_deleting(row, newest);
-        !row.is_marker && is_allowed && !pins.need(row.since, row.end)
+        let is_held = self.plan.held_since.is_some_and(|since| row.end > since);
+        !row.is_marker && is_allowed && !is_held && !pins.need(row.since, row.end)
     }
 
     /// Returns the pins that could need any of these states.

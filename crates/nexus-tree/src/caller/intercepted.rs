@@ -14,8 +14,10 @@ impl Caller {
     /// intercepted.
     pub fn interceptor(&self, for_reads: bool) -> Option<&Arc<dyn Interceptor>> {
         let interceptor = self.tree.interceptor.get()?;
-        (interceptor.is_listening(for_reads) && !is_maintenance(&self.context))
-            .then_some(interceptor)
+        (interceptor.is_listening(for_reads)
+            && !is_maintenance(&self.context)
+            && !self.is_another_site())
+        .then_some(interceptor)
     }
 
     /// Calls the interceptor's `before` and `after` methods for an authorised read.

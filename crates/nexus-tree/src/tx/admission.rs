@@ -20,7 +20,7 @@ impl Tx<'_> {
                 (authorizer.guards(&pending) && !self.is_in_store(change)).then_some(pending)
             })
             .collect();
-        if guarded.is_empty() {
+        if guarded.is_empty() || self.caller.is_another_site() {
             return Ok(());
         }
         authorizer.admit(&self.caller.context, &guarded).await
