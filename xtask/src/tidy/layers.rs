@@ -46,6 +46,7 @@ const BELOW_HOST: &[&str] = &[
     PLACEMENT,
     "nexus-platform",
     "nexus-repair",
+    "nexus-sync",
     "nexus-server",
 ];
 const BELOW_REPAIR: &[&str] = &[
@@ -90,6 +91,16 @@ const BELOW_FEDERATION: &[&str] = &[
     DISPATCH,
     "nexus-proto",
     "nexus-client",
+];
+const BELOW_SYNC: &[&str] = &[
+    KERNEL,
+    API,
+    SERVICE_API,
+    TEXT,
+    "nexus-tree",
+    FS,
+    SERVICES,
+    FEDERATION,
 ];
 const BELOW_SERVER: &[&str] = &[
     APP,
@@ -167,6 +178,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         FEDERATION => BELOW_FEDERATION,
         "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         PLACEMENT => &[KERNEL, API, SERVICE_API, SERVICES],
+        "nexus-sync" => BELOW_SYNC,
         APP => BELOW_APP,
         "nexus-server" => BELOW_SERVER,
         "nexus-platform" => &[KERNEL, STORE_API],
@@ -184,7 +196,8 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
 struct Unplaced;
 
 /// Crates whose own tests run on a real driver.
-const TESTED_ON_DRIVERS: [&str; 11] = [
+const TESTED_ON_DRIVERS: [&str; 12] = [
+    "nexus-sync",
     APP,
     PLACEMENT,
     "nexus-driver-gcs",

@@ -1,0 +1,264 @@
+//! Applies the updates of other sites to the rows and the tree, in one commit.
+
+use nexus_kernel::Result;
+use nexus_macros::declare_send;
+
+use super::{Engine, busy};
+use crate::messages::refused;
+use crate::records::{Location, Role, Row, Source, Update, Version, ancestors};
+use crate::store::{Batch, Effect, Observed};
+use crate::vector::Dot;
+
+const ATTEMPTS_MAX: usize = 32;
+
+/// A content that must be staged before an update is applied.
+pub(crate) struct Want {
+    pub remote: Source,
+    /// The same content at this site, or else what the path has now.
+    pub local: Option<Source>,
+}
+
+#[declare_send]
+impl Engine {
+    pub(crate) async fn wanted(&self, updates: &[Update]) -> Result<Vec<Want>> {
+        let (mut wants, vector) = (Vec::new(), &self.state.vector);
+        for update in updates {
+            for head in &update.heads {
+                if head.is_directory() || head.location.is_none() || vector.covers(head.dot) {
+                    continue;
+                }
+                let row = self.store.row(&update.path).await?;
+                if !row.has_seen(vector, head.dot) {
+                    let same = row.heads.iter().find(|it| it.value.etag == head.value.etag);
+                    let local = same
+                        .or(row.winner())
+                        .map(|it| it.source(&row.path, self.state.scanned));
+                    wants.push(Want {
+                        remote: head.source(&row.path, 0),
+                        local,
+                    });
+                }
+            }
+        }
+        Ok(wants)
+    }
+
+    /// Applies as many updates as fit in one commit, and returns their number. If a local commit gets in
+    /// between, the next attempt pauses local commits, so a busy site still receives changes.
+    pub(crate) async fn apply(&mut self, updates: &[Update]) -> Result<usize> {
+        for attempt in 0..ATTEMPTS_MAX {
+            self.scan().await?;
+            let mut pause = None;
+            if attempt > 0 {
+                pause = Some(self.store.pause().await);
+                self.scan().await?;
+            }
+            let mut batch = self.begin().await?;
+            let count = self.plan(&mut batch, updates, pause.is_some()).await?;
+            if count > 0 && (batch.by.is_none() || self.try_commit(batch, pause).await?) {
+                return Ok(count);
+            }
+        }
+        Err(busy())
+    }
+
+    /// A commit has one author, and changes a path only once. An update that may end in a conflict has
+    /// a commit to itself, under a pause, because planning it already stores the losing content.
+    #[nexus_macros::compile_once]
+    async fn plan(&self, batch: &mut Batch, updates: &[Update], is_paused: bool) -> Result<usize> {
+        for (done, update) in updates.iter().enumerate() {
+            if let Some(id) = update.id {
+                match id.counter.saturating_sub(batch.state.vector.of(id.origin)) {
+                    0 => continue,
+                    1 if id.origin != self.origin => {}
+                    _ => return Err(refused("changes out of order")),
+                }
+            }
+            let is_changed = batch
+                .rows
+                .get(&update.path)
+                .is_some_and(|slot| slot.new.is_some());
+            if batch
+                .by
+                .as_ref()
+                .is_some_and(|by| *by != update.by || is_changed || batch.is_full())
+            {
+                return Ok(done);
+            }
+            self.check_vector(&update.context)?;
+            let old = self.row(batch, &update.path).await?;
+            let row = old.joined(update, &batch.state.vector);
+            let mut parents = Vec::new();
+            if row.heads.iter().any(|head| old.head(head.dot).is_none()) {
+                parents = self.missing_parents(batch, update).await?;
+            }
+            let replaces_directory = !row.heads.is_empty() && old.is_undermined_by(&row);
+            let is_alone = replaces_directory || !parents.is_empty() || !row.losers().is_empty();
+            if is_alone && (batch.by.is_some() || !is_paused) {
+                return Ok(done);
+            }
+            batch.by.get_or_insert_with(|| update.by.clone());
+            for (path, barriers) in parents {
+                let (above, dot) = (self.row(batch, &path).await?, self.next_dot(batch));
+                let mut revived = Row::clone(&above);
+                revived.insert(above.revived(dot, barriers));
+                self.settle(batch, &above, revived, None, Some(dot)).await?;
+            }
+            self.receive(batch, &old, row, update).await?;
+            if is_alone {
+                return Ok(done + 1);
+            }
+        }
+        Ok(updates.len())
+    }
+
+    /// Returns the ancestors that are not directories here, or that lack the barriers which protected
+    /// the update at its origin.
+    async fn missing_parents(
+        &self,
+        batch: &mut Batch,
+        update: &Update,
+    ) -> Result<Vec<(String, Vec<Role>)>> {
+        let mut missing = Vec::new();
+        for path in ancestors(&update.path) {
+            let row = self.row(batch, path).await?;
+            let barriers = update
+                .barriers
+                .iter()
+                .filter(|it| it.length == path.len() as u64 && row.lacks(&it.role));
+            let barriers: Vec<Role> = barriers.map(|it| it.role.clone()).collect();
+            if !row.is_directory() || !barriers.is_empty() {
+                missing.push((path.to_owned(), barriers));
+            }
+        }
+        Ok(missing)
+    }
+
+    /// Completes a joined row. Whatever depends on more than the row itself becomes an update of this
+    /// site, so that the others reach the same result.
+    #[nexus_macros::compile_once]
+    async fn receive(
+        &self,
+        batch: &mut Batch,
+        old: &Row,
+        mut row: Row,
+        update: &Update,
+    ) -> Result<()> {
+        batch.state.vector.add(update.id);
+        let is_deleted_by_user = update.heads.is_empty() && !update.by.actor.is_empty();
+        let is_only_revived = row.is_directory()
+            && row
+                .heads
+                .iter()
+                .all(|it| it.is_revived || !it.is_directory());
+        let mut own = None;
+        if old.is_undermined_by(&row) && self.has_entries(batch, &row.path).await? {
+            row.insert(old.revived(*own.insert(self.next_dot(batch)), Vec::new()));
+        } else if is_deleted_by_user
+            && is_only_revived
+            && !self.has_entries(batch, &row.path).await?
+        {
+            own = Some(self.next_dot(batch));
+            row.context.add(row.dots());
+            row.heads.retain(|head| !head.is_directory());
+        } else if let Some(merged) = self.merge(old, &mut row).await? {
+            row.insert(Version {
+                dot: *own.insert(self.next_dot(batch)),
+                ..merged
+            });
+        }
+        self.settle(batch, old, row, Some(update), own).await
+    }
+
+    async fn has_entries(&self, batch: &Batch, directory: &str) -> Result<bool> {
+        let stored = self.store.list(directory, batch.state.scanned).await?;
+        let is_unchanged =
+            |path: &String| batch.rows.get(path).is_none_or(|slot| slot.new.is_none());
+        Ok(stored.iter().any(|entry| is_unchanged(&entry.path))
+            || batch
+                .changed_in(directory)
+                .iter()
+                .any(|row| !row.heads.is_empty()))
+    }
+
+    /// Adds a row to the batch, with its effect on the tree and its entries in the log.
+    #[nexus_macros::compile_once]
+    async fn settle(
+        &self,
+        batch: &mut Batch,
+        old: &Row,
+        mut row: Row,
+        received: Option<&Update>,
+        own: Option<Dot>,
+    ) -> Result<()> {
+        let path = &old.path;
+        let source = row.winner().map(|it| self.source_of(old, it));
+        let source = source.unwrap_or_else(|| Source {
+            path: path.clone(),
+            ..Source::default()
+        });
+        let follows = self.keep_contents(old, &mut row).await?;
+        let state = row.winner().map(|it| Observed {
+            value: it.value.clone(),
+            roles: row.role_texts(),
+            author: it.author.clone(),
+        });
+        if follows.is_some() || !old.describes(state.as_ref()) {
+            let is_new = |loser: &&Version| {
+                old.losers()
+                    .iter()
+                    .all(|it| it.value.etag != loser.value.etag)
+            };
+            batch.has_conflict |= row.losers().iter().any(is_new);
+            batch.effects.push(Effect {
+                source,
+                state,
+                old_roles: old.role_texts(),
+                follows,
+            });
+        }
+        if let Some(mut update) = received.filter(|it| it.id.is_some()).cloned() {
+            for head in &mut update.heads {
+                head.location = row.head(head.dot).and_then(|it| it.location);
+            }
+            row.newest = self.log(batch, update, old, 0);
+        }
+        if own.is_some() {
+            let update = self.update_of(batch, &row, own).await?;
+            row.newest = self.log(batch, update, old, 0);
+        }
+        batch.put(row);
+        Ok(())
+    }
+
+    /// Names the content of a head, which is staged unless the old row has it.
+    pub(super) fn source_of(&self, old: &Row, head: &Version) -> Source {
+        let same = old.heads.iter().find(|it| it.value.etag == head.value.etag);
+        same.unwrap_or(head).source(&old.path, self.state.scanned)
+    }
+
+    /// Gives every head a location. Returns the last content that had to be set aside.
+    async fn keep_contents(&self, old: &Row, row: &mut Row) -> Result<Option<Location>> {
+        let Some(shown) = row.winner().map(|it| it.value.etag.clone()) else {
+            return Ok(None);
+        };
+        let (mut placed, mut follows) = (vec![(shown, Location::default())], None);
+        for head in &mut row.heads {
+            let source = self.source_of(old, head);
+            let location = match placed.iter().find(|it| it.0 == source.etag) {
+                Some((_, location)) => *location,
+                None if source.location.inode != 0 => source.location,
+                None if old.winner().is_some_and(|it| it.value.etag == source.etag) => {
+                    self.store.locate(&old.path, self.state.scanned).await?
+                }
+                None => {
+                    let aside = self.store.set_aside(&source, &head.author, follows).await?;
+                    *follows.insert(aside)
+                }
+            };
+            head.location = Some(location);
+            placed.push((source.etag, location));
+        }
+        Ok(follows)
+    }
+}

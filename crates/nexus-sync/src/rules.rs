@@ -1,0 +1,341 @@
+//! The rules for one path: which versions survive an update, which of them is in the tree, and what a
+//! local change replaces. The outcome depends only on the set of updates, and not on their order.
+
+use crate::records::{
+    Base, DIRECTORY, FILE, Location, Role, Row, SYSTEM, Source, Update, Value, Version,
+};
+use crate::store::Observed;
+use crate::vector::{Dot, Lineage, Vector};
+
+/// A write keeps this many losers listed. Older ones remain as versions.
+const LOSERS_MAX: usize = 16;
+
+/// A rule that the tests break on purpose, to show that their checks notice.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Rule {
+    RankDecides,
+    EditBeatsDelete,
+    SeenStaysDeleted,
+    RestrictionComesFirst,
+}
+
+#[cfg(test)]
+thread_local!(pub(crate) static BROKEN: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) });
+
+impl Rule {
+    fn holds(self) -> bool {
+        #[cfg(test)]
+        if BROKEN.get() == Some(self) {
+            return false;
+        }
+        true
+    }
+}
+
+impl Role {
+    /// Returns whether the role takes access away.
+    pub(crate) fn is_barrier(&self) -> bool {
+        (self.text == "stop" || self.text.starts_with("denied@"))
+            && Rule::RestrictionComesFirst.holds()
+    }
+}
+
+impl Version {
+    pub(crate) fn is_directory(&self) -> bool {
+        self.value.kind == DIRECTORY
+    }
+
+    /// A directory beats a file, a later content an earlier one, and a merged text its inputs.
+    fn rank(&self) -> impl Ord + use<> {
+        (
+            self.is_directory(),
+            self.clock,
+            self.written,
+            self.inputs.len(),
+            self.dot,
+        )
+    }
+
+    /// Returns whether nothing of the other version's content is lost if this one is kept.
+    fn absorbs(&self, other: &Self) -> bool {
+        self.value.etag == other.value.etag || self.lineage.contains(other.written)
+    }
+
+    /// Returns the versions that users wrote, and that this one stands for.
+    pub(crate) fn originals(&self) -> Vec<Dot> {
+        match self.inputs.is_empty() {
+            true => vec![self.dot],
+            false => self.inputs.clone(),
+        }
+    }
+
+    /// Names the content, given a revision at which the version's row was current.
+    pub(crate) fn source(&self, path: &str, revision: u64) -> Source {
+        let aside = self.location.filter(|it| it.revision != 0);
+        Source {
+            path: path.to_owned(),
+            etag: self.value.etag.clone(),
+            size: self.value.size,
+            location: aside.unwrap_or(Location { inode: 0, revision }),
+        }
+    }
+}
+
+impl Row {
+    pub(crate) fn empty(path: &str) -> Self {
+        Self {
+            path: path.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn winner(&self) -> Option<&Version> {
+        self.heads.last()
+    }
+
+    pub(crate) fn is_directory(&self) -> bool {
+        self.winner().is_some_and(Version::is_directory)
+    }
+
+    pub(crate) fn dots(&self) -> Vec<Dot> {
+        self.heads.iter().map(|head| head.dot).collect()
+    }
+
+    pub(crate) fn head(&self, dot: Dot) -> Option<&Version> {
+        self.heads.iter().find(|head| head.dot == dot)
+    }
+
+    /// Returns whether the site has ever had a version.
+    pub(crate) fn has_seen(&self, vector: &Vector, dot: Dot) -> bool {
+        self.head(dot).is_some()
+            || (vector.covers(dot) || self.context.covers(dot)) && Rule::SeenStaysDeleted.holds()
+    }
+
+    /// Applies an update. A version survives unless one side has seen it and no longer has it.
+    pub(crate) fn joined(&self, update: &Update, vector: &Vector) -> Self {
+        let mut row = self.clone();
+        row.heads.retain(|head| {
+            let is_unseen = !update.context.covers(head.dot)
+                && (Rule::EditBeatsDelete.holds() || !update.heads.is_empty());
+            is_unseen || update.heads.iter().any(|it| it.dot == head.dot)
+        });
+        for head in update
+            .heads
+            .iter()
+            .filter(|head| !self.has_seen(vector, head.dot))
+        {
+            row.insert(Version {
+                location: None,
+                ..head.clone()
+            });
+        }
+        let alive = row.dots();
+        row.heads
+            .retain(|head| head.inputs.iter().all(|input| alive.contains(input)));
+        row.context.add(update.context.dots());
+        row
+    }
+
+    pub(crate) fn insert(&mut self, head: Version) {
+        let is_below = |it: &Version| {
+            it.rank() < head.rank() || !Rule::RankDecides.holds() && !it.is_directory()
+        };
+        let position = self.heads.partition_point(is_below);
+        self.heads.insert(position, head);
+    }
+
+    /// Returns the versions whose content is not in the tree, highest rank first. These are the conflicts.
+    pub(crate) fn losers(&self) -> Vec<&Version> {
+        let Some((winner, others)) = self.heads.split_last() else {
+            return Vec::new();
+        };
+        let mut losers: Vec<&Version> = Vec::new();
+        for head in others.iter().rev().filter(|head| head.inputs.is_empty()) {
+            if !winner.absorbs(head) && !losers.iter().any(|higher| higher.absorbs(head)) {
+                losers.push(head);
+            }
+        }
+        losers
+    }
+
+    /// Returns the versions that users wrote, and that have the winner's kind.
+    fn of_winning_kind(&self) -> impl Iterator<Item = &Version> {
+        let is_directory = self.is_directory();
+        self.heads
+            .iter()
+            .filter(move |head| head.inputs.is_empty() && head.is_directory() == is_directory)
+    }
+
+    fn has_revoked(&self, role: &Role) -> bool {
+        self.of_winning_kind()
+            .any(|head| head.revoked.covers(role.dot) && !head.roles.contains(role))
+    }
+
+    /// Returns the roles in force: those that a concurrent version has, and that none has revoked.
+    pub(crate) fn roles(&self) -> Vec<Role> {
+        if self.heads.iter().all(|head| head.roles.is_empty()) {
+            return Vec::new();
+        }
+        let all = self.of_winning_kind().flat_map(|head| &head.roles);
+        let mut roles: Vec<Role> = all
+            .filter(|role| !self.has_revoked(role))
+            .cloned()
+            .collect();
+        roles.sort_by(|one, other| (&one.text, one.dot).cmp(&(&other.text, other.dot)));
+        roles.dedup();
+        roles
+    }
+
+    /// Returns the roles as the zone stores them. Of several that differ in their expiry, one counts.
+    pub(crate) fn role_texts(&self) -> Vec<String> {
+        let mut names = std::collections::BTreeSet::new();
+        let texts = self.roles().into_iter().map(|role| role.text);
+        texts
+            .filter(|text| names.insert(text.split('[').next().map(str::to_owned)))
+            .collect()
+    }
+
+    /// Returns whether a directory here lacks a barrier that nobody has lifted.
+    pub(crate) fn lacks(&self, barrier: &Role) -> bool {
+        let is_known = || {
+            self.of_winning_kind()
+                .any(|head| head.roles.contains(barrier))
+                || self.has_revoked(barrier)
+        };
+        !(self.is_directory() && is_known())
+    }
+
+    /// Returns whether the entries of this directory would lose it, or lose its protection.
+    pub(crate) fn is_undermined_by(&self, next: &Self) -> bool {
+        self.is_directory()
+            && (!next.is_directory()
+                || self
+                    .roles()
+                    .iter()
+                    .any(|it| it.is_barrier() && next.lacks(it)))
+    }
+
+    fn revoked(&self) -> Vector {
+        let mut revoked = Vector::default();
+        self.of_winning_kind()
+            .for_each(|head| revoked.add(head.revoked.dots()));
+        revoked
+    }
+
+    /// Returns the lineage of the content in the tree.
+    pub(crate) fn lineage(&self) -> Lineage {
+        let mut lineage = Lineage::default();
+        let absorbed = self
+            .heads
+            .iter()
+            .filter(|head| self.winner().is_some_and(|it| it.absorbs(head)));
+        absorbed
+            .filter(|head| head.inputs.is_empty())
+            .for_each(|head| lineage.unite(&head.lineage));
+        lineage
+    }
+
+    pub(crate) fn as_base(&self) -> Option<Base> {
+        let winner = self.winner().filter(|it| it.value.kind == FILE)?;
+        Some(Base {
+            dots: winner.originals(),
+            lineage: self.lineage(),
+            etag: winner.value.etag.clone(),
+            size: winner.value.size,
+        })
+    }
+
+    /// Returns a version that keeps this directory alive, or creates one if the row has none.
+    pub(crate) fn revived(&self, dot: Dot, mut roles: Vec<Role>) -> Version {
+        let plain = Value {
+            kind: DIRECTORY,
+            mode: 0o755,
+            owner: SYSTEM.to_owned(),
+            ..Value::default()
+        };
+        let mut version = Version {
+            value: plain,
+            author: SYSTEM.to_owned(),
+            ..Version::default()
+        };
+        if let Some(winner) = self.winner().filter(|it| it.is_directory()) {
+            version = Version {
+                revoked: self.revoked(),
+                ..winner.clone()
+            };
+            roles.extend(self.roles());
+        }
+        Version {
+            dot,
+            roles,
+            is_revived: true,
+            ..version
+        }
+    }
+
+    /// Returns whether the row describes what is in the tree.
+    pub(crate) fn describes(&self, seen: Option<&Observed>) -> bool {
+        self.winner().map(|it| &it.value) == seen.map(|it| &it.value)
+            && seen.is_none_or(|it| it.roles == self.role_texts())
+    }
+
+    /// Returns the heads after a local write. It replaces every version except the losers.
+    pub(crate) fn written(&self, seen: Observed, dot: Dot, time: i64) -> Vec<Version> {
+        let losers = self
+            .losers()
+            .into_iter()
+            .filter(|it| it.value.etag != seen.value.etag);
+        let mut heads: Vec<Version> = losers.take(LOSERS_MAX).cloned().collect();
+        heads.reverse();
+        let mut version = Version {
+            dot,
+            written: dot,
+            clock: self
+                .heads
+                .iter()
+                .map(|it| it.clock + 1)
+                .fold(time, i64::max),
+            author: seen.author,
+            value: seen.value,
+            revoked: self.revoked(),
+            kept: heads.iter().map(|it| it.dot).collect(),
+            location: Some(Location::default()),
+            ..Version::default()
+        };
+        for role in self.roles() {
+            match seen.roles.binary_search(&role.text) {
+                Ok(_) => version.roles.push(role),
+                Err(_) => version.revoked.add([role.dot]),
+            }
+        }
+        let is_new = |text: &String| {
+            version
+                .roles
+                .binary_search_by(|it| it.text.cmp(text))
+                .is_err()
+        };
+        let added: Vec<_> = seen
+            .roles
+            .into_iter()
+            .filter(is_new)
+            .map(|text| Role { text, dot })
+            .collect();
+        version.roles.extend(added);
+        if !version.is_directory() {
+            version.lineage = self.lineage();
+            version
+                .lineage
+                .push(self.winner().map(|it| it.dot).unwrap_or_default(), dot);
+            // A change of attributes must not outrank a concurrent edit.
+            if let Some(same) = self
+                .winner()
+                .filter(|it| it.value.etag == version.value.etag && it.inputs.is_empty())
+            {
+                (version.written, version.clock) = (same.written, same.clock);
+                (version.author, version.site) = (same.author.clone(), same.site.clone());
+            }
+        }
+        heads.push(version);
+        heads
+    }
+}

@@ -1,0 +1,298 @@
+//! [`ZoneSync`], which runs the engine of one zone while that zone is in eventual mode.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nexus_api::{ConflictPage, ListConflicts, ResolveConflict, ZoneStatus};
+use nexus_federation::mechanisms::{Progress, SiteId, SiteLink, Synchroniser};
+use nexus_fs::{Session, Zone};
+use nexus_kernel::{Error, Result, Revision};
+use nexus_service_api::Entropy;
+use nexus_services::sharing::Shares;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::engine::{Cursor, Engine};
+use crate::records::FORMAT;
+use crate::vector::Vector;
+use crate::zone::ZoneStore;
+
+mod answering;
+mod conflicts;
+mod fetching;
+mod pulling;
+mod status;
+mod tasks;
+
+type Link = Option<Arc<dyn SiteLink>>;
+
+/// The synchronisation of one open zone. It does nothing unless the zone is in eventual mode.
+#[derive(nexus_macros::SendSync)]
+pub struct ZoneSync {
+    /// `None` once the zone is closed. The lock orders changes of the mode.
+    parts: tokio::sync::Mutex<Option<Parts>>,
+    link: watch::Sender<Link>,
+    is_enabled: AtomicBool,
+    running: Mutex<Option<(Arc<Site>, JoinHandle<()>)>>,
+}
+
+pub(crate) struct Parts {
+    pub zone: Zone,
+    pub name: String,
+    pub shares: Arc<Shares>,
+    pub entropy: Arc<dyn Entropy>,
+}
+
+/// This site of a zone in eventual mode.
+#[derive(nexus_macros::SendSync)]
+pub(crate) struct Site {
+    zone: Zone,
+    pub store: Arc<ZoneStore>,
+    pub engine: tokio::sync::Mutex<Engine>,
+    link: watch::Receiver<Link>,
+    /// Held while updates are received. It has the time at which a comparison last made progress.
+    receiving: tokio::sync::Mutex<Instant>,
+    others: Mutex<BTreeMap<SiteId, Other>>,
+    /// Why the local changes cannot be recorded.
+    problem: Mutex<Option<String>>,
+    /// The engine's vector, for the pulls that wait for it to grow.
+    vector: watch::Sender<Vector>,
+    sites_changed: Notify,
+    stopped: CancellationToken,
+}
+
+/// What this site has learnt about another one since the zone was opened.
+#[derive(Clone, Default)]
+struct Other {
+    /// The vector of its last pull.
+    acknowledged: Vector,
+    /// That vector, with those of its later responses.
+    vector: Option<Vector>,
+    cursor: Cursor,
+    /// Why the last pull from it failed.
+    failure: Option<String>,
+    /// Why its last pull from this site failed.
+    reported: Option<String>,
+    /// How far its clock is ahead, in nanoseconds.
+    skew: i64,
+    /// An event that an administrator should hear of, and its time.
+    notice: Option<(&'static str, Instant)>,
+}
+
+fn not_eventual() -> Error {
+    Error::unavailable(
+        "the zone is closed or not in eventual mode at this site; see `nexus zones status`",
+    )
+}
+
+#[nexus_macros::declare_send]
+impl Site {
+    /// Returns `None` if the zone is not in eventual mode, unless `enables` is set.
+    pub(crate) async fn open(
+        parts: &Parts,
+        link: watch::Receiver<Link>,
+        enables: bool,
+    ) -> Result<Option<Arc<Self>>> {
+        let store = Arc::new(ZoneStore::new(
+            &parts.zone,
+            &parts.name,
+            Arc::clone(&parts.shares),
+        ));
+        let mut engine = Engine::open(store.clone(), parts.entropy.id() as u64).await?;
+        if engine.state.format == 0 && engine.state.scanned > 0 {
+            // An import was interrupted.
+            store.clear().await?;
+            engine = Engine::open(store.clone(), engine.origin).await?;
+        }
+        match engine.state.format {
+            0 if enables => {
+                engine.import().await?;
+                store.tree.metastore.sync().await?;
+            }
+            0 => return Ok(None),
+            FORMAT => {}
+            _ => {
+                return Err(Error::unsupported(
+                    "a newer version of Nexus has synchronised this zone; run that version",
+                ));
+            }
+        }
+        Ok(Some(Arc::new(Self {
+            zone: parts.zone.clone(),
+            store,
+            vector: watch::Sender::new(engine.state.vector.clone()),
+            engine: engine.into(),
+            link,
+            receiving: Instant::now().into(),
+            others: Mutex::default(),
+            problem: Mutex::default(),
+            sites_changed: Notify::new(),
+            stopped: CancellationToken::new(),
+        })))
+    }
+
+    fn link(&self) -> Result<Arc<dyn SiteLink>> {
+        self.link.borrow().clone().ok_or_else(not_eventual)
+    }
+
+    fn other<T>(&self, id: SiteId, with: impl FnOnce(&mut Other) -> T) -> T {
+        with(self.others.lock().entry(id).or_default())
+    }
+
+    /// Records the local changes, and returns the engine. After a failure, what was recorded earlier
+    /// can still be sent.
+    async fn scan(&self) -> tokio::sync::MutexGuard<'_, Engine> {
+        let mut engine = self.engine.lock().await;
+        let failure = engine.scan().await.err();
+        *self.problem.lock() = failure.map(|error| {
+            format!("the changes at this site cannot be recorded for the others: {error}")
+        });
+        if *self.vector.borrow() != engine.state.vector {
+            self.vector.send_replace(engine.state.vector.clone());
+        }
+        engine
+    }
+
+    /// Makes the local commits durable. A vector or an update must be durable before it is sent.
+    async fn flush(&self) -> Result<()> {
+        self.store.tree.metastore.sync().await.map(drop)
+    }
+}
+
+#[nexus_macros::compile_once]
+impl ZoneSync {
+    /// Opens the synchronisation of a writable zone. Call [`close`](Self::close) before the zone closes.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` if a newer version has synchronised the zone, and any error from its stores.
+    pub async fn open(
+        zone: Zone,
+        name: String,
+        shares: Arc<Shares>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Result<Self> {
+        let sync = Self {
+            parts: Some(Parts {
+                zone,
+                name,
+                shares,
+                entropy,
+            })
+            .into(),
+            link: watch::Sender::new(None),
+            is_enabled: AtomicBool::new(false),
+            running: Mutex::default(),
+        };
+        sync.start(false).await?;
+        Ok(sync)
+    }
+
+    /// Ends all work, and lets go of the zone.
+    pub async fn close(&self) {
+        self.parts.lock().await.take();
+        self.stop().await;
+        self.link.send_replace(None);
+    }
+
+    async fn start(&self, enables: bool) -> Result<()> {
+        let parts = self.parts.lock().await;
+        let parts = parts.as_ref().ok_or_else(not_eventual)?;
+        if self.site().is_err()
+            && let Some(site) = Site::open(parts, self.link.subscribe(), enables).await?
+        {
+            *self.running.lock() = Some((Arc::clone(&site), tokio::spawn(site.run())));
+            self.is_enabled.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    async fn stop(&self) {
+        let running = self.running.lock().take();
+        if let Some((site, task)) = running {
+            site.stopped.cancel();
+            _ = task.await;
+            drop(site.engine.lock().await);
+        }
+    }
+
+    fn site(&self) -> Result<Arc<Site>> {
+        self.running
+            .lock()
+            .as_ref()
+            .map(|(site, _)| Arc::clone(site))
+            .ok_or_else(not_eventual)
+    }
+}
+
+impl Drop for ZoneSync {
+    fn drop(&mut self) {
+        if let Some((site, _)) = self.running.get_mut() {
+            site.stopped.cancel();
+        }
+    }
+}
+
+#[async_trait]
+impl Synchroniser for ZoneSync {
+    fn attach(&self, link: Arc<dyn SiteLink>) {
+        self.link.send_replace(Some(link));
+        self.sites_changed();
+    }
+
+    fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Acquire)
+    }
+
+    async fn enable(&self) -> Result<()> {
+        self.start(true).await
+    }
+
+    async fn disable(&self) -> Result<()> {
+        let parts = self.parts.lock().await;
+        let parts = parts.as_ref().ok_or_else(not_eventual)?;
+        // No commit of the engine applies once its state has gone.
+        ZoneStore::new(&parts.zone, &parts.name, Arc::clone(&parts.shares))
+            .clear()
+            .await?;
+        self.is_enabled.store(false, Ordering::Release);
+        self.stop().await;
+        Ok(())
+    }
+
+    async fn conflicts(&self, files: &Session, request: ListConflicts) -> Result<ConflictPage> {
+        self.site()?.conflicts(files, request).await
+    }
+
+    async fn resolve(&self, files: &Session, request: ResolveConflict) -> Result<Revision> {
+        self.site()?.resolve(files, request).await
+    }
+
+    fn sites_changed(&self) {
+        self.site()
+            .iter()
+            .for_each(|site| site.sites_changed.notify_one());
+    }
+
+    async fn answer(&self, from: SiteId, message: Bytes) -> Result<Bytes> {
+        let site = self.site()?;
+        site.stopped
+            .run_until_cancelled(site.answer(from, message))
+            .await
+            .ok_or_else(not_eventual)?
+    }
+
+    async fn progress(&self, revision: Revision) -> Result<Progress> {
+        self.site()?.progress(revision).await
+    }
+
+    async fn status(&self) -> Result<ZoneStatus> {
+        self.site()?.status().await
+    }
+}

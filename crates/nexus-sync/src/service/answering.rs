@@ -1,0 +1,137 @@
+//! Answers the requests of other sites.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use nexus_federation::mechanisms::SiteId;
+use nexus_kernel::{Error, Kind, Result};
+use nexus_tree::records::{InodeRecord, encode};
+use tokio::time::{Instant, timeout_at};
+
+use super::Site;
+use crate::messages::{
+    FETCH_BYTES_MAX, Part, Pull, Question, Request, Response, check_path, decode, refused,
+};
+use crate::records::{FORMAT, Source};
+use crate::store::Store;
+use crate::zone::gone;
+
+/// How long a pull waits for a change.
+const WAIT: Duration = Duration::from_secs(20);
+/// An unfinished comparison keeps other sites waiting for at most this long after its last page.
+const UNFINISHED_MAX: Duration = Duration::from_secs(30);
+const PROBLEM_CHARS_MAX: usize = 1_000;
+const RESTORED: &str = "has lost changes that it once had, as after a restore from a backup; they are sent again, but \
+    what was written there and never sent must be written again";
+
+#[nexus_macros::declare_send]
+impl Site {
+    pub(crate) async fn answer(&self, from: SiteId, message: Bytes) -> Result<Bytes> {
+        let request: Request = decode(message)?;
+        let question = request
+            .question
+            .filter(|_| request.format == FORMAT)
+            .ok_or_else(|| {
+                Error::unsupported(
+                    "the sites run incompatible versions of Nexus; upgrade the older one",
+                )
+            })?;
+        let mut response = Response::default();
+        match question {
+            Question::Pull(pull) => {
+                response = self.updates(from, pull).await?;
+                self.flush().await?;
+            }
+            Question::Rows(rows) => {
+                response = self
+                    .scan()
+                    .await
+                    .rows_after(&rows.vector, &rows.after)
+                    .await?;
+                self.flush().await?;
+            }
+            Question::Fetch(fetch) => response.parts = self.parts(fetch.parts).await?,
+            Question::Layout(source) => {
+                let record = self.content(&source).await?;
+                response.layout = Some(self.store.tree.content.layout(&record).await?);
+            }
+        }
+        Ok(encode(&response))
+    }
+
+    async fn updates(&self, from: SiteId, pull: Pull) -> Result<Response> {
+        self.other(from, |other| {
+            if !pull.vector.covers_all(&other.acknowledged) {
+                other.notice = Some((RESTORED, Instant::now()));
+            }
+            (other.acknowledged, other.vector) = (pull.vector.clone(), Some(pull.vector.clone()));
+            other.reported = pull
+                .problem
+                .as_ref()
+                .map(|it| it.chars().take(PROBLEM_CHARS_MAX).collect());
+            other.skew = pull.time.saturating_sub(self.store.now());
+        });
+        let (deadline, mut changes) = (Instant::now() + WAIT, self.vector.subscribe());
+        loop {
+            let mut engine = self.engine.lock().await;
+            // The newest vector keeps the site's own changes from being sent back to it.
+            let (vector, mut cursor) = self.other(from, |it| {
+                (it.vector.clone().unwrap_or_default(), it.cursor.clone())
+            });
+            let is_stuck = self
+                .receiving
+                .try_lock()
+                .is_ok_and(|since| since.elapsed() > UNFINISHED_MAX);
+            if is_stuck && engine.check_ready_for(&vector).is_err() {
+                engine.adopt_unfinished().await?;
+            }
+            let page = engine.offer(&vector, &mut cursor).await?;
+            self.other(from, |it| it.cursor = cursor);
+            drop(engine);
+            let has_news = page.horizon.is_some() || !page.updates.is_empty();
+            if has_news || !pull.waits || timeout_at(deadline, changes.changed()).await.is_err() {
+                return Ok(page);
+            }
+        }
+    }
+
+    async fn parts(&self, parts: Vec<Part>) -> Result<Vec<Bytes>> {
+        let (mut all, mut total) = (Vec::new(), 0_u64);
+        for Part {
+            source,
+            offset,
+            length,
+        } in parts
+        {
+            total = total.saturating_add(length);
+            if total > FETCH_BYTES_MAX || offset.saturating_add(length) > source.size {
+                return Err(refused("a request for too many bytes"));
+            }
+            let record = self.content(&source).await?;
+            let read = self
+                .store
+                .tree
+                .content
+                .bytes(&record, offset..offset + length)
+                .await;
+            all.push(read.map_err(|error| match error.kind() {
+                Kind::Corrupt | Kind::NotFound => gone(&source.path).because(error),
+                _ => error,
+            })?);
+        }
+        Ok(all)
+    }
+
+    async fn content(&self, source: &Source) -> Result<InodeRecord> {
+        check_path(&source.path)?;
+        if let Some(record) = self.store.find(source).await? {
+            return Ok(record);
+        }
+        // An erasure empties the copies of a file in forks, and logs nothing about them.
+        let mut engine = self.engine.lock().await;
+        engine.scan().await?;
+        let revision = engine.state.scanned;
+        engine.rescan(&source.path, revision).await?;
+        Err(gone(&source.path))
+    }
+}

@@ -1,0 +1,117 @@
+//! Reports how far the other sites have come, and what keeps them from coming further.
+
+use std::time::Duration;
+
+use nexus_api::{CopyStatus, ZoneStatus};
+use nexus_federation::mechanisms::{Progress, SiteId, SiteInfo};
+use nexus_kernel::{Result, Revision};
+
+use super::{Other, Site};
+use crate::engine::Engine;
+use crate::records::Entry;
+use crate::store::Store;
+
+const MINUTE_NANOS: u64 = 60_000_000_000;
+/// Clocks that differ by this many minutes are reported.
+const SKEW_MINUTES: u64 = 2;
+const NOTICES_LAST: Duration = Duration::from_secs(24 * 3_600);
+
+#[nexus_macros::declare_send]
+impl Site {
+    /// Returns what is known about a site, and the oldest entry that it is not known to have.
+    async fn position(&self, engine: &Engine, id: SiteId) -> Result<(Other, Option<Entry>)> {
+        let mut other = self.other(id, |it| it.clone());
+        let oldest = engine
+            .oldest_lacking(&other.vector.clone().unwrap_or_default(), &mut other.cursor)
+            .await?;
+        self.other(id, |it| it.cursor = other.cursor.clone());
+        Ok((other, oldest))
+    }
+
+    pub(crate) async fn progress(&self, revision: Revision) -> Result<Progress> {
+        let (sites, engine) = (self.other_sites().await?, self.scan().await);
+        let mut progress = Progress {
+            reached: 1,
+            copies: 1,
+        };
+        for site in sites {
+            let (other, oldest) = self.position(&engine, site.id).await?;
+            let has_it = engine.state.scanned >= revision.0
+                && other
+                    .vector
+                    .is_some_and(|it| it.covers_all(&engine.state.horizon))
+                && oldest.is_none_or(|entry| entry.revision > revision.0);
+            progress.reached += u32::from(has_it);
+            progress.copies += 1;
+        }
+        Ok(progress)
+    }
+
+    pub(crate) async fn status(&self) -> Result<ZoneStatus> {
+        let (sites, engine) = (self.link()?.sites().await?, self.scan().await);
+        let (mut status, mut all) = (ZoneStatus::default(), engine.state.vector.clone());
+        self.others
+            .lock()
+            .values()
+            .flat_map(|it| &it.vector)
+            .for_each(|it| all.add(it.dots()));
+        for SiteInfo {
+            id, name, is_here, ..
+        } in sites
+        {
+            let mut copy = CopyStatus {
+                name,
+                role: "site".to_owned(),
+                here: is_here,
+                ..CopyStatus::default()
+            };
+            if is_here {
+                copy.behind = Some(all.lead_over(&engine.state.vector));
+            } else {
+                let (other, oldest) = self.position(&engine, id).await?;
+                copy.behind = other.vector.as_ref().map(|it| all.lead_over(it));
+                copy.lag_ms = oldest
+                    .map(|it| self.store.now().saturating_sub(it.time).max(0) as u64 / 1_000_000);
+                status.problems.extend(
+                    other
+                        .warnings()
+                        .iter()
+                        .map(|it| format!("site {} {it}", copy.name)),
+                );
+                copy.problem = other.problem();
+            }
+            copy.lag_ms = copy.lag_ms.or(copy.behind.filter(|behind| *behind == 0));
+            status.copies.push(copy);
+        }
+        status.problems.extend(self.problem.lock().clone());
+        status.problems.extend(self.store.oversized.lock().iter().map(|path| {
+            let path = nexus_tree::path::shown(path);
+            format!("{path} is not sent completely; shorten its custom metadata to 100 KiB, and its path to 4096 bytes")
+        }));
+        Ok(status)
+    }
+}
+
+impl Other {
+    fn problem(&self) -> Option<String> {
+        let failure = self
+            .failure
+            .as_ref()
+            .map(|it| format!("its changes cannot be received: {it}"));
+        failure.or_else(|| self.reported.as_ref().map(|it| format!("it reports: {it}")))
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let minutes = (self.skew.unsigned_abs() + MINUTE_NANOS / 2) / MINUTE_NANOS;
+        let skew = (minutes >= SKEW_MINUTES).then(|| {
+            let side = if self.skew > 0 { "ahead of" } else { "behind" };
+            format!("has a clock that is {minutes} minutes {side} this one, so an earlier write can win a conflict; set both clocks")
+        });
+        let notice = self
+            .notice
+            .filter(|(_, time)| time.elapsed() < NOTICES_LAST);
+        skew.into_iter()
+            .chain(notice.map(|(text, _)| text.to_owned()))
+            .collect()
+    }
+}
