@@ -1,3 +1,4 @@
 //! Tests of zones that span sites.
 
+mod asynchronous;
 mod replicas;

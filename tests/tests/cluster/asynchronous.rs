@@ -103,7 +103,7 @@ fn a_failover_of_an_async_zone_reports_what_it_lost() {
     cluster.move_zone("team", &[0, 1, 2]);
     assert_eq!(get(0, &file("/lost.txt")).status, 404);
     assert!(
-        !own.ok(["sql", "select path from file_paths"])
+        !own.ok(["sql", "select path from files"])
             .contains("lost.txt")
     );
     Polling::by_process().until("the search index", || {

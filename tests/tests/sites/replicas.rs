@@ -20,12 +20,12 @@ fn patiently(send: impl Fn() -> Answer) -> Answer {
 }
 
 #[track_caller]
-fn write(sites: &Sites, site: usize, path: &str, text: &str) {
+pub(super) fn write(sites: &Sites, site: usize, path: &str, text: &str) {
     patiently(|| sites.node(site).http().write(path, text)).ok();
 }
 
 #[track_caller]
-fn read(sites: &Sites, site: usize, path: &str) -> String {
+pub(super) fn read(sites: &Sites, site: usize, path: &str) -> String {
     patiently(|| sites.node(site).http().read(path)).ok().text()
 }
 
@@ -41,7 +41,7 @@ fn assert_has(text: &str, part: &str) {
 
 /// Waits until the status that a site reports contains a text.
 #[track_caller]
-fn await_status(sites: &Sites, site: usize, part: &str) -> Value {
+pub(super) fn await_status(sites: &Sites, site: usize, part: &str) -> Value {
     let polling = Polling::by_process();
     loop {
         let status = sites.status("team", site);
@@ -52,7 +52,7 @@ fn await_status(sites: &Sites, site: usize, part: &str) -> Value {
     }
 }
 
-fn leader(sites: &Sites, asked: usize) -> usize {
+pub(super) fn leader(sites: &Sites, asked: usize) -> usize {
     let status = await_status(sites, asked, r#""role":"leader""#);
     let mut copies = status["copies"].as_array().into_iter().flatten();
     let leader = copies

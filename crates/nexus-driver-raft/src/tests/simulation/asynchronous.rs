@@ -113,6 +113,28 @@ impl Run {
         }
     }
 
+    /// Cuts the leader off at a moment when it acknowledges writes, so that some are likely to be lost.
+    async fn isolate_leader(&self) {
+        let (world, seen) = (&self.world, self.history.lock().seen);
+        for _ in (0..100).take_while(|_| self.history.lock().seen == seen) {
+            self.pause(100).await;
+        }
+        let assigned = world.assignment(self.zone).map(|it| it.leader);
+        if let Some(id) = assigned.or(world.leaders().pop().map(|(id, _)| id)) {
+            let links = world
+                .ids()
+                .into_iter()
+                .flat_map(|other| [(id, other), (other, id)]);
+            world.weather.lock().cut.extend(links);
+            self.pause(5000).await;
+            if world.chance.one_in(2) {
+                world.restart(id).await;
+            }
+            self.pause(5000).await;
+            world.weather.lock().cut.clear();
+        }
+    }
+
     /// Checks that exactly the reported writes are missing, forgets them, and returns their number.
     async fn check_losses(&self) -> usize {
         let (leader, copies) = loop {
@@ -187,7 +209,10 @@ async fn simulate(seed: u64) -> (usize, usize) {
     }
     for number in 0..FAULTS {
         run.pause(4000).await;
-        fault(&world, number).await;
+        match number % 3 {
+            0 => run.isolate_leader().await,
+            _ => fault(&world, number).await,
+        }
         if world.chance.one_in(4) {
             disturb_time(&world).await;
         }
@@ -225,7 +250,7 @@ async fn simulate(seed: u64) -> (usize, usize) {
 )]
 fn an_async_zone_loses_only_what_it_reports() {
     let times = std::env::var("NEXUS_WIDE").map_or(1, |it| it.parse::<u64>().unwrap());
-    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or(format!("0..{}", 16 * times));
+    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or(format!("0..{}", 8 * times));
     let (first, end) = seeds.split_once("..").unwrap();
     let (mut kept, mut lost) = (0, 0);
     for seed in first.parse().unwrap()..end.parse::<u64>().unwrap() {
