@@ -1,4 +1,6 @@
 //! Tests of zones that span sites.
 
 mod asynchronous;
+mod members;
+mod modes;
 mod replicas;

@@ -69,6 +69,7 @@ enum Command {
         /// What to measure and how; `--help` lists it. `peers` compares Nexus with JuiceFS, MinIO and etcd.
         /// `scaling` measures how a cluster grows, which is also the last step of `cluster`.
         /// `tenants` measures a quiet tenant beside noisy ones, very large zones and many zones.
+        /// `sites` measures zones whose sites are far apart.
         /// `console` measures the web console in Chromium.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -140,6 +141,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Let two sites of an eventual zone work apart through FUSE and MCP, and check how they heal.
+    #[command(disable_help_flag = true)]
+    Apart {
+        /// Options such as `--minutes 10`; `--help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Upgrade a cluster of an earlier release under load, and check that no request fails.
     #[command(disable_help_flag = true)]
     Upgrade {
@@ -176,6 +184,7 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
         Command::Cluster { arguments } => nemesis::run(cargo, "cluster", &arguments),
         Command::Nemesis { arguments } => nemesis::run(cargo, "nemesis", &arguments),
         Command::Balance { arguments } => nemesis::run(cargo, "balance", &arguments),
+        Command::Apart { arguments } => nemesis::run(cargo, "apart", &arguments),
         Command::Upgrade { arguments } => nemesis::run(cargo, "upgrade", &arguments),
         Command::Console(task) => console::perform(cargo, &task),
         Command::Tidy => tidy::check(),

@@ -23,7 +23,7 @@ pub(crate) fn run(cargo: Cargo, what: &str, arguments: &[String]) -> Result<()> 
     let locked = cargo.locked.then_some("--locked");
     let words = ["run", "--quiet", "-p", "nexus-nemesis"].into_iter();
     // The clients of a benchmark share the cores with the nodes, so they are optimised too.
-    let release = (what == "scale" && builds_node).then_some("--release");
+    let release = (matches!(what, "scale" | "sites") && builds_node).then_some("--release");
     let words = words.chain(locked).chain(release).chain(["--", what]);
     command("cargo", words.chain(arguments.iter().map(String::as_str)))
 }

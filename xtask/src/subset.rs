@@ -47,6 +47,8 @@ const WIDE: &[&str] = &[
     "the_tables_say_what_a_walk",
     "synced_through_handles",
     "the_tour_works",
+    "every_change_of_mode_keeps",
+    "a_change_of_mode_survives",
     "a_repository_is_kept_searched",
     "what_is_hidden_is_not_there",
     "random_work_ends_as",

@@ -304,6 +304,10 @@ impl Node for Neighbours {
             .clone()
     }
 
+    async fn name_site(&self, zone: &str, site: String) -> Result<()> {
+        self.zone.zones()?.1.name_site(zone, site).await
+    }
+
     async fn copy_zone(&self, name: &str, to: &str) -> Result<()> {
         let (root, zones) = self.zone.zones()?;
         let (zones, request) = (

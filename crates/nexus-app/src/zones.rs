@@ -347,6 +347,22 @@ impl Zones {
         .await
     }
 
+    /// See [`Node::name_site`](nexus_federation::Node::name_site).
+    pub(crate) async fn name_site(&self, name: &str, site: String) -> Result<()> {
+        let _guard = self.open.lock(name).await;
+        self.list.find(name)?;
+        let zone = self
+            .list
+            .relist(name, |zone| zone.site = Some(site))
+            .await?;
+        self.publish().await?;
+        match &self.cluster {
+            Some((member, _)) => member.close_at_leader(&zone.id).await,
+            None => self.open.close(name).await,
+        }
+        Ok(())
+    }
+
     pub(crate) async fn destroy(
         self: Arc<Self>,
         who: Context,

@@ -130,6 +130,12 @@ pub trait Node: Send + Sync + 'static {
         None
     }
 
+    /// Records the name by which a zone knows this site's users, and closes the zone so that the name
+    /// takes effect. Only the root zone calls this.
+    async fn name_site(&self, zone: &str, _site: String) -> Result<()> {
+        Err(Error::unsupported("this server cannot join zones").with("zone", zone))
+    }
+
     /// Copies a zone with its history to a new zone. Only the root zone calls this.
     async fn copy_zone(&self, name: &str, _to: &str) -> Result<()> {
         Err(Error::unsupported("this server cannot copy zones").with("zone", name))

@@ -214,6 +214,7 @@ impl Coordinator {
                 (&old.name, &old.description, old.quota, old.unfinished)
                     == (&zone.name, &zone.description, zone.quota, zone.unfinished)
                     && old.storage_quota == zone.storage_quota
+                    && old.site == zone.site
             };
             let at = match table.get(id) {
                 Some(old) if is_same(&old.zone) => continue,

@@ -9,6 +9,7 @@
     reason = "a command line tool reports on its output"
 )]
 
+mod apart;
 mod api;
 mod balance;
 mod check;
@@ -16,6 +17,7 @@ mod clients;
 mod clock;
 mod cluster;
 mod disk;
+mod distance;
 mod door;
 mod enclosure;
 mod faults;
@@ -53,7 +55,7 @@ use crate::servers::{Mode, Server, Servers};
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// The number of nodes. The default is 3, or 6 for balance.
+    /// The number of nodes. The default is 3, or 6 for balance, or 1 at each site for apart.
     #[arg(long, global = true, value_parser = clap::value_parser!(u8).range(3..=50))]
     nodes: Option<u8>,
     /// Also start PostgreSQL, MinIO and Redis, and run the nodes in this production mode. By default,
@@ -89,13 +91,17 @@ enum Command {
     Upgrade(upgrade::Options),
     /// Measure how capacity grows with nodes and zones.
     Scale(scale::Options),
+    /// Measure zones whose sites are far apart.
+    Sites(distance::Options),
+    /// Let two sites of an eventual zone work apart through FUSE and MCP, and check how they heal.
+    Apart(apart::Options),
 }
 
 impl Arguments {
     /// Refuses the common options that the command cannot honour.
     fn check(&self) -> Result<()> {
         match self.command {
-            Command::Cluster { sites: 2.. } => ensure!(
+            Command::Cluster { sites: 2.. } | Command::Apart(_) => ensure!(
                 self.mode.is_none(),
                 "--mode supports only one site; omit --mode or --sites"
             ),
@@ -103,7 +109,7 @@ impl Arguments {
                 self.mode != Some(Mode::Raft),
                 "a Raft cluster is upgraded with local contents; omit --mode"
             ),
-            Command::Scale(_) => ensure!(
+            Command::Scale(_) | Command::Sites(_) => ensure!(
                 self.mode.is_none() && self.nodes.is_none(),
                 "each part chooses its own cluster; omit --mode and --nodes"
             ),
@@ -141,7 +147,7 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
     };
     let programs = needs_servers.then(|| Programs::find(arguments.minio.as_deref()));
     let programs = programs.transpose()?;
-    let on_disk = matches!(arguments.command, Command::Scale(_));
+    let on_disk = matches!(arguments.command, Command::Scale(_) | Command::Sites(_));
     if !arguments.enclosed {
         let code = enclosure::start_again_inside();
         on_disk.then(enclosure::clear_real_disk).transpose()?;
@@ -150,8 +156,17 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
     enclosure::move_in()?;
     on_disk.then(enclosure::use_real_disk).transpose()?;
     network::make_bridge()?;
-    let nodes = arguments.nodes.map_or(3, usize::from);
     let servers = programs.map(Servers::create).transpose()?;
+    run_enclosed(arguments, setup, servers, faults)
+}
+
+fn run_enclosed(
+    arguments: &Arguments,
+    setup: Setup,
+    servers: Option<Servers>,
+    faults: Vec<Fault>,
+) -> Result<ExitCode> {
+    let (mode, nodes) = (arguments.mode, arguments.nodes.map_or(3, usize::from));
     match &arguments.command {
         Command::Cluster { sites: 1 } => {
             let cluster = Cluster::found(setup, 1..=nodes)?;
@@ -174,6 +189,16 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
         Command::Upgrade(options) => {
             let passed = upgrade::run(setup, servers.as_ref(), nodes, options);
             return conclude("upgrade", passed);
+        }
+        Command::Sites(options) => {
+            return conclude(
+                "sites",
+                distance::run(&setup.program, options).map(|()| true),
+            );
+        }
+        Command::Apart(options) => {
+            let nodes = arguments.nodes.map_or(1, usize::from);
+            return conclude("apart", apart::run(&setup.program, nodes, options));
         }
         Command::Scale(options) => {
             let measured = scale::run(&setup.program, servers.as_ref(), options);

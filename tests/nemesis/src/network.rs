@@ -9,6 +9,9 @@ use anyhow::Result;
 
 use crate::shell::{output, run};
 
+/// The address from which clients connect.
+pub(crate) const BRIDGE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
+
 /// Returns the name of a node and its namespace. Nodes are numbered from 1.
 pub(crate) fn name(node: usize) -> String {
     format!("n{node}")
@@ -36,7 +39,7 @@ pub(crate) fn node_at(address: &str) -> Option<usize> {
 pub(crate) fn make_bridge() -> Result<()> {
     run("ip link set lo up")?;
     run("ip link add nodes up type bridge")?;
-    run("ip address add 10.77.0.254/24 dev nodes")
+    run(&format!("ip address add {BRIDGE}/24 dev nodes"))
 }
 
 pub(crate) fn attach(node: usize) -> Result<()> {
@@ -68,6 +71,26 @@ pub(crate) fn drop_packets(from: usize, to: usize, percent: u32) -> Result<()> {
     };
     let rule = format!("ip saddr {} {some} drop", host(from));
     nft(to, &format!("add rule ip faults input {rule}"))
+}
+
+/// Sends the connections that a node makes to `dialled`, which may be on its loopback, to `proxy`.
+pub(crate) fn divert(node: usize, dialled: SocketAddr, proxy: SocketAddr) -> Result<()> {
+    output(at(node).args([
+        "sh",
+        "-c",
+        "echo 1 > /proc/sys/net/ipv4/conf/eth0/route_localnet",
+    ]))?;
+    let (host, port) = (dialled.ip(), dialled.port());
+    nft(
+        node,
+        &format!(
+            "add chain ip faults diverted {{ type nat hook output priority -100; }}; \
+         add chain ip faults leaving {{ type nat hook postrouting priority 100; }}; \
+         add rule ip faults diverted ip daddr {host} tcp dport {port} dnat to {proxy}; \
+         add rule ip faults leaving ip daddr {BRIDGE} snat to {}",
+            self::host(node)
+        ),
+    )
 }
 
 pub(crate) fn heal(node: usize) -> Result<()> {

@@ -16,7 +16,6 @@ mod install;
 mod load;
 mod mount;
 mod options;
-mod proxy;
 mod rows;
 mod servers;
 mod site;

@@ -1,7 +1,7 @@
 //! A TCP proxy that adds latency without limiting the bandwidth.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
@@ -17,15 +17,20 @@ const CHUNK_BYTES: usize = 256 << 10;
 const CHUNKS_MAX: usize = 4096;
 
 /// Dropping the value stops it from accepting connections.
-pub(crate) struct Proxy {
-    pub(crate) address: SocketAddr,
+pub struct Proxy {
+    pub address: SocketAddr,
     stopped: Arc<AtomicBool>,
 }
 
 impl Proxy {
     /// Forwards connections to `server`, and adds half of `round_trip` in each direction.
-    pub(crate) fn start(server: SocketAddr, round_trip: Duration) -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").context("the proxy could not listen")?;
+    pub fn start(server: SocketAddr, round_trip: Duration) -> Result<Self> {
+        Self::start_at(Ipv4Addr::LOCALHOST, server, round_trip)
+    }
+
+    /// Like [`start`](Self::start), but listens on `host`.
+    pub fn start_at(host: Ipv4Addr, server: SocketAddr, round_trip: Duration) -> Result<Self> {
+        let listener = TcpListener::bind((host, 0)).context("the proxy could not listen")?;
         let address = listener.local_addr()?;
         let stopped = Arc::new(AtomicBool::new(false));
         let is_stopped = Arc::clone(&stopped);

@@ -10,10 +10,10 @@ use anyhow::{Context, Result};
 use rustix::fs::{Advice, fadvise};
 
 use crate::mount::Mount;
-use crate::proxy::Proxy;
 use crate::servers::juicefs::{self, JuiceFs};
 use crate::servers::nexus::Nexus;
 use crate::site::Site;
+use nexus_peers::proxy::Proxy;
 
 /// A filesystem with its durability setting.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -293,6 +293,11 @@ impl Roster {
             group.merge(members, ticket.address.names_this_machine())
         })
         .await?;
+        let group = self.group()?;
+        self.root
+            .node
+            .name_site(&self.zone, group.name(group.own))
+            .await?;
         if is_voting {
             self.consensus()?.join(&self.zone, inviter).await?;
         }

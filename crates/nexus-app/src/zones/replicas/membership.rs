@@ -98,7 +98,6 @@ impl Zones {
         root.app.zone.raise_format_for_replicas().await?;
         self.close_when_unused(&zone).await;
         replicas.routes.lock().remove(&name);
-        let mut site = zone.site.clone();
         let voter = match how {
             Conversion::Found(own) => groups
                 .found(&zone, own)
@@ -106,7 +105,6 @@ impl Zones {
                 .map(|()| Some(Voter::Replica))?,
             Conversion::Join { token, own } => {
                 groups.join(&zone, &token, own.is_witness).await?;
-                site = site.or(Some(own.name));
                 Some(if own.is_witness {
                     Voter::Witness
                 } else {
@@ -115,7 +113,7 @@ impl Zones {
             }
             Conversion::Detach => groups.detach(&zone).await.map(|()| None)?,
         };
-        let record = |zone: &mut ListedZone| (zone.voter, zone.site) = (voter, site);
+        let record = |zone: &mut ListedZone| zone.voter = voter;
         self.list.relist(&name, record).await.map(drop)
     }
 

@@ -1,0 +1,214 @@
+//! Changing the consistency mode of a zone, and trees that mix modes.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::thread;
+
+use nexus_tests::{Home, Http, Polling, Process, Sites, WAIT_MAX, widened};
+use serde_json::json;
+
+use super::replicas::{read, write};
+use crate::federation::share_and_join;
+use crate::sharing::{key, ok, refused};
+
+/// Stops the writers, also when the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, SeqCst);
+    }
+}
+
+/// Creates files until it is stopped, and returns the paths of those that were acknowledged.
+fn keep_writing(http: &Http, site: usize, stop: &AtomicBool, count: &AtomicUsize) -> Vec<String> {
+    let mut acknowledged = Vec::new();
+    for number in (0..).take_while(|_| !stop.load(SeqCst) && Polling::by_process().pause()) {
+        let path = format!("/team/{site}-{number}");
+        let answer = http.write(&path, &*path);
+        assert!(matches!(answer.status, 200 | 503), "{}", answer.text());
+        if answer.status == 200 {
+            acknowledged.push(path);
+            count.fetch_add(1, SeqCst);
+        }
+    }
+    acknowledged
+}
+
+/// The mode can be changed in every direction while all sites write, and no acknowledged write is lost.
+#[test]
+fn every_change_of_mode_keeps_the_acknowledged_writes() {
+    let all = if widened(1) > 1 { 3 } else { 2 };
+    let sites = Sites::start(all);
+    sites.share("team", "strong");
+    let (stop, counts) = (
+        &AtomicBool::new(false),
+        &[0; 3].map(AtomicUsize::new)[..all],
+    );
+    let acknowledged = thread::scope(|scope| {
+        let writers = Vec::from_iter((0..all).map(|site| {
+            let http = sites.node(site).http();
+            scope.spawn(move || keep_writing(&http, site, stop, &counts[site]))
+        }));
+        let stopping = Stop(stop);
+        for (at, mode) in [
+            (0, "eventual"),
+            (1, "strong"),
+            (0, "async"),
+            (1, "eventual"),
+            (0, "async"),
+            (1, "strong"),
+        ] {
+            write(&sites, at, "/team/removed", mode);
+            ok(&sites.cli(at), &format!("zones consistency team {mode}"));
+            sites.node(1 - at).http().remove("/team/removed").ok();
+            sites.settle("team");
+            for (site, count) in counts.iter().enumerate() {
+                assert_eq!(sites.status("team", site)["mode"], mode);
+                assert_eq!(sites.node(site).http().read("/team/removed").status, 404);
+                count.store(0, SeqCst);
+                Polling::by_request().until("each site writes", || count.load(SeqCst) > 0);
+            }
+            assert_eq!(ok(&sites.cli(at), "conflicts --json"), "");
+        }
+        drop(stopping);
+        Vec::from_iter(writers.into_iter().flat_map(|it| it.join().unwrap()))
+    });
+    for site in 0..all {
+        acknowledged
+            .iter()
+            .for_each(|path| assert_eq!(read(&sites, site, path), *path));
+    }
+    let zones = ok(&sites.cli(0), "zones list");
+    let kept = zones
+        .split_whitespace()
+        .find(|it| it.starts_with("team-kept-"))
+        .unwrap();
+    assert_eq!(
+        ok(&sites.cli(0), &format!("cat /zone:{kept}/removed")),
+        "strong"
+    );
+}
+
+/// After a crash during a change of mode, all sites end in the same mode, with all files.
+#[test]
+fn a_change_of_mode_survives_a_crash() {
+    let rounds = match widened(1) {
+        1 => vec![("Keep", "Detach", 0)],
+        _ => {
+            let to_strong = [
+                "Hold", "Quiesce", "Keep", "Commit", "Disable", "Unite", "Remount",
+            ];
+            let to_eventual = [
+                "Freeze", "Quiesce", "Drain", "CatchUp", "Commit", "Detach", "Enable",
+            ];
+            to_strong
+                .into_iter()
+                .zip(to_eventual)
+                .flat_map(|(one, other)| [(one, other, 0), (one, other, 1)])
+                .collect()
+        }
+    };
+    let (mut sites, mut paths) = (Sites::start(2), Vec::new());
+    sites.share("team", "eventual");
+    for (one, other, first) in rounds {
+        for (mode, step, victim) in [("strong", one, 1 - first), ("eventual", other, first)] {
+            for site in 0..2 {
+                let path = format!("/team/{}", paths.len());
+                write(&sites, site, &path, &path);
+                paths.push(path);
+            }
+            let (cli, node) = (sites.cli(0), sites.node(victim).process());
+            let (earlier, mark) = (node.log().lines().count(), format!("\"step\":\"{step}\""));
+            let command = Process::start(&mut cli.command(["zones", "consistency", "team", mode]));
+            node.wait_for_log(&mark, WAIT_MAX, |log| {
+                log[earlier..].iter().position(|it| it.contains(&mark))
+            });
+            sites.restart(victim);
+            command.wait_for_end(WAIT_MAX);
+            Polling::by_process().until("the change ends by itself", || {
+                let [a, b] = [0, 1].map(|site| sites.status("team", site));
+                a["changing_to"].is_null() && b["changing_to"].is_null() && a["mode"] == b["mode"]
+            });
+            write(&sites, 0, "/team/again", step);
+            ok(&sites.cli(0), &format!("zones consistency team {mode}"));
+            for site in 0..2 {
+                paths
+                    .iter()
+                    .for_each(|path| assert_eq!(read(&sites, site, path), *path, "{step}"));
+            }
+        }
+    }
+}
+
+/// Each response says how far the change has come in the zone that it reached, and a caller can wait
+/// for more.
+#[test]
+fn a_tree_mixes_modes() {
+    let sites = Sites::start(2);
+    let (cli, http) = (sites.cli(0), sites.node(0).http());
+    sites.share("notes", "eventual");
+    sites.create("books", "strong");
+    ok(&cli, "zones create ingest --at /books/ingest");
+    ok(&cli, "zones consistency ingest async");
+    share_and_join(&cli, "/books/ingest/in", &sites.cli(1), "/partner");
+    assert_eq!(
+        sites.node(1).http().write("/partner/f", "x").ok().json()["replication"],
+        "local"
+    );
+    sites.cut(1);
+    for (directory, level) in [
+        ("", ""),
+        ("/books", ""),
+        ("/books/ingest", "local"),
+        ("/notes", "local"),
+    ] {
+        assert_eq!(
+            http.write(&format!("{directory}/f"), "x")
+                .ok()
+                .header("x-nexus-replication"),
+            level
+        );
+    }
+    let edit = json!({"path": "/notes/f", "edits": [{"old": "x", "new": "y"}]});
+    let edited = http.post("/api/v2/edit", &edit).ok().json();
+    assert_eq!(edited["replication"], "local");
+    let wait = format!("zones wait /notes --revision {}", edited["revision"]);
+    assert!(ok(&cli, &format!("{wait} --level local")).contains("1 of 2"));
+    refused(
+        &cli,
+        &format!("{wait} --timeout 0s"),
+        "not reached enough copies",
+    );
+    refused(
+        &cli,
+        "zones wait /notes --revision 999999",
+        "not reached this revision",
+    );
+    refused(&cli, "zones consistency notes strong", "needs every site");
+    http.write("/notes/g", "still writable").ok();
+    sites.heal(1);
+    assert!(ok(&cli, &format!("{wait} --timeout 60s")).contains("2 of 2"));
+    assert_eq!(read(&sites, 1, "/notes/f"), "y");
+}
+
+#[test]
+fn the_mode_is_stored_and_only_root_administrators_change_it() {
+    let home = Home::new();
+    let mut node = home.start();
+    let own = ok(&node.cli(), "zones create team --at /team");
+    refused(&node.cli(), "zones consistency root async", "always strong");
+    refused(&node.cli(), "zones status absent", "no such zone");
+    for other in [&own, &key(&node, "ann")] {
+        refused(
+            &node.cli_with(other),
+            "zones consistency team async",
+            "administrator of the root zone",
+        );
+    }
+    for mode in ["async", "eventual", "strong"] {
+        ok(&node.cli(), &format!("zones consistency team {mode}"));
+        node.kill();
+        node = home.start();
+        assert_eq!(ok(&node.cli_with(&own), "zones consistency team"), mode);
+    }
+}
