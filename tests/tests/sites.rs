@@ -3,4 +3,5 @@
 mod asynchronous;
 mod members;
 mod modes;
+mod eventual;
 mod replicas;

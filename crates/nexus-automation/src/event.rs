@@ -53,6 +53,9 @@ pub(crate) fn cloud_event(
 ) -> Value {
     let mut data = of_change(record, change);
     data["causes"] = json!(causes);
+    if record.operation.as_deref() == Some("conflict") {
+        data["conflict"] = json!(true);
+    }
     json!({
         "specversion": "1.0",
         "id": format!("{}-{}", record.revision.0, change.sequence),

@@ -151,6 +151,7 @@ export const VIEWS = [
   ["snapshots", "snapshots", "Before the agents began"],
   ["merge", "merge/shop-dollars", "1 to resolve"],
   ["combine", "merge/shop-dollars", "Both sides changed", "Combine…"],
+  ["conflicts", "conflicts/", "There are no conflicts"],
   ["search", "search?q=refund&path=/shop", "within 30 days"],
   ["memory", "memory", "begins in April"],
   ["sharing", "sharing/finance?subject=user:chen", "has this access"],

@@ -34,6 +34,12 @@ export const PAGES = [
   },
   { id: "merge", under: "snapshots", view: lazy(async () => (await import("../time/merge.js")).MergePage) },
   {
+    id: "conflicts",
+    menu: ["Conflicts", "GitMerge"],
+    hasPath: true,
+    view: lazy(async () => (await import("../time/site-conflicts.js")).ConflictsPage),
+  },
+  {
     id: "search",
     menu: ["Search", "Search"],
     view: lazy(async () => (await import("../knowledge/search.js")).SearchPage),

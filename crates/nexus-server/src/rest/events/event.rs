@@ -41,6 +41,9 @@ pub(in crate::rest) struct Event<'a> {
     on_behalf_of: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<&'a str>,
+    /// Present if a version of the path lost against a concurrent change at another site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conflict: Option<bool>,
     time: Time,
 }
 
@@ -60,6 +63,7 @@ impl<'a> Event<'a> {
             actor: &record.actor,
             on_behalf_of: record.on_behalf_of.as_deref(),
             session: record.session.as_deref(),
+            conflict: (record.operation.as_deref() == Some("conflict")).then_some(true),
             time: Time(record.time),
         }
     }

@@ -1,0 +1,222 @@
+//! Each fault is reported with advice, and harms no other site.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use nexus_api::{ResolveConflict, ask};
+use nexus_fs::At;
+use nexus_kernel::{Durability, Kind};
+
+use super::sites::{HOUR, Running, Tamper, settle, sites};
+
+async fn assert_reports(site: &Running, text: &str) {
+    let status = site.status().await;
+    assert!(status.contains(text), "{text:?} is not in {status}");
+}
+
+#[tokio::test]
+async fn a_wrong_clock_is_reported_and_cannot_beat_a_later_edit() {
+    let [a, b] = sites().await;
+    a.machine.skew.store(5 * HOUR, Relaxed);
+    a.write("/f", "from the future").await;
+    settle(&[&a, &b]).await;
+    b.write("/f", "corrected").await;
+    settle(&[&a, &b]).await;
+    assert_eq!(a.read("/f").await.unwrap(), "corrected");
+    assert_reports(&b, "site a has a clock that is 300 minutes ahead").await;
+    assert!(b.files.now().0 < a.files.now().0 - 4 * HOUR);
+}
+
+#[tokio::test]
+async fn a_site_that_was_away_for_over_30_days_brings_nothing_back() {
+    let [a, b] = sites().await;
+    for path in ["/gone/f", "/edited"] {
+        a.write(path, "old").await;
+    }
+    settle(&[&a, &b]).await;
+    a.remove("/gone").await.unwrap();
+    a.remove("/edited").await.unwrap();
+    b.write("/edited", "new").await;
+    for (days, is_kept) in [(0, true), (29, true), (31, false)] {
+        a.machine.skew.store(days * 24 * HOUR, Relaxed);
+        a.site.trim().await.unwrap();
+        let state = a.site.engine.lock().await.state.clone();
+        assert_eq!(state.trimmed < state.logged, is_kept);
+    }
+    settle(&[&a, &b]).await;
+    assert_eq!(a.describe().await.len(), 1);
+    assert_eq!(a.read("/edited").await.unwrap(), "new");
+    assert_reports(&b, "all files were compared").await;
+}
+
+#[tokio::test]
+async fn wrong_hashes_and_paths_are_refused() {
+    let [a, b] = sites().await;
+    settle(&[&a, &b]).await;
+    let cases: [(Tamper, &str); 7] = [
+        (
+            |it| {
+                it.parts
+                    .iter_mut()
+                    .for_each(|it| *it = vec![0; it.len()].into())
+            },
+            "does not match its hash",
+        ),
+        (|it| it.parts.clear(), "wrong size"),
+        (
+            |it| {
+                it.updates
+                    .iter_mut()
+                    .for_each(|it| it.path = "/../x".into())
+            },
+            "outside the zone",
+        ),
+        (
+            |it| it.updates.iter_mut().for_each(|it| it.path.clear()),
+            "outside the zone",
+        ),
+        (
+            |it| it.updates.iter_mut().for_each(|it| it.path = "/".into()),
+            "malformed",
+        ),
+        (
+            |it| {
+                it.updates
+                    .iter_mut()
+                    .for_each(|it| it.heads[0].value.kind = 3)
+            },
+            "malformed",
+        ),
+        (
+            |it| {
+                it.updates
+                    .iter_mut()
+                    .flat_map(|it| &mut it.id)
+                    .for_each(|it| it.counter += 1)
+            },
+            "out of order",
+        ),
+    ];
+    for size in [10, 2 << 20] {
+        let before = b.describe().await;
+        a.write("/f", &"x".repeat(size)).await;
+        for (tamper, complaint) in cases {
+            *a.network.tamper.lock() = Some(tamper);
+            b.pull(&a).await.unwrap_err();
+            assert_reports(&b, complaint).await;
+            assert_eq!(b.describe().await, before);
+        }
+        *a.network.tamper.lock() = None;
+        settle(&[&a, &b]).await;
+    }
+    assert_eq!(
+        a.site
+            .answer(1, vec![0xff; 9].into())
+            .await
+            .unwrap_err()
+            .kind(),
+        Kind::InvalidArgument
+    );
+}
+
+#[tokio::test]
+async fn a_directory_beats_a_file_or_link_which_can_be_restored_elsewhere() {
+    for at in 0..2 {
+        let all: [_; 2] = sites().await;
+        let [a, b] = &all;
+        for path in ["/x/inner", "/link/inner"] {
+            a.write(path, "inner").await;
+        }
+        b.write("/x", "file").await;
+        b.files
+            .symlink("/", "/link", Durability::Sync)
+            .await
+            .unwrap();
+        settle(&[a, b]).await;
+        assert_eq!(
+            (
+                b.read("/link/inner").await.is_some(),
+                b.read("/inner").await
+            ),
+            (true, None)
+        );
+        let site = &all[at];
+        assert_eq!(
+            site.conflicts(&site.files)
+                .await
+                .iter()
+                .filter(|it| it.winner_is_directory)
+                .count(),
+            2
+        );
+        for path in ["/x", "/link"] {
+            let request = ask!(ResolveConflict {
+                path: path.into(),
+                restore_to: Some(format!("{path}2"))
+            });
+            site.site.resolve(&site.files, request).await.unwrap();
+        }
+        settle(&[a, b]).await;
+        assert_eq!(a.read("/link2/x2").await.unwrap(), "file");
+        assert!(a.conflicts(&a.files).await.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_full_disk_is_reported_at_both_ends_and_holds_up_nobody_else() {
+    let [a, b, c] = sites().await;
+    settle(&[&a, &b, &c]).await;
+    b.machine.is_full.store(true, Relaxed);
+    a.write("/f", "text").await;
+    let revision = a.files.revision().await.unwrap();
+    for site in [&b, &a] {
+        b.pull(&a).await.unwrap_err();
+        assert_reports(site, "free some space").await;
+    }
+    settle(&[&a, &c]).await;
+    assert_eq!(a.site.progress(revision).await.unwrap().reached, 2);
+    b.machine.is_full.store(false, Relaxed);
+    settle(&[&a, &b, &c]).await;
+    assert_eq!(a.site.progress(revision).await.unwrap().reached, 3);
+    assert!(!a.status().await.contains("full"));
+}
+
+#[tokio::test]
+async fn a_content_that_is_erased_before_it_is_sent_holds_nothing_up() {
+    let [a, b] = sites().await;
+    a.write("/secret", "password").await;
+    a.write("/other", "text").await;
+    a.status().await;
+    a.files.erase_tree("/secret", false).await.unwrap();
+    settle(&[&a, &b]).await;
+    assert_eq!(b.describe().await.len(), 1);
+}
+
+#[tokio::test]
+async fn oversized_metadata_stays_behind_and_is_reported() {
+    let [a, b] = sites().await;
+    a.write("/f", "text").await;
+    let values = ["k", "l"].map(|key| (key.to_owned(), Some(vec![0; 50 << 10].into())));
+    a.files
+        .set_metadata("/f", values.into(), Durability::Sync)
+        .await
+        .unwrap();
+    b.pull(&a).await.unwrap();
+    assert!(b.files.metadata("/f", At::Latest).await.unwrap().is_empty());
+    assert_reports(&a, "100 KiB").await;
+    b.write("/f", "edited").await;
+    a.pull(&b).await.unwrap();
+    assert_eq!(a.files.metadata("/f", At::Latest).await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn a_write_keeps_the_newest_16_conflicts_listed() {
+    let [a, b] = sites().await;
+    for n in 0..17 {
+        a.write("/f", &format!("a{n}")).await;
+        b.write("/f", &format!("b{n}")).await;
+        a.pull(&b).await.unwrap();
+        b.pull(&a).await.unwrap();
+    }
+    a.write("/f", "last").await;
+    assert_eq!(a.conflicts(&a.files).await.len(), 16);
+}
