@@ -19,6 +19,7 @@ use nexus_services::records::Records;
 use nexus_services::sharing::{self, Shares, SharingAuthorizer};
 use nexus_services::vault::Vault;
 use nexus_services::zones::ListedZone;
+use nexus_sync::ZoneSync;
 use tokio_util::sync::CancellationToken;
 
 use crate::attached_stores::AttachedStores;
@@ -33,6 +34,7 @@ pub(crate) struct OpenZone {
     /// `None` if the zone is read-only.
     automation: Option<Arc<Automation>>,
     people: People,
+    sync: Option<Arc<ZoneSync>>,
     jobs: Option<Arc<Jobs>>,
     knowledge: Option<Arc<Knowledge>>,
     pub federation: Arc<Federation>,
@@ -108,6 +110,7 @@ impl OpenZone {
             automation: None,
             people: People::new(keys.clone(), environment.provider.clone())?,
             jobs: None,
+            sync: None,
             knowledge: None,
             federation: Arc::new(federation.await?.listed_as(listed, is_writable)),
             shares,
@@ -122,6 +125,20 @@ impl OpenZone {
         open.knowledge = open.open_knowledge(environment).await?.map(Arc::new);
         Box::pin(open.open_automation(environment)).await?;
         Ok(open)
+    }
+
+    /// The root zone is never in eventual mode.
+    async fn open_sync(&mut self) -> Result<()> {
+        let KeyParts {
+            zone: name,
+            entropy,
+            ..
+        } = self.parts.clone();
+        if name != ROOT_ZONE && !self.stores.is_read_only {
+            let sync = ZoneSync::open(self.zone.clone(), name, Arc::clone(&self.shares), entropy);
+            self.sync = Some(Arc::new(sync.await?));
+        }
+        Ok(())
     }
 
     async fn set_housekeeper(&mut self, environment: &Environment) -> Result<()> {
@@ -194,6 +211,8 @@ impl OpenZone {
             Links::open(people.clone(), Arc::clone(&self.shares)).await?,
         ));
         services.people = Some(people);
+        self.open_sync().await?;
+        services.mechanisms.synchroniser = self.sync.clone().map(|sync| sync as _);
         services.automation.clone_from(&self.automation);
         services.knowledge.clone_from(&self.knowledge);
         services.shares = Some(Arc::clone(&self.shares));
@@ -259,6 +278,9 @@ impl OpenZone {
 
     /// Closes everything, even if some steps fail. Returns the first error.
     pub(crate) async fn close(self) -> Result<()> {
+        if let Some(sync) = self.sync {
+            sync.close().await;
+        }
         if let Some(automation) = self.automation {
             automation.close().await;
         }

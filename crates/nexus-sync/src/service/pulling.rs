@@ -112,7 +112,7 @@ impl Site {
         }
         self.engine.lock().await.check_vector(&page.vector)?;
         self.other(remote.site.id, |it| {
-            it.vector.get_or_insert_default().add(page.vector.dots())
+            it.vector.get_or_insert_default().add(page.vector.dots());
         });
         Ok(page)
     }
