@@ -201,14 +201,7 @@ impl ServedZones {
         if zone == ROOT_ZONE {
             return Ok((self.root.files(Context::system()), None));
         }
-        let open_zone = match self.zones.enter(&self.root, zone, None).await {
-            // The outage of other sites must not prevent this site's backup.
-            Err(error) if self.zones.entries().find(zone)?.is_shared() => {
-                tracing::warn!(%error, zone, "using this site's copy of the zone, which may be out of date");
-                Some(self.zones.own_copy(&self.root, zone).await?)
-            }
-            entered => entered?,
-        };
+        let open_zone = self.zones.enter(&self.root, zone, None).await?;
         let open_zone = open_zone
             .ok_or_else(|| Error::not_found("there is no such zone").with("zone", zone))?;
         Ok((open_zone.zone.files(Context::system()), Some(open_zone)))

@@ -133,7 +133,7 @@ impl Storage {
         let shared = match (zone, &self.sites, &self.shared) {
             (Some(zone), Some(sites), _) if zone.is_shared() => sites.open(zone).await?,
             (_, _, Some(shared)) => shared.open(id, name).await?,
-            _ => return self.drivers.open(zone, &folder).await,
+            _ => { zone.map_or(Ok(()), ListedZone::check_not_shared)?; return self.drivers.open(zone, &folder).await; }
         };
         let may_move = zone.is_none()
             || shared.is_read_only

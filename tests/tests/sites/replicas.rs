@@ -1,11 +1,12 @@
 //! Tests of strong zones whose Raft group spans sites.
 
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 
 use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cli, Polling, Sites, binary, run, sh};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Repeats a request while it fails with `Unavailable`, as it may during an election.
 #[track_caller]
@@ -211,7 +212,6 @@ fn a_shared_zone_is_confined() {
             "--zone team zones create other",
             "--zone team hooks list",
             "--zone team workflows list",
-            "--zone team sandbox list",
             "zones create inner --at /team/inner",
         ] {
             assert_has(
@@ -219,7 +219,10 @@ fn a_shared_zone_is_confined() {
                 "replicas at other sites",
             );
         }
-        // The reconciler of one site leaves the mounts of the other alone.
+        let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "sandbox_list", "params": {} });
+let refusal = sites.node(site).http().post("/zone:team/api/nfs/sandbox_list", &call);
+assert_has(&refusal.text(), "replicas at other sites");
+// The reconciler of one site leaves the mounts of the other alone.
         ok(&sites.cli(site), "zones reconcile");
         write(&sites, 1 - site, "/team/f", "still mounted");
     }
@@ -330,4 +333,28 @@ fn the_last_site_goes_on_alone() {
     ok(&sites.cli(0), "zones leave team --force");
     sites.join("team", 2, &[]);
     assert_eq!(read(&sites, 2, "/team/f"), "acknowledged");
+}
+
+#[test]
+fn a_site_without_a_free_port_is_refused() {
+    let mut sites = Sites::start(2);
+    sites.create("team", "strong");
+    sites.restart_with(0, &[("NEXUS_SITES_ADDRESS", "127.0.20.253:12200")]);
+    let _taken = Vec::from_iter((12200..12300).map(|port| TcpListener::bind(("127.0.20.253", port)).unwrap()));
+    let invitation = sites.invite("team", 0);
+    assert_has(&sites.cli(1).fails(["zones", "join", &invitation, "/team", "--replica"]), "100 ports");
+    write(&sites, 0, "/team/f", "the zone is still ordinary");
+}
+
+#[test]
+fn the_replica_of_zone_format_13_is_kept() {
+    // These stand in for the sample's other site, and close every connection.
+    for address in ["127.0.20.250:12100", "127.0.0.1:18710"] {
+        let listener = TcpListener::bind(address).unwrap();
+        std::thread::spawn(move || listener.incoming().for_each(drop));
+    }
+    let home = crate::crash::sample("zone-format-13");
+    let node = home.start_with(&[("NEXUS_SITES_ADDRESS", "127.0.20.251:12100")]);
+    ok(&node.cli(), "zones leave team --force");
+    assert_eq!(ok(&node.cli(), "cat /team/f.txt"), "shared");
 }

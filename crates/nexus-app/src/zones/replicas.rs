@@ -146,7 +146,7 @@ impl Zones {
     }
 
     /// Returns this site's copy of a zone, without asking other sites whether it is current.
-    pub(crate) async fn own_copy(
+    async fn own_copy(
         self: &Arc<Self>,
         root: &ServedZone,
         name: &str,

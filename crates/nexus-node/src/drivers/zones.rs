@@ -85,7 +85,6 @@ impl Configured {
 #[async_trait]
 impl Drivers for Configured {
     async fn open(&self, zone: Option<&ListedZone>, folder: &Path) -> Result<OpenStores> {
-        zone.map_or(Ok(()), ListedZone::check_not_shared)?;
         let config = &self.config_of(zone)?;
         StoreOpener { config, folder }.stores().await
     }

@@ -54,7 +54,9 @@ impl Folder {
     pub(super) fn of(node: &Config, zone: &ListedZone) -> Result<Self> {
         let mut config = zones::config_of(node, &zone.id, None)?;
         config.data = zone_folder(&node.data, &zone.id);
-        Ok(Self(Box::new(config)))
+        // A member outlives the setting, and must still find its object store if that is open.
+config.member.sites_address.get_or_insert_default();
+Ok(Self(Box::new(config)))
     }
 
     /// Backups omit the credentials, so a restored site cannot vote with an old log.
