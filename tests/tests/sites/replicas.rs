@@ -204,6 +204,19 @@ fn a_shared_zone_is_confined() {
         "mounts",
     );
     ok(&sites.cli(0), "zones unmount /team/private");
+    ok(&sites.cli(0), "mkdir -p /team/.nexus/workflows");
+    write(
+        &sites,
+        0,
+        "/team/.nexus/workflows/w.yaml",
+        "on:\n  files: { paths: in/* }\nsteps:\n  - move: { to: out/ }\n",
+    );
+    ok(&sites.cli(0), "--zone team workflows enable w");
+    assert_has(
+        &sites.cli(0).fails(["zones", "share", "/team", "--replica"]),
+        "the zone has workflows",
+    );
+    ok(&sites.cli(0), "--zone team workflows disable w");
     sites.join("team", 1, &[]);
     for site in 0..2 {
         for line in [
@@ -220,9 +233,12 @@ fn a_shared_zone_is_confined() {
             );
         }
         let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "sandbox_list", "params": {} });
-let refusal = sites.node(site).http().post("/zone:team/api/nfs/sandbox_list", &call);
-assert_has(&refusal.text(), "replicas at other sites");
-// The reconciler of one site leaves the mounts of the other alone.
+        let refusal = sites
+            .node(site)
+            .http()
+            .post("/zone:team/api/nfs/sandbox_list", &call);
+        assert_has(&refusal.text(), "replicas at other sites");
+        // The reconciler of one site leaves the mounts of the other alone.
         ok(&sites.cli(site), "zones reconcile");
         write(&sites, 1 - site, "/team/f", "still mounted");
     }
@@ -340,9 +356,16 @@ fn a_site_without_a_free_port_is_refused() {
     let mut sites = Sites::start(2);
     sites.create("team", "strong");
     sites.restart_with(0, &[("NEXUS_SITES_ADDRESS", "127.0.20.253:12200")]);
-    let _taken = Vec::from_iter((12200..12300).map(|port| TcpListener::bind(("127.0.20.253", port)).unwrap()));
+    let _taken = Vec::from_iter(
+        (12200..12300).map(|port| TcpListener::bind(("127.0.20.253", port)).unwrap()),
+    );
     let invitation = sites.invite("team", 0);
-    assert_has(&sites.cli(1).fails(["zones", "join", &invitation, "/team", "--replica"]), "100 ports");
+    assert_has(
+        &sites
+            .cli(1)
+            .fails(["zones", "join", &invitation, "/team", "--replica"]),
+        "100 ports",
+    );
     write(&sites, 0, "/team/f", "the zone is still ordinary");
 }
 

@@ -152,7 +152,12 @@ impl Roster {
 
     #[compile_once]
     pub(super) async fn welcome(&self, invitation: &str, mut new: Enrolment) -> Result<Welcome> {
-        let (_turn, group) = (self.turn().await?, self.group()?);
+        let _turn = self.turn().await?;
+        if !self.group()?.is_shared() {
+            // A crash may have interrupted the founding of the Raft group.
+            self.stop_voting().await?;
+        }
+        let group = self.group()?;
         let invite = group
             .invitations
             .get(invitation)
