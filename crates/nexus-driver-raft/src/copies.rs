@@ -286,7 +286,7 @@ impl ZoneCopies {
         (noted.is_some() || logs.ends.contains_key(zone)).then_some(noted)
     }
 
-    /// Refuses a member that would take over without skipping the lost revisions.
+    /// Fails if a member that answers could not take over an async zone.
     async fn check_versions(&self) -> Result<()> {
         let members = self.leader.replica.members.borrow().members.clone();
         for member in &members {

@@ -1,6 +1,6 @@
 //! Tests for zones in async mode.
 
-use nexus_tests::http::file;
+use nexus_tests::http::{Answer, file};
 use nexus_tests::{Cli, Cluster, Polling};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -82,17 +82,7 @@ fn a_failover_of_an_async_zone_reports_what_it_lost() {
         "{lost}"
     );
     let get = |node, target: &str| ask(&cluster.http(node).with_key(&key), "GET", target, b"");
-    for target in [
-        "events?after=",
-        "files/kept.txt?at=",
-        "files/kept.txt?at=%3E%3D",
-        "sites/wait?path=/&revision=",
-    ] {
-        for node in [1, 2] {
-            let refusal = get(node, &format!("/api/v2/{target}{last}")).text();
-            assert!(refusal.contains("was lost"), "{target}: {refusal}");
-        }
-    }
+    assert_refused(get, last);
 
     signal(cluster.process(0), Signal::CONT);
     assert_eq!(get(0, &file("/kept.txt")).text(), "walrus");
@@ -122,4 +112,19 @@ fn a_failover_of_an_async_zone_reports_what_it_lost() {
             .status
             .success()
     });
+}
+
+/// Checks that the new leader and its follower refuse every use of the lost revision `last`.
+fn assert_refused(get: impl Fn(usize, &str) -> Answer, last: u64) {
+    for target in [
+        "events?after=",
+        "files/kept.txt?at=",
+        "files/kept.txt?at=%3E%3D",
+        "sites/wait?path=/&revision=",
+    ] {
+        for node in [1, 2] {
+            let refusal = get(node, &format!("/api/v2/{target}{last}")).text();
+            assert!(refusal.contains("was lost"), "{target}: {refusal}");
+        }
+    }
 }

@@ -198,7 +198,7 @@ impl Group {
     }
 
     /// Returns the last entry that was sent to the state machine, whether or not it is committed.
-    pub(super) fn last_sent(&self) -> u64 {
+    pub(crate) fn last_sent(&self) -> u64 {
         self.early
             .uncommitted
             .last()

@@ -39,10 +39,12 @@ impl Replicated {
         }
     }
 
-    /// Waits until every entry committed so far is on the disk of every voter that stores blobs.
+    /// Waits until every entry applied so far is on the disk of every voter that stores blobs.
     async fn on_all(&self) -> Result<()> {
         let (replica, begun) = (&self.leader.replica, Instant::now());
-        let index = replica.ask(|group| Ok(group.committed())).await?;
+        let index = replica
+            .ask(|group| Ok(group.committed().max(group.last_sent())))
+            .await?;
         while let Some(late) = self.leader.lasting(
             replica
                 .ask(move |group| Ok(group.data_member_without(index)))

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use nexus_kernel::{Kind, Revision, Timestamp};
+use nexus_kernel::{Kind, ObjectKey, Revision, Timestamp};
 use nexus_testkit::metastore::support::{put, write};
+use nexus_testkit::object_store::IF_ABSENT;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::disk::body;
 use super::world::{SharedRng, World};
 use super::zones::{ZONE, value};
 use crate::async_rows::FAILOVERS_MAX;
@@ -137,6 +139,22 @@ async fn a_leader_waits_for_a_quorum_beyond_its_limits() {
     let (_world, leader, _copies) = cut_off().await;
     let (rows, of_a_bucket) = (leader.metastore(), put(&b"\xffbucket/o/name"[..], ""));
     timeout(Duration::from_secs(1), write(&rows, [of_a_bucket]))
+        .await
+        .unwrap_err();
+}
+
+#[tokio::test(start_paused = true)]
+async fn contents_that_must_be_on_all_members_still_wait_for_them() {
+    let (_world, leader, _copies) = cut_off().await;
+    let key = ObjectKey::new("blob").unwrap();
+    leader
+        .objects()
+        .put(&key, body("text".into()), IF_ABSENT)
+        .await
+        .unwrap();
+    leader
+        .objects_on_all()
+        .put(&key, body("text".into()), IF_ABSENT)
         .await
         .unwrap_err();
 }

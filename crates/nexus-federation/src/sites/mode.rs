@@ -139,6 +139,8 @@ impl Site {
         if let Some(copies) = &mechanisms.copies
             && (is_async || copies.is_async())
         {
+            // An older version would take over without skipping the lost revisions.
+            self.state.zone.raise_format_for_replicas().await?;
             copies.set_async(is_async).await?;
         }
         if self.state.sites.is_async.load(Ordering::Acquire) != is_async {
