@@ -2,10 +2,10 @@
 //! and says in their responses how far they have been replicated.
 
 use nexus_api::{
-    AcquireLock, BatchChanged, Changed, Consistency, Edited, GetZoneStatus, MergedWrite,
-    ReplicationLevel, Right,
+    AcquireLock, BatchChanged, Changed, Consistency, Edited, MergedWrite, ReplicationLevel,
+    RevokeKey, Right, Verb,
 };
-use nexus_dispatch::requests::Raw;
+use nexus_dispatch::requests::{ExportArchive, Raw};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_kernel::Result;
 use nexus_proto::v1;
@@ -23,7 +23,9 @@ pub(crate) struct AdmittedWrite {
 /// Returns whether a request may change files. A request that only waits must not delay a change of mode.
 fn is_write(request: &AnyRequest) -> bool {
     request.row.right != Right::Read
-        && request.get::<GetZoneStatus>().is_none()
+        && request.row.verb != Verb::Get
+        && request.get::<ExportArchive>().is_none()
+        && request.get::<RevokeKey>().is_none()
         && request.get::<AcquireLock>().is_none()
         && request.get::<Raw<v1::SetFileLockRequest>>().is_none()
         && request.get::<Raw<v1::AwaitRecallRequest>>().is_none()

@@ -77,6 +77,11 @@ fn a_removed_site_exchanges_nothing_more() {
     ok(&sites.cli(2), "zones leave team");
     assert_eq!(ok(&sites.cli(2), "ls /team"), "before\nfrom-c");
     assert_eq!(ok(&sites.cli(1), "ls /team"), "after\nbefore");
+    refused(
+        &sites.cli(2),
+        "zones share /team --replica --known-as d",
+        "another name",
+    );
 }
 
 /// Users who have the same name at two sites do not get each other's roles, in any mode.

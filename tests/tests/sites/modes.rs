@@ -111,6 +111,15 @@ fn a_change_of_mode_survives_a_crash() {
     let (mut sites, mut paths) = (Sites::start(2), Vec::new());
     sites.share("team", "eventual");
     for (one, other, first) in rounds {
+        for kept in ok(&sites.cli(1), "zones list")
+            .split_whitespace()
+            .filter(|it| it.starts_with("team-kept-"))
+        {
+            ok(
+                &sites.cli(1),
+                &format!("zones destroy {kept} --confirm {kept}"),
+            );
+        }
         for (mode, step, victim) in [("strong", one, 1 - first), ("eventual", other, first)] {
             for site in 0..2 {
                 let path = format!("/team/{}", paths.len());

@@ -17,7 +17,7 @@ use nexus_service_api::{Context, Principal, RETRY_AFTER_MS};
 use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{sleep, timeout};
 
-use super::group::{Change, Group};
+use super::group::{Change, Group, check_voters};
 use super::messages::{CONTROL, Control, ModeCall, Order, to_json, unreadable};
 use super::roster::Roster;
 use crate::calls::{Call, RoleChange};
@@ -30,6 +30,8 @@ use crate::state::Federation;
 const HOLD_MAX: Duration = Duration::from_secs(30);
 /// The time for the requests that were not held to reach the zone.
 const GRACE: Duration = Duration::from_millis(200);
+/// How many former copies of a zone the other sites can make this one keep.
+const KEPT_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -71,10 +73,15 @@ impl Change {
     fn has_done(&self, step: Step) -> bool {
         steps(self.to).iter().take(self.done).any(|it| *it == step)
     }
+
+    /// Returns the zone in which this change saves the local copy.
+    pub(super) fn kept_name(&self, zone: &str) -> String {
+        format!("{}{:.6}", kept_prefix(zone), self.id)
+    }
 }
 
 /// Returns the start of the names under which the replaced copies of a zone are saved.
-pub(super) fn kept_prefix(zone: &str) -> String {
+fn kept_prefix(zone: &str) -> String {
     format!("{zone:.50}-kept-")
 }
 
@@ -201,8 +208,29 @@ impl Roster {
 
     #[compile_once]
     pub(super) async fn end_change(&self, id: &str) -> Result<()> {
-        self.update(|group| drop(group.change.take_if(|it| it.id == id)))
-            .await
+        let mut ended = None;
+        self.update(|group| ended = group.change.take_if(|it| it.id == id))
+            .await?;
+        match ended.filter(|it| !it.has_done(Step::Commit)) {
+            Some(abandoned) => self.discard_kept(&abandoned).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn kept_zones(&self) -> Vec<String> {
+        let names = self.root.node.zone_names().into_iter();
+        names
+            .filter(|name| name.starts_with(&kept_prefix(&self.zone)))
+            .collect()
+    }
+
+    /// Destroys the duplicate that an abandoned change has made of the zone.
+    async fn discard_kept(&self, abandoned: &Change) -> Result<()> {
+        let name = abandoned.kept_name(&self.zone);
+        match self.kept_zones().contains(&name) {
+            true => self.root.node.destroy_zone(&name).await,
+            false => Ok(()),
+        }
     }
 
     /// Carries out an order, unless that has been done. The caller must hold the zone's turn.
@@ -224,6 +252,10 @@ impl Roster {
             }
             _ => return Err(self.is_busy()),
         };
+        // Abandoning this change must not destroy a copy that an earlier one has saved.
+        if order.step == 0 && self.kept_zones().contains(&change.kept_name(&self.zone)) {
+            return Err(self.is_busy());
+        }
         let step = *steps(change.to).get(order.step).ok_or_else(unreadable)?;
         tracing::info!(
             zone = self.zone,
@@ -233,6 +265,9 @@ impl Roster {
         );
         self.perform(step, &mut change, coordinator == group.own)
             .await?;
+        if step == Step::Keep && self.group()?.change.is_none() {
+            return self.discard_kept(&change).await;
+        }
         change.done += 1;
         self.update(|group| {
             // The change may have been abandoned during the step.
@@ -247,6 +282,12 @@ impl Roster {
         self.check_settled(group)?;
         if ids(group) != order.sites || group.is_voting != (order.to == Consistency::Eventual) {
             return Err(self.is_busy());
+        }
+        check_voters(order.sites.len())?;
+        if !group.is_voting && self.kept_zones().len() >= KEPT_MAX {
+            return Err(Error::conflict(
+                "the site still has three former copies of the zone; see `nexus zones status` there, and destroy one",
+            ));
         }
         for (id, member) in group.current() {
             let problem = match member.address {
@@ -273,7 +314,7 @@ impl Roster {
             Step::CatchUp => self.consensus()?.catch_up(&self.zone).await,
             Step::Keep if !coordinates => {
                 change.mounts = self.ask(ModeCall::References).await?;
-                let name = format!("{}{:.6}", kept_prefix(&self.zone), change.id);
+                let name = change.kept_name(&self.zone);
                 match self.root.node.zone_names().contains(&name) {
                     true => Ok(()),
                     false => self.root.node.copy_zone(&self.zone, &name).await,

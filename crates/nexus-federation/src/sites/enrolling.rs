@@ -11,7 +11,7 @@ use nexus_service_api::{Context, PrincipalKind, Rights};
 use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 
-use super::group::{Group, Invite, Member, SITES_MAX};
+use super::group::{Group, Invite, Member, SITES_MAX, check_voters};
 use super::line::{connect, is_down, watched};
 use super::messages::{Enrolment, ModeCall, Welcome, from_json, to_json, unreadable};
 use super::roster::Roster;
@@ -97,6 +97,9 @@ impl Roster {
             if 1 + others.len() + open >= SITES_MAX {
                 return Err(Error::limit("a zone has at most 16 sites, including those that are invited; remove one with `nexus zones remove-site`").with("sites_max", SITES_MAX));
             }
+            if mode != Consistency::Eventual {
+ check_voters(2 + others.len() + open)?;
+}
             group.invitations.insert(ticket.share.clone(), invite);
             Ok(())
         })
@@ -125,8 +128,22 @@ impl Roster {
     /// Records the name and the address of this site, which are fixed once another site knows them.
     async fn introduce(&self, request: &ShareReplica) -> Result<Address> {
         let given = self.own_address(request.url.clone(), request.fingerprint.clone());
+        // A site that once joined keeps that name, because the roles of its users contain it.
+        let joined_as: Option<String> = match self.group().is_ok_and(|it| it.is_shared()) {
+            true => None,
+            false => self.ask(ModeCall::JoinedAs).await?,
+        };
+        if let (Some(name), Some(wanted)) = (&joined_as, &request.known_as)
+            && name != wanted
+        {
+            return Err(Error::invalid(
+                "the zone already knows this site's users by another name; omit --known-as",
+            )
+            .with("name", name));
+        }
         let Ok(group) = self.group() else {
-            let (name, address) = (request.known_as.as_deref().unwrap_or("origin"), given?);
+            let name = joined_as.as_deref().or(request.known_as.as_deref());
+            let (name, address) = (name.unwrap_or("origin"), given?);
             self.create(self.new_group(Some(name.to_owned()), Some(address.clone()), false)?)
                 .await?;
             return Ok(address);
@@ -173,6 +190,9 @@ impl Roster {
             new.member.name = invite.name.clone().unwrap_or(new.member.name);
             self.check_invitation(invite).await?;
             check_newcomer(&group, &new, is_voting)?;
+            if is_voting {
+                check_voters(group.current().len() + 1)?;
+            }
             self.check_can_share(mode).await?;
             if is_voting && !group.is_voting {
                 // If the site is not added after all, the upkeep dissolves the group again.

@@ -16,6 +16,8 @@ use crate::mechanisms::SiteId;
 use crate::records::{Address, Reference};
 
 pub(super) const SITES_MAX: usize = 16;
+/// The maximum size of a Raft group.
+const VOTERS_MAX: usize = 9;
 /// The fact that tells a site that it was removed.
 pub(super) const REMOVED: &str = "site_removed";
 /// The start of a site's credential. The zone, the sender and a signature follow.
@@ -144,6 +146,7 @@ impl Group {
             if id == 0
                 || !BASE64.decode(&member.key).is_ok_and(|key| key.len() == 32)
                 || self.members.len() > 64 * SITES_MAX
+                || !member.is_removed && self.current().len() >= 2 * SITES_MAX
             {
                 return Err(Error::invalid(
                     "another site sent an invalid list of sites; remove that site",
@@ -160,6 +163,16 @@ impl Group {
             .values()
             .filter_map(|it| it.address.as_ref())
             .all(Address::names_this_machine)
+    }
+}
+
+pub(super) fn check_voters(count: usize) -> Result<()> {
+    match count <= VOTERS_MAX {
+        true => Ok(()),
+        false => Err(Error::limit(
+            "a strong or async zone has at most 9 sites; remove some, or use eventual mode",
+        )
+        .with("sites_max", VOTERS_MAX)),
     }
 }
 
@@ -217,7 +230,7 @@ impl<'a> Credential<'a> {
 mod tests {
     use super::*;
 
-    /// A row as the first version with sites stored it.
+    /// A row in the first format.
     fn sample() -> Group {
         serde_json::from_str(include_str!("../../../../tests/samples/sites-row.json")).unwrap()
     }

@@ -25,8 +25,18 @@ fn check_dispensable(group: &Group, site: SiteId) -> Result<()> {
 }
 
 impl Roster {
-    /// Fails if other sites rely on this site's copy.
+    /// Fails if other sites rely on this site's copy, or a change of mode does.
     pub(crate) fn check_unshared(&self) -> Result<()> {
+        let sites = &self.root.state.sites;
+        let kept_for = |zone: &String| Some(sites.group(zone)?.change.as_ref()?.kept_name(zone));
+        if sites
+            .zones()
+            .iter()
+            .filter_map(kept_for)
+            .any(|kept| kept == self.zone)
+        {
+            return Err(self.is_busy());
+        }
         match self.group().is_ok_and(|it| it.is_shared() || it.is_voting) {
             true => Err(
                 Error::conflict("the zone has other sites; first run `nexus zones leave`")
@@ -103,7 +113,7 @@ impl Roster {
                 .update(|group| drop(group.invitations.remove(name)))
                 .await;
         }
-        // A site that left by force is marked as removed, but may still count as a voter.
+        // Removing a site a second time succeeds.
         let named = group
             .members
             .keys()

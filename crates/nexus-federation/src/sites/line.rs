@@ -27,7 +27,8 @@ use crate::site::{Located, Site};
 /// While a call waits, the site is probed at this interval, and has this long to answer a probe.
 const PROBE_EVERY: Duration = Duration::from_secs(3);
 const PROBE_WITHIN: Duration = Duration::from_secs(7);
-const CALL_WITHIN: Duration = Duration::from_secs(600);
+/// One step of a change of mode can copy the whole zone.
+const CALL_WITHIN: Duration = Duration::from_secs(3600);
 /// The zone of a site's principal. No zone has this name, so the principal has no rights.
 const NO_ZONE: &str = "(site)";
 

@@ -36,6 +36,8 @@ pub(crate) enum ModeCall {
     /// Returns the references of local mounts, each with the path of its directory.
     References,
     HasMounts,
+    /// Returns the name under which this site joined, unless it was the first.
+    JoinedAs,
     SitesChanged,
 }
 

@@ -4,7 +4,6 @@ use nexus_api::{Consistency, CopyStatus, ZoneStatus};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 
-use super::changing::kept_prefix;
 use super::group::Group;
 use super::messages::ModeCall;
 use super::roster::Roster;
@@ -63,10 +62,11 @@ impl Roster {
         status
             .notes
             .extend(notes(&self.zone, status.mode, self.sites().len()));
-        for kept in self.root.node.zone_names() {
-            if kept.starts_with(&kept_prefix(&self.zone)) {
-                status.notes.push(format!("The zone {kept} has this site's history from eventual mode; destroy it when you no longer need it."));
-            }
+        for kept in self.kept_zones() {
+            status.notes.push(format!(
+                "The zone {kept} has the files and history that this site had in eventual mode. If the \
+                 change of mode did not finish, it may be the only complete copy here."
+            ));
         }
         if let Some(group) = group {
             self.add_sites(&group, &mut status);
@@ -97,6 +97,15 @@ impl Roster {
             status
                 .problems
                 .push(self.was_removed().message().to_owned());
+        }
+        for (id, member) in group.current() {
+            if group.name(id) != member.name {
+                status.problems.push(format!(
+                    "two sites joined as {}, so their users have the same roles; remove {}, and let it join under another name",
+                    member.name,
+                    group.name(id)
+                ));
+            }
         }
         if group.joining.is_some() {
             status.problems.push("this site has not finished joining; repeat `nexus zones join` with the same invitation, or give up with `nexus zones leave --force`".to_owned());

@@ -56,9 +56,10 @@ impl Roster {
     pub(super) async fn attend_to(self, site: SiteId) {
         let Ok(group) = self.group() else { return };
         if site == group.own {
+            let mut evicted = HashSet::new();
             loop {
                 sleep(RETRY_EVERY).await;
-                if let Err(error) = self.finish_interrupted().await {
+                if let Err(error) = self.finish_interrupted(&mut evicted).await {
                     tracing::warn!(%error, zone = self.zone, "cannot finish a change of the zone's mode or sites yet; will retry");
                 }
             }
@@ -79,7 +80,8 @@ impl Roster {
         }
     }
 
-    async fn finish_interrupted(&self) -> Result<()> {
+    /// `evicted` has the removed sites that are known not to vote any more.
+    async fn finish_interrupted(&self, evicted: &mut HashSet<SiteId>) -> Result<()> {
         let Ok(_turn) = self.turn().await else {
             return Ok(());
         };
@@ -89,6 +91,16 @@ impl Roster {
                 self.coordinate(&change.id, change.to).await
             }
             None if !group.is_shared() => self.stop_voting().await,
+            // A site that left by force has not given up its vote.
+            None if group.is_voting && group.joining.is_none() && group.has(group.own) => {
+                for (id, member) in &group.members {
+                    if member.is_removed && !evicted.contains(id) {
+                        self.consensus()?.remove(&self.zone, *id).await?;
+                        evicted.insert(*id);
+                    }
+                }
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
