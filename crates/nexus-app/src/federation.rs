@@ -215,6 +215,13 @@ impl Node for Neighbours {
             .is_ok_and(|it| it.is_lost(zone))
     }
 
+    async fn has_older_member(&self) -> bool {
+        match &self.zone.services.member {
+            Some(member) => member.has_older_member().await,
+            None => false,
+        }
+    }
+
     fn zone_names(&self) -> Vec<String> {
         if let Some(member) = &self.zone.services.member {
             return member.zone_names();

@@ -77,6 +77,7 @@ pub struct MemberZones {
     /// When each zone last failed to open, by id.
     failures: Mutex<HashMap<String, Instant>>,
     is_drained: AtomicBool,
+    are_all_upgraded: AtomicBool,
 }
 
 #[compile_once]
@@ -98,6 +99,7 @@ impl MemberZones {
             root: watch::Sender::default(),
             root_keys: root_keys::RootKeys::default(),
             failures: Mutex::default(),
+            are_all_upgraded: AtomicBool::new(false),
             is_drained: AtomicBool::new(false),
         }
     }

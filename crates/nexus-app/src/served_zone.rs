@@ -158,6 +158,14 @@ impl ServedZone {
         tokio::spawn(self.clone().sweep_handles(stopped));
     }
 
+    /// Starts ending the changes across zones that their coordinator has left.
+    pub fn start_resolving_parts(&self) {
+        if let Ok(site) = self.site() {
+            let closing = self.app.closing.clone();
+            tokio::spawn(closing.run_until_cancelled_owned(site.resolve_parts()));
+        }
+    }
+
     /// Starts closing idle zones. This is the only background work of a root zone that serves only
     /// reads.
     pub fn start_closing_idle_zones(&self) {
@@ -195,13 +203,8 @@ impl ServedZone {
 
     /// Starts replication between sites, jobs, workflows, webhooks and exporters.
     pub(crate) fn start_automation(&self) {
+        self.start_resolving_parts();
         if let Ok(site) = self.site() {
-            tokio::spawn(
-                self.app
-                    .closing
-                    .clone()
-                    .run_until_cancelled_owned(site.resolve_parts()),
-            );
             site.attach_mechanisms();
             if self.is_root() {
                 tokio::spawn(

@@ -86,6 +86,11 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether a member runs a version that could not open a zone after a change across zones.
+    async fn has_older_member(&self) -> bool {
+        false
+    }
+
     /// Returns the names of all zones but the root zone. Only the root zone's list is never stale.
     fn zone_names(&self) -> Vec<String>;
 

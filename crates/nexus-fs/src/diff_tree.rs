@@ -200,7 +200,7 @@ impl Session {
         let mut view = self.view(at).await?;
         let at = match view.at {
             Some(at) => at,
-            None => self.zone.revision().await?,
+            None => self.zone.revision_to_read().await?,
         };
         view.at = Some(at);
         let place = resolve(&view, path, true).await?;

@@ -217,7 +217,7 @@ impl Session {
     pub(crate) async fn point(&self, at: &At) -> Result<Revision> {
         match self.view(at.clone()).await?.at {
             Some(revision) => Ok(revision),
-            None => self.zone.revision().await,
+            None => self.zone.revision_to_read().await,
         }
     }
 }

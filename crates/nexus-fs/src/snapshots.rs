@@ -129,6 +129,7 @@ impl Session {
     /// many tags. Returns `WrongType` for a file, and `PermissionDenied` if the caller may not
     /// write to the directory.
     pub async fn create_snapshot(&self, path: &str, new: NewSnapshot) -> Result<Snapshot> {
+        self.zone.prepared.admit_read_of_all().await?;
         self.change_snapshot(&SnapshotChange::Create { path, new })
             .await
     }

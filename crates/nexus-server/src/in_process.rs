@@ -38,6 +38,7 @@ impl InProcess {
     pub fn new(app: App, services: Services, context: Context) -> Self {
         let (shared, stopped) = (Shared::new(app, services), CancellationToken::new());
         shared.start_sweeping_handles(stopped.clone());
+        shared.start_resolving_parts();
         let as_caller = middleware::from_fn_with_state((shared.clone(), context), admit);
         Self {
             router: grpc::router(catalog()).layer(as_caller).with_state(()),

@@ -46,7 +46,7 @@ pub struct Prepared {
     /// Each commit in flight has a receiver.
     in_flight: Mutex<watch::Sender<()>>,
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// When the held part must be resolved. The task that resolves parts has the only receiver.
+    /// When the held part must be resolved. Only a task that resolves parts has a receiver.
     due: watch::Sender<Option<Instant>>,
 }
 
@@ -110,7 +110,7 @@ impl Prepared {
     }
 
     /// Waits until the whole zone may be read.
-    pub async fn admit_export(&self) -> Result<()> {
+    pub async fn admit_read_of_all(&self) -> Result<()> {
         self.admit_read(|_| true).await
     }
 

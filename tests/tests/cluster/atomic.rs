@@ -73,7 +73,7 @@ fn transfer_during_faults(mut cluster: Cluster, replicas: usize) {
         scope.spawn(|| {
             (2..)
                 .take_while(|_| goes_on())
-                .for_each(|number| transfer(&members, number))
+                .for_each(|number| transfer(&members, number));
         });
         scope.spawn(|| {
             for http in members

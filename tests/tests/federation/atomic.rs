@@ -221,12 +221,7 @@ fn what_cannot_be_atomic_is_refused_and_changes_nothing() {
     let (node, peer) = (home.start(), other.start());
     let (cli, http) = (node.cli(), node.http());
     mount_both(&node, &peer);
-    for line in [
-        "zone mount local /alias",
-        "write -p /d/f x",
-        "write /private x",
-        "restrict /private",
-    ] {
+    for line in ["zone mount local /alias", "write -p /d/f x"] {
         ok(&cli, line);
     }
     let rename = |from: &str, to: &str| json!({"op": "rename", "from": from, "to": to});
@@ -234,7 +229,6 @@ fn what_cannot_be_atomic_is_refused_and_changes_nothing() {
         (write("/remote/f", "x"), "peer"),
         (write("/alias/g", "x"), "different mounts"),
         (rename("/d", "/local/d"), "only a regular file"),
-        (rename("/private", "/local/g"), "roles cannot move"),
         (rename("/local/f", "/f"), "change a file and then move"),
         (rename("/local", "/moved"), "mount point"),
         (

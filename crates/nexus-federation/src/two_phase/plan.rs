@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use nexus_api::path::is_within;
 use nexus_api::{
-    BatchStep, FileKind, GetMetadata, GetSharing, GetTags, Grant, MoveOptions, Precondition,
-    Replace, Role, Stat, StatPath, WriteOptions, ZONE_MOUNT, ask,
+    BatchStep, FileKind, GetMetadata, GetTags, MoveOptions, Precondition, Replace, Stat, StatPath,
+    WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{OpenFile, ReadOptions};
@@ -163,6 +163,12 @@ impl Source {
 impl Router {
     #[compile_once]
     pub(super) async fn plan_parts(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Plan> {
+        if self.space.site().node.has_older_member().await {
+            return Err(refusal(
+                "the paths are in different zones, and a member of the cluster cannot change zones \
+                 atomically; upgrade all members, or use `nexus mv`",
+            ));
+        }
         let (who, mut plan) = (&caller.context, Plan::default());
         let located = self
             .locate_zones(caller, paths_of(steps, &who.fences))
@@ -248,7 +254,6 @@ impl Router {
         plan.count(stat.size)?;
         let mut metadata = Vec::<(String, Bytes)>::new();
         if moves {
-            self.check_no_roles(who, from).await?;
             metadata.extend(
                 self.call(who, ask!(GetMetadata { path: path() }))
                     .await?
@@ -279,32 +284,6 @@ impl Router {
             content: pieces.concat().into(),
             metadata,
         })
-    }
-
-    /// Refuses to move a file that is restricted or denied to someone, because roles stay in their zone.
-    async fn check_no_roles(&self, who: &Context, path: &str) -> Result<()> {
-        let sharing = match self
-            .call(
-                who,
-                ask!(GetSharing {
-                    path: path.to_owned()
-                }),
-            )
-            .await
-        {
-            // A caller who may not see the roles could also copy the file and remove it.
-            Err(error) if error.kind() == Kind::PermissionDenied => return Ok(()),
-            sharing => sharing?,
-        };
-        let is_denial = |grant: &Grant| grant.role == Role::Denied && grant.path == sharing.path;
-        if sharing.restricted_at.as_ref() != Some(&sharing.path)
-            && !sharing.grants.iter().any(is_denial)
-        {
-            return Ok(());
-        }
-        let message = "the file is restricted or denied to someone, and roles cannot move to another \
-             zone; copy it into a restricted directory there, and remove the original";
-        Err(refusal(message).with("path", path))
     }
 }
 

@@ -337,6 +337,8 @@ async fn without_its_decider_a_part_blocks_only_its_files_and_only_for_a_bounded
         );
     }
     assert!(begun.elapsed() < LONG);
+    let snapshot = a.create_snapshot("/", Default::default()).await;
+    assert_eq!(snapshot.err().map(|it| it.kind()), Some(Kind::Unavailable));
     assert_eq!(
         Arc::new(Readers::default())
             .audit(&cluster, "after the outage")

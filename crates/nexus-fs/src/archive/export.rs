@@ -53,7 +53,7 @@ impl Session {
     /// [`EXPORTS_MAX`] other exports are running, and any error from the stores.
     pub async fn export_zone(&self, options: ExportOptions) -> Result<ByteStream> {
         let mut held = self.hold_content().await?;
-        self.zone.prepared.admit_export().await?;
+        self.zone.prepared.admit_read_of_all().await?;
         let snapshot = self.zone.metastore.snapshot().await?;
         let housekeeping = self.zone.housekeeping.get().cloned();
         held.exporting = housekeeping.map(|it| it.exporting(snapshot.revision()));

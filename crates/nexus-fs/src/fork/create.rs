@@ -106,7 +106,7 @@ async fn fork(tx: &mut Tx<'_>, from: &str, to: &str, options: &ForkOptions) -> R
     guard_crossing_files(tx).await?;
     // Guard against the origin being removed.
     tx.inode(origin).await?;
-    let base = tx.tree().revision().await?;
+    let base = tx.tree().revision_to_read().await?;
     let sources = parts_below(tx, origin).await?;
     let depth = depth_over(tx, &sources).await?;
     let pairs = take_parts(tx, sources).await?;

@@ -158,6 +158,7 @@ impl Session {
         prefix: Option<&str>,
     ) -> Result<Operations> {
         let mut gathered = OperationCollector::new(prefix);
+        self.zone.prepared.admit_read_of_all().await?;
         match &options.what {
             UndoWhat::Operation(revision) => {
                 self.zone.check_reached(*revision).await?;

@@ -70,6 +70,13 @@ impl Tree {
             .store(!all.is_empty(), Ordering::Release);
     }
 
+    /// Returns a revision at which to read the latest state. It includes every change across zones
+    /// that another zone has already shown.
+    pub async fn revision_to_read(&self) -> Result<Revision> {
+        self.prepared.admit_read_of_all().await?;
+        self.revision().await
+    }
+
     async fn stored_part(&self) -> Result<Option<PreparedPart>> {
         let scan = Scan::forward(all_rows(), self.metastore.limits().scan_entries_max);
         let rows = self.scan(scan).await?.entries;

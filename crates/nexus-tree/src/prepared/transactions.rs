@@ -23,6 +23,9 @@ use crate::tx::Tx;
 /// The fact of an error after which the whole transaction may succeed if it starts again.
 pub const MAY_RESTART: &str = "may_restart";
 
+/// A part that is applied within this time keeps the time that its files have, as a slow commit does.
+const CONCURRENT_NS: i64 = 1_000_000_000;
+
 fn decision_key(participant: &str) -> Bytes {
     format!("{DECISIONS}{participant}").into()
 }
@@ -158,9 +161,11 @@ impl Transactions {
             tree.release(&part.rows[0], None);
             return Ok(None);
         }
+        let mut txn = part.ending(true);
+        self.update_log_time(&mut txn)?;
         match slot.take() {
-            Some(effects) => tree.apply_with_effects(&part, effects).await.map(Some),
-            None => self.apply_from_rows(&part).await,
+            Some(effects) => tree.apply_with_effects(&part, txn, effects).await.map(Some),
+            None => self.apply_from_rows(&part, txn).await,
         }
     }
 
@@ -172,10 +177,9 @@ impl Transactions {
     }
 
     /// Applies a part whose in-memory effects are lost, and derives them from its rows.
-    async fn apply_from_rows(&self, part: &PreparedPart) -> Result<Option<Revision>> {
-        let (tree, mut txn) = (&self.0, part.ending(true));
+    async fn apply_from_rows(&self, part: &PreparedPart, txn: Txn) -> Result<Option<Revision>> {
+        let tree = &self.0;
         let admitted = tree.mounts.admit_commit().await;
-        self.update_log_time(&mut txn)?;
         let applied = match tree.metastore.commit(txn).await? {
             Commit::Applied(revision) => Some(revision),
             Commit::Conflict { .. } => self.applied(&part.id).await?,
@@ -203,18 +207,22 @@ impl Transactions {
         tree.recount_directories().await.map(|()| applied)
     }
 
-    /// Gives the part's operation record the present time, because times must increase along the log.
+    /// Gives a late part's operation record the present time, because times increase along the log.
     fn update_log_time(&self, txn: &mut Txn) -> Result<()> {
         for op in &mut txn.ops {
             if let Op::PutStamped(key, value) = op
                 && *key == keys::log_prefix()
             {
                 let now = self.0.moments.next();
+                let record = records::decode::<LogRecord>(value.clone())?;
+                if now.time.0 - record.time < CONCURRENT_NS {
+                    break;
+                }
                 let updated = records::encode(&LogRecord {
                     time: now.time.0,
                     behind: now.behind,
                     set_back: now.set_back,
-                    ..records::decode::<LogRecord>(value.clone())?
+                    ..record
                 });
                 if updated.len() <= self.0.metastore.limits().value_bytes_max {
                     *value = updated;

@@ -65,14 +65,15 @@ impl Caller {
             check_may_change(&tx, steps).await?;
             tx.check_may_be_part().await?;
             tx.may_be_rewritten = true;
-            match phase {
-                Phase::Decide {
-                    id,
-                    participants,
-                    epoch,
-                } => tx.decide(id, participants, *epoch).await?,
-                // With this operation, a part that changes nothing is prepared too.
-                _ => tx.also(format_with_prepared(self.tree.content.algorithm())),
+            // With this operation, a part that changes nothing is prepared too.
+            tx.also(format_with_prepared(self.tree.content.algorithm()));
+            if let Phase::Decide {
+                id,
+                participants,
+                epoch,
+            } = phase
+            {
+                tx.decide(id, participants, *epoch).await?;
             }
             if let Some(committed) = tx
                 .commit_or_prepare(Durability::Sync, preparation.as_ref())

@@ -203,6 +203,15 @@ impl Tx<'_> {
 /// Reloads the topology revision after directories have moved. The caches need no update, because
 /// the entries that an in-flight commit moves are already evicted.
 async fn refresh_topology(view: &View<'_>) -> Result<()> {
+    // The read would wait for this part, which updates the revision itself.
+    if view
+        .tree
+        .prepared
+        .part()
+        .is_some_and(|part| part.writes(keys::TOPOLOGY))
+    {
+        return Ok(());
+    }
     let found = view.get(keys::TOPOLOGY).await?;
     let found = found.ok_or_else(|| unreadable("topology"))?;
     let topology = &view.tree.topology;

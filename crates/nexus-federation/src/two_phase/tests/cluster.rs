@@ -62,6 +62,15 @@ impl Watcher for Observed {
     }
 }
 
+fn config() -> ZoneConfig {
+    ZoneConfig {
+        inline_bytes_max: 32,
+        metadata_cache_bytes: 1 << 20,
+        content_cache_bytes: 1 << 20,
+        ..ZoneConfig::default()
+    }
+}
+
 fn down() -> Error {
     Error::unavailable("the process is down")
 }
@@ -109,12 +118,6 @@ impl Cluster {
         let stores = |metastore: Arc<dyn Metastore>| Stores {
             metastore,
             objects: objects.clone(),
-        };
-        let config = || ZoneConfig {
-            inline_bytes_max: 32,
-            metadata_cache_bytes: 1 << 20,
-            content_cache_bytes: 1 << 20,
-            ..ZoneConfig::default()
         };
         let process = Process {
             name,

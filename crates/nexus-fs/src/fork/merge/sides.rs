@@ -76,7 +76,7 @@ impl<'a> Sides<'a> {
             fork_chain: place.chain.to_vec(),
             fork_path: place.path.into_owned(),
             base,
-            merged: tx.tree().revision().await?,
+            merged: tx.tree().revision_to_read().await?,
             target,
             is_partial,
             view,

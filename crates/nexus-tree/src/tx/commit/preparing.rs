@@ -117,14 +117,13 @@ impl Tree {
     pub(crate) async fn apply_with_effects(
         self: &Arc<Self>,
         part: &PreparedPart,
+        txn: Txn,
         effects: Box<dyn Any + Send>,
     ) -> Result<Revision> {
         let Pending(effect, intents) = *effects
             .downcast::<Pending>()
             .expect("only `store` sets the effects");
-        let (answer, effect) = InFlightCommit::new(self, part.ending(true), effect)
-            .answer()
-            .await;
+        let (answer, effect) = InFlightCommit::new(self, txn, effect).answer().await;
         drop(effect);
         let Commit::Applied(revision) = answer? else {
             return Err(unreadable("prepared part"));
