@@ -14,7 +14,7 @@ use tokio::io::DuplexStream;
 #[async_trait]
 pub trait SiteGroups: Send + Sync + 'static {
     /// Checks that the node's settings and the zone's stores allow a group.
-    fn check(&self, zone: &ListedZone) -> Result<()>;
+    async fn check(&self, zone: &ListedZone) -> Result<()>;
 
     /// Prepares a group whose only member is this site, with the zone's present data.
     async fn found(&self, zone: &ListedZone, site: SiteId) -> Result<()>;

@@ -30,11 +30,16 @@ pub async fn found(
 
 /// Returns a token with which `site` may join. The site's id is part of the sealed nonce.
 ///
-/// The token is used at once. It does not expire, because the clocks of sites may be hours apart.
+/// Call this at the leader, whose clock decides when the token has expired.
 #[nexus_macros::compile_once]
-pub async fn invite(operator: &Operator, site: u64, entropy: &dyn Entropy) -> Result<String> {
+pub async fn invite(
+    operator: &Operator,
+    site: u64,
+    until: Timestamp,
+    entropy: &dyn Entropy,
+) -> Result<String> {
     let nonce = [&entropy.id().to_be_bytes()[..], &site.to_be_bytes()].concat();
-    operator.invite_with(Timestamp(i64::MAX), nonce).await
+    operator.invite_with(until, nonce).await
 }
 
 /// Returns the site for which an invitation was made, or 0.

@@ -132,6 +132,10 @@ pub trait Consensus: Send + Sync + 'static {
     /// Turns the local copy into an ordinary zone, unless it is one. It needs no other site.
     async fn detach(&self, zone: &str) -> Result<()>;
 
+    /// Lets a detached zone use automation and the node's secrets again. Only an administrator of this
+    /// site may cause this.
+    async fn release(&self, zone: &str) -> Result<()>;
+
     /// Responds to a message from another site.
     async fn answer(&self, zone: &str, from: SiteId, message: Bytes) -> Result<Bytes>;
 

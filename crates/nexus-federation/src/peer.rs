@@ -50,7 +50,7 @@ pub(crate) struct PeerClient {
 
 impl Site {
     pub(crate) fn peer(&self, name: &str) -> Result<PeerClient> {
-        self.state.check_not_shared()?;
+        self.state.check_not_confined()?;
         Ok(PeerClient {
             record: self.state.peers.get(name).ok_or_else(mount_ended)?,
             state: Arc::clone(&self.state),

@@ -23,6 +23,7 @@ impl Federation {
     #[must_use]
     pub fn listed_as(mut self, listed: Option<&ListedZone>, is_writable: bool) -> Self {
         self.joined_as = listed.and_then(|zone| zone.site.clone());
+        self.is_confined = listed.is_some_and(|zone| zone.is_confined);
         self.leads_sites = listed
             .is_some_and(ListedZone::is_shared)
             .then_some(is_writable);
@@ -54,6 +55,21 @@ impl Federation {
             "a zone with replicas at other sites cannot use other zones, peers or sandboxes, because \
              those sites could then use them too; do this in another zone, or without --zone",
         ).with("zone", &self.name))
+    }
+
+    /// Refuses to run code or to contact other machines for a zone that other sites could change.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported`.
+    pub fn check_not_confined(&self) -> Result<()> {
+        self.check_not_shared()?;
+        if !self.is_confined {
+            return Ok(());
+        }
+        Err(Error::unsupported(
+   "the zone has had replicas at other sites; check its keys, and run `nexus zones leave` first",
+ ).with("zone", &self.name))
     }
 
     pub(crate) fn is_for_leader(&self, request: &AnyRequest) -> bool {

@@ -35,6 +35,7 @@ pub struct Federation {
     pub(crate) joined_as: Option<String>,
     /// If the zone's Raft group spans sites, whether this site leads it.
     pub(crate) leads_sites: Option<bool>,
+    pub(crate) is_confined: bool,
     pub(crate) zone: Zone,
     pub(crate) shares: Arc<Shares>,
     pub(crate) keys: Arc<dyn KeyService>,
@@ -104,6 +105,7 @@ impl Federation {
             name: parts.zone.clone(),
             joined_as: None,
             leads_sites: None,
+            is_confined: false,
             zone,
             shares,
             keys,

@@ -179,7 +179,7 @@ impl OpenZone {
     /// bypasses a hook.
     async fn open_automation(&mut self, environment: &Environment) -> Result<()> {
         // Automation would let other sites run programs and send requests from this one.
-        if self.federation.is_shared() {
+        if self.federation.check_not_confined().is_err() {
             return Ok(());
         }
         if self.stores.is_read_only {

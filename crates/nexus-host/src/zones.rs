@@ -86,9 +86,8 @@ impl ZoneStores {
     }
 
     async fn open_one(&self, zone: &ListedZone) -> Result<(App, Services)> {
-        let isolated = zone
-            .is_shared()
-            .then(|| Box::new(self.environment.isolated()));
+        let isolated =
+            (zone.is_shared() || zone.is_confined).then(|| Box::new(self.environment.isolated()));
         let environment = isolated.as_deref().unwrap_or(&self.environment);
         let storage = &environment.storage;
         let (mut stores, rates) = (storage.open(Some(zone)).await?, Arc::clone(&self.rates));

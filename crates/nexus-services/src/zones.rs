@@ -46,6 +46,10 @@ pub struct ListedZone {
     /// This node's part in the zone's Raft group, if that group spans sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voter: Option<Voter>,
+    /// Whether other sites could store rows and keys in the zone. It outlasts `voter` until this site's
+    /// administrator leaves the zone, because another site can dissolve the group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_confined: bool,
     /// The name under which this site joined the zone as a replica. The zone's roles and history know
     /// the site's users by it, so it stays when the site leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -216,6 +220,7 @@ impl ZoneList {
             destroyed: false,
             unfinished: false,
             voter: None,
+            is_confined: false,
             site: None,
         }
     }

@@ -211,7 +211,11 @@ fn a_shared_zone_is_confined() {
         "/team/.nexus/workflows/w.yaml",
         "on:\n  files: { paths: in/* }\nsteps:\n  - move: { to: out/ }\n",
     );
-    ok(&sites.cli(0), "--zone team workflows enable w");
+    let key = ok(
+        &sites.cli(0),
+        "--zone team keys create owner --rights admin",
+    );
+    ok(&sites.node(0).cli_with(&key), "workflows enable w");
     assert_has(
         &sites.cli(0).fails(["zones", "share", "/team", "--replica"]),
         "the zone has workflows",
@@ -237,11 +241,24 @@ fn a_shared_zone_is_confined() {
             .node(site)
             .http()
             .post("/zone:team/api/nfs/sandbox_list", &call);
-        assert_has(&refusal.text(), "replicas at other sites");
+        let text = refusal.text();
+        assert!(
+            text.contains("replicas at other sites") || text.contains("cannot be forwarded"),
+            "{text}"
+        );
         // The reconciler of one site leaves the mounts of the other alone.
         ok(&sites.cli(site), "zones reconcile");
         write(&sites, 1 - site, "/team/f", "still mounted");
     }
+    // The other site cannot end the confinement by leaving.
+    ok(&sites.cli(1), "zones leave team");
+    Polling::by_request().until("the group is dissolved", || {
+        !zone_folder(&sites, 0).join("cluster").exists()
+    });
+    let owner = sites.node(0).cli_with(&key);
+    assert_has(&owner.fails(["hooks", "list"]), "nexus zones leave");
+    ok(&sites.cli(0), "zones leave team");
+    ok(&owner, "hooks list");
 }
 
 /// Two sites need each other, except for a read that may be stale. A witness replaces either one.
@@ -353,17 +370,14 @@ fn the_last_site_goes_on_alone() {
 
 #[test]
 fn a_site_without_a_free_port_is_refused() {
-    let mut sites = Sites::start(2);
+    let mut sites = Sites::start(1);
     sites.create("team", "strong");
     sites.restart_with(0, &[("NEXUS_SITES_ADDRESS", "127.0.20.253:12200")]);
     let _taken = Vec::from_iter(
         (12200..12300).map(|port| TcpListener::bind(("127.0.20.253", port)).unwrap()),
     );
-    let invitation = sites.invite("team", 0);
     assert_has(
-        &sites
-            .cli(1)
-            .fails(["zones", "join", &invitation, "/team", "--replica"]),
+        &sites.cli(0).fails(["zones", "share", "/team", "--replica"]),
         "100 ports",
     );
     write(&sites, 0, "/team/f", "the zone is still ordinary");

@@ -25,6 +25,8 @@ pub(super) enum JobOwner {
 impl JobOwner {
     pub(super) fn of(who: &Principal, zone: &ServedZone) -> Self {
         match (&who.key_id, &zone.services.people) {
+            // The site that runs the job may not know the key.
+            _ if is_root_administrator(who) && zone.check_not_shared().is_err() => Self::System,
             (Some(key), Some(_)) if is_root_administrator(who) && !zone.is_root() => {
                 Self::Root(Voucher::Key(key.clone()))
             }

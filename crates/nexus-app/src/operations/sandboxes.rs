@@ -46,7 +46,9 @@ pub(super) fn serve(table: &mut Table) {
 /// Returns the node's sandboxes if the caller is allowed to use them.
 fn offered(call: &Call) -> Result<Arc<Sandboxes>> {
     let (zone, who) = (call.zone()?, &call.context().principal);
-    zone.check_not_shared()?;
+    if let Some(federation) = &zone.services.federation {
+        federation.check_not_confined()?;
+    }
     let root = zone.root().unwrap_or_else(|| zone.clone());
     let sandboxes = crate::errors::offered(
         root.services.sandboxes.clone(),

@@ -127,7 +127,8 @@ impl Group {
         if next.get(id).is_some() {
             return Ok(true);
         }
-        if next.invitations.contains(&invitation) || next.removed.contains(&id) {
+        let has_site = new.site != 0 && next.members.iter().any(|it| it.site == new.site);
+        if next.invitations.contains(&invitation) || has_site || next.removed.contains(&id) {
             return Err(Error::denied(
                 "the invitation has already been used; create one for each node with \
                  `nexus-node cluster invite`",

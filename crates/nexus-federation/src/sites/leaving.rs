@@ -61,6 +61,9 @@ impl Roster {
             }
         }
         self.stop_voting().await?;
+        if let Ok(consensus) = self.consensus() {
+            consensus.release(&self.zone).await?;
+        }
         self.forget().await?;
         self.announce_sites().await;
         Ok(())

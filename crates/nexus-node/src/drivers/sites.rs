@@ -140,7 +140,7 @@ fn with_advice(error: Error) -> Error {
 
 #[async_trait]
 impl SiteGroups for Groups {
-    fn check(&self, zone: &ListedZone) -> Result<()> {
+    async fn check(&self, zone: &ListedZone) -> Result<()> {
         if zone.bucket.is_some() || self.config.stores.objects.scheme() == "memory" {
             return Err(Error::unsupported(
                 "a replica keeps the zone's contents on its own disk; use a node whose \
@@ -148,7 +148,10 @@ impl SiteGroups for Groups {
             )
             .with("zone", &zone.name));
         }
-        self.first_address().map(drop)
+        let _choosing = self.choosing_port.lock().await;
+        free_address(&self.config.data, self.first_address()?)
+            .await
+            .map(drop)
     }
 
     async fn found(&self, zone: &ListedZone, site: SiteId) -> Result<()> {

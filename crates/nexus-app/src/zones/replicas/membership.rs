@@ -27,6 +27,8 @@ use crate::{ServedZone, Zones};
 const INVITE: u8 = 1;
 const CALL: u8 = 2;
 const STATUS: u8 = 3;
+/// Passes a request for a token on to the leader. The id of the joining site follows.
+const TOKEN: u8 = 4;
 
 /// How long the requests in progress may take before a zone is closed for a conversion.
 const FINISH_WITHIN: Duration = Duration::from_secs(2);
@@ -48,6 +50,7 @@ enum Conversion {
     Found(SiteId),
     Join { token: String, own: SiteInfo },
     Detach,
+    Release,
 }
 
 /// Refuses a zone that relies on something that would stop working.
@@ -92,7 +95,10 @@ impl Zones {
         let replicas = root.replicas().expect("only that service converts zones");
         let _guard = self.open.lock(&name).await;
         let (zone, groups) = (self.list.find(&name)?, &replicas.groups);
-        if zone.is_shared() != matches!(how, Conversion::Detach) {
+        let is_confined = !matches!(how, Conversion::Release);
+        if zone.is_shared() != matches!(how, Conversion::Detach)
+            || !(is_confined || zone.is_confined)
+        {
             return Ok(());
         }
         root.app.zone.raise_format_for_replicas().await?;
@@ -111,9 +117,10 @@ impl Zones {
                     Voter::Replica
                 })
             }
+            Conversion::Release => None,
             Conversion::Detach => groups.detach(&zone).await.map(|()| None)?,
         };
-        let record = |zone: &mut ListedZone| zone.voter = voter;
+        let record = |zone: &mut ListedZone| (zone.voter, zone.is_confined) = (voter, is_confined);
         self.list.relist(&name, record).await.map(drop)
     }
 
@@ -237,7 +244,7 @@ impl Consensus for Replicas {
         if listed.is_shared() {
             return Ok(());
         }
-        self.groups.check(&listed)?;
+        self.groups.check(&listed).await?;
         check_self_contained(&self.own_copy(zone).await?).await
     }
 
@@ -255,7 +262,7 @@ impl Consensus for Replicas {
     async fn join(&self, zone: &str, via: SiteId) -> Result<()> {
         let listed = self.listed(zone)?;
         if !listed.is_shared() {
-            self.groups.check(&listed)?;
+            self.groups.check(&listed).await?;
 
             let own = self.own_site(zone).await?;
             let token = self.link(zone)?.send(via, vec![INVITE].into()).await?;
@@ -296,13 +303,25 @@ impl Consensus for Replicas {
         self.own_copy(zone).await.map(drop)
     }
 
+    async fn release(&self, zone: &str) -> Result<()> {
+        self.convert(zone, Conversion::Release).await?;
+        self.own_copy(zone).await.map(drop)
+    }
+
     async fn answer(&self, zone: &str, from: SiteId, message: Bytes) -> Result<Bytes> {
         match message.first() {
             Some(&INVITE) => {
+                // The clocks of sites may be hours apart, so only the leader can date the token.
+                self.catch_up(zone).await?;
+                self.ask_leader(zone, [&[TOKEN], &from.to_be_bytes()[..]].concat().into())
+                    .await
+            }
+            Some(&TOKEN) if let Some(site) = message[1..].first_chunk() => {
+                let site = SiteId::from_be_bytes(*site);
                 let member = self.member(zone).await?;
                 // An interrupted attempt may have left a member that never started.
-                member.remove(from).await?;
-                member.invite(from).await.map(Bytes::from)
+                member.remove(site).await?;
+                member.invite(site).await.map(Bytes::from)
             }
             Some(&CALL) => {
                 let open = self.enter_as_leader(zone).await?;

@@ -32,6 +32,9 @@ const HAND_OVER_EVERY: Duration = Duration::from_secs(10);
 /// How long a removal waits for an election.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// A token is used at once, and a site must not be able to keep one for after its removal.
+const TOKEN_LASTS_NS: i64 = 30_000_000_000;
+
 type Arrivals = mpsc::Sender<(String, DuplexStream)>;
 
 #[derive(nexus_macros::SendSync)]
@@ -198,7 +201,8 @@ impl SiteMember for Member {
     }
 
     async fn invite(&self, site: SiteId) -> Result<String> {
-        sites::invite(&self.operator()?, site, &SystemEntropy).await
+        let until = clock().now().plus_nanos(TOKEN_LASTS_NS);
+        sites::invite(&self.operator()?, site, until, &SystemEntropy).await
     }
 
     async fn remove(&self, site: SiteId) -> Result<()> {
