@@ -9,6 +9,7 @@ use nexus_fs::Zone;
 use nexus_kernel::{Result, Timestamp};
 use nexus_knowledge::Knowledge;
 use nexus_platform::managed::Monitor;
+use nexus_server::mechanisms::Synchroniser;
 use nexus_server::{App, Federation, Jobs, Limits, Services};
 use nexus_services::audit::Audit;
 use nexus_services::authorizer::KeyAuthorizer;
@@ -127,16 +128,21 @@ impl OpenZone {
         Ok(open)
     }
 
-    /// The root zone is never in eventual mode.
+    /// The root zone is never in eventual mode, even if it was loaded from the archive of such a zone.
     async fn open_sync(&mut self) -> Result<()> {
         let KeyParts {
             zone: name,
             entropy,
             ..
         } = self.parts.clone();
-        if name != ROOT_ZONE && !self.stores.is_read_only {
+        if !self.stores.is_read_only {
             let sync = ZoneSync::open(self.zone.clone(), name, Arc::clone(&self.shares), entropy);
-            self.sync = Some(Arc::new(sync.await?));
+            let sync = sync.await?;
+            if self.parts.zone != ROOT_ZONE {
+                self.sync = Some(Arc::new(sync));
+            } else if sync.is_enabled() {
+                sync.disable().await?;
+            }
         }
         Ok(())
     }

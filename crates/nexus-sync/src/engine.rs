@@ -30,6 +30,8 @@ pub(crate) struct Engine {
     store: Arc<dyn Store>,
     pub origin: u64,
     pub state: State,
+    /// What the latest page of a comparison knew beyond this site. Applying any of it raises the horizon.
+    compared: Vector,
     /// Whether the stored state may differ, because a commit was interrupted.
     is_stale: bool,
 }
@@ -42,6 +44,7 @@ impl Engine {
             state: store.state().await?,
             store,
             origin,
+            compared: Vector::default(),
             is_stale: false,
         })
     }

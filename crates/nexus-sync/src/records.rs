@@ -51,6 +51,15 @@ pub(crate) struct Role {
     pub dot: Dot,
 }
 
+/// The roles that were removed from a path. Where it is inexact, it errs towards less access.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Revoked {
+    #[prost(message, required, tag = "1")]
+    pub grants: Vector,
+    #[prost(message, repeated, tag = "2")]
+    pub barriers: Vec<Dot>,
+}
+
 /// Where a site keeps a content.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Location {
@@ -84,7 +93,7 @@ pub(crate) struct Version {
     pub roles: Vec<Role>,
     /// Covers the roles that this version and its predecessors have removed.
     #[prost(message, required, tag = "8")]
-    pub revoked: Vector,
+    pub revoked: Revoked,
     #[prost(message, required, tag = "9")]
     pub lineage: Lineage,
     /// For a merged text, the versions that it combines. It lives only as long as all of them do.

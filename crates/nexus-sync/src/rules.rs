@@ -2,13 +2,15 @@
 //! local change replaces. The outcome depends only on the set of updates, and not on their order.
 
 use crate::records::{
-    Base, DIRECTORY, FILE, Location, Role, Row, SYSTEM, Source, Update, Value, Version,
+    Base, DIRECTORY, FILE, Location, Revoked, Role, Row, SYSTEM, Source, Update, Value, Version,
 };
 use crate::store::Observed;
 use crate::vector::{Dot, Lineage, Vector};
 
 /// A write keeps this many losers listed. Older ones remain as versions.
 const LOSERS_MAX: usize = 16;
+/// A directory remembers this many lifted barriers. A concurrent change can bring an older one back.
+const LIFTED_MAX: usize = 256;
 
 /// A rule that the tests break on purpose, to show that their checks notice.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -32,11 +34,31 @@ impl Rule {
     }
 }
 
+/// Returns whether a role takes access away.
+pub(crate) fn is_barrier(text: &str) -> bool {
+    text == "stop" || text.starts_with("denied@")
+}
+
 impl Role {
-    /// Returns whether the role takes access away.
     pub(crate) fn is_barrier(&self) -> bool {
-        (self.text == "stop" || self.text.starts_with("denied@"))
-            && Rule::RestrictionComesFirst.holds()
+        is_barrier(&self.text) && Rule::RestrictionComesFirst.holds()
+    }
+}
+
+impl Revoked {
+    fn covers(&self, role: &Role) -> bool {
+        match role.is_barrier() {
+            true => self.barriers.contains(&role.dot),
+            false => self.grants.covers(role.dot),
+        }
+    }
+
+    fn lift(&mut self, barrier: Dot) {
+        if !self.barriers.contains(&barrier) {
+            self.barriers.push(barrier);
+            self.barriers
+                .drain(..self.barriers.len().saturating_sub(LIFTED_MAX));
+        }
     }
 }
 
@@ -168,7 +190,7 @@ impl Row {
 
     fn has_revoked(&self, role: &Role) -> bool {
         self.of_winning_kind()
-            .any(|head| head.revoked.covers(role.dot) && !head.roles.contains(role))
+            .any(|head| head.revoked.covers(role) && !head.roles.contains(role))
     }
 
     /// Returns the roles in force: those that a concurrent version has, and that none has revoked.
@@ -215,10 +237,15 @@ impl Row {
                     .any(|it| it.is_barrier() && next.lacks(it)))
     }
 
-    fn revoked(&self) -> Vector {
-        let mut revoked = Vector::default();
-        self.of_winning_kind()
-            .for_each(|head| revoked.add(head.revoked.dots()));
+    fn revoked(&self) -> Revoked {
+        let mut revoked = Revoked::default();
+        for head in self.of_winning_kind() {
+            revoked.grants.add(head.revoked.grants.dots());
+            head.revoked
+                .barriers
+                .iter()
+                .for_each(|dot| revoked.lift(*dot));
+        }
         revoked
     }
 
@@ -305,7 +332,8 @@ impl Row {
         for role in self.roles() {
             match seen.roles.binary_search(&role.text) {
                 Ok(_) => version.roles.push(role),
-                Err(_) => version.revoked.add([role.dot]),
+                Err(_) if role.is_barrier() => version.revoked.lift(role.dot),
+                Err(_) => version.revoked.grants.add([role.dot]),
             }
         }
         let is_new = |text: &String| {

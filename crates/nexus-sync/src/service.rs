@@ -56,8 +56,8 @@ pub(crate) struct Site {
     pub store: Arc<ZoneStore>,
     pub engine: tokio::sync::Mutex<Engine>,
     link: watch::Receiver<Link>,
-    /// Held while updates are received. It has the time at which a comparison last made progress.
-    receiving: tokio::sync::Mutex<Instant>,
+    /// Held while updates are received. It has the time at which the last comparison succeeded.
+    receiving: tokio::sync::Mutex<Option<Instant>>,
     others: Mutex<BTreeMap<SiteId, Other>>,
     /// Why the local changes cannot be recorded.
     problem: Mutex<Option<String>>,
@@ -77,6 +77,8 @@ struct Other {
     cursor: Cursor,
     /// Why the last pull from it failed.
     failure: Option<String>,
+    /// Whether the reason was a full disk or quota.
+    needs_room: bool,
     /// Why its last pull from this site failed.
     reported: Option<String>,
     /// How far its clock is ahead, in nanoseconds.
@@ -129,7 +131,7 @@ impl Site {
             vector: watch::Sender::new(engine.state.vector.clone()),
             engine: engine.into(),
             link,
-            receiving: Instant::now().into(),
+            receiving: None.into(),
             others: Mutex::default(),
             problem: Mutex::default(),
             sites_changed: Notify::new(),

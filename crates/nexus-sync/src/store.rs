@@ -57,6 +57,8 @@ pub(crate) struct Effect {
     /// `None` removes the path.
     pub state: Option<Observed>,
     pub old_roles: Vec<String>,
+    /// Whether an empty directory needs a new inode, so that its history keeps the old restriction.
+    pub is_replacement: bool,
     /// The last content that was [set aside](Store::set_aside), which the new version follows.
     pub follows: Option<Location>,
 }

@@ -9,7 +9,7 @@ use nexus_fs::{Etag, Zone};
 use nexus_kernel::{Durability, KeyRange, Op, Page, Result, Revision, Scan};
 use nexus_service_api::Context;
 use nexus_services::sharing::Shares;
-use nexus_tree::records::{decode, unreadable};
+use nexus_tree::records::{InodeRecord, decode, unreadable};
 use nexus_tree::tree::Tree;
 use nexus_tree::view::View;
 use nexus_tree::{keys, path};
@@ -22,6 +22,7 @@ mod committing;
 mod contents;
 mod effects;
 mod reading;
+mod roles;
 
 pub(crate) use contents::{GONE, Staged, gone};
 
@@ -45,7 +46,7 @@ pub(crate) struct ZoneStore {
     /// The contents that the next commits need, by etag.
     pub staged: Mutex<HashMap<Bytes, Staged>>,
     /// The nameless inodes that the next commit moves into history.
-    aside: Mutex<Vec<u64>>,
+    aside: Mutex<Vec<(Location, InodeRecord)>>,
     /// Some of the paths that could not be sent completely.
     pub oversized: Mutex<BTreeSet<String>>,
 }
@@ -115,6 +116,9 @@ impl Store for ZoneStore {
 
     async fn state(&self) -> Result<State> {
         let row = self.view().get(&key(STATE, "")).await?;
+        if row.is_some() {
+            self.withdraw_pending_grants().await?;
+        }
         *self.state_revision.lock() = row.as_ref().map(|row| row.revision);
         decode(row.map(|row| row.bytes).unwrap_or_default())
     }

@@ -13,7 +13,7 @@ fn ok(cli: &Cli, line: &str) -> String {
 fn conflicts(cli: &Cli) -> Vec<Value> {
     ok(cli, "--json conflicts")
         .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
+        .map(|line| serde_json::from_str(line).expect("each line is JSON"))
         .collect()
 }
 

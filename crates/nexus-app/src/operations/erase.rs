@@ -57,7 +57,8 @@ async fn erase(call: Call, request: ErasePath) -> Result<EraseReport> {
     }
     if super::conflicts::eventual(&call).is_some() {
         let others = "the other sites of this eventual zone only delete the path, so erase it at each \
-            of them; until they have caught up, this site also keeps hashes and custom metadata for them";
+            of them, with its earlier paths and its copies in forks; until they have caught up, \
+            this site also keeps hashes and custom metadata for them";
         report.out_of_reach.push(others.to_owned());
     }
     report.out_of_reach.dedup();

@@ -145,6 +145,9 @@ impl Engine {
         update: &Update,
     ) -> Result<()> {
         batch.state.vector.add(update.id);
+        if update.id.is_none() {
+            batch.state.horizon.add(self.compared.dots());
+        }
         let is_deleted_by_user = update.heads.is_empty() && !update.by.actor.is_empty();
         let is_only_revived = row.is_directory()
             && row
@@ -214,6 +217,7 @@ impl Engine {
                 source,
                 state,
                 old_roles: old.role_texts(),
+                is_replacement: old.is_undermined_by(&row),
                 follows,
             });
         }

@@ -80,12 +80,7 @@ impl Engine {
         {
             return Err(refused("the same files again"));
         }
-        let mut batch = self.begin().await?;
-        batch
-            .state
-            .horizon
-            .add(page.vector.beyond(&self.state.vector).dots());
-        self.commit(batch).await?;
+        self.compared = page.vector.beyond(&self.state.vector);
 
         let (own, more) = self.store.rows("", &comparison.after).await?;
         let own_last = own.last().filter(|_| more).map(|row| key_of(&row.path));
@@ -137,6 +132,7 @@ impl Engine {
     /// Records that everything which the other site had at the first page has been applied.
     pub(crate) async fn finish(&mut self, comparison: Comparison) -> Result<()> {
         let mut batch = self.begin().await?;
+        batch.state.horizon.add(self.compared.dots());
         batch
             .state
             .vector

@@ -115,11 +115,17 @@ impl Engine {
     }
 
     /// Removes the entries that all `others` have, and those from before `expired`. While another site
-    /// has updates that this one lacks, the entries stay, because merging may need them.
-    pub(crate) async fn trim(&mut self, others: &[Vector], expired: i64) -> Result<()> {
+    /// has updates that this one lacks, the entries stay, because merging may need them. They go
+    /// anyway if this site needs the room to receive those updates.
+    pub(crate) async fn trim(
+        &mut self,
+        others: &[Vector],
+        expired: i64,
+        needs_room: bool,
+    ) -> Result<()> {
         let mut batch = self.begin().await?;
         let state = &mut batch.state;
-        let is_current = others.iter().all(|other| state.vector.covers_all(other));
+        let is_current = needs_room || others.iter().all(|other| state.vector.covers_all(other));
         state.held = state.scanned;
         'log: while state.trimmed < state.logged {
             for entry in self.entries_after(state.trimmed).await? {

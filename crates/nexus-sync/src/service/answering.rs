@@ -18,7 +18,8 @@ use crate::zone::gone;
 
 /// How long a pull waits for a change.
 const WAIT: Duration = Duration::from_secs(20);
-/// An unfinished comparison keeps other sites waiting for at most this long after its last page.
+/// After a comparison, the changes that were made during it get this long to arrive. Other sites may have
+/// to wait meanwhile.
 const UNFINISHED_MAX: Duration = Duration::from_secs(30);
 const PROBLEM_CHARS_MAX: usize = 1_000;
 const RESTORED: &str = "has lost changes that it once had, as after a restore from a backup; they are sent again, but \
@@ -73,7 +74,10 @@ impl Site {
         });
         let (deadline, mut changes) = (Instant::now() + WAIT, self.vector.subscribe());
         loop {
-            let mut engine = self.engine.lock().await;
+            let mut engine = match pull.waits {
+                true => self.engine.lock().await,
+                false => self.scan().await,
+            };
             // The newest vector keeps the site's own changes from being sent back to it.
             let (vector, mut cursor) = self.other(from, |it| {
                 (it.vector.clone().unwrap_or_default(), it.cursor.clone())
@@ -81,7 +85,7 @@ impl Site {
             let is_stuck = self
                 .receiving
                 .try_lock()
-                .is_ok_and(|since| since.elapsed() > UNFINISHED_MAX);
+                .is_ok_and(|since| since.is_none_or(|it| it.elapsed() > UNFINISHED_MAX));
             if is_stuck && engine.check_ready_for(&vector).is_err() {
                 engine.adopt_unfinished().await?;
             }

@@ -16,12 +16,16 @@ const PAGE: usize = 500;
 
 #[nexus_macros::declare_send]
 impl Site {
-    /// Checks an action on a path, and returns that path without symbolic links before its last name.
-    async fn permitted(&self, files: &Session, action: Action, path: &str) -> Result<String> {
-        let caller = Caller {
+    fn caller(&self, files: &Session) -> Caller {
+        Caller {
             context: files.context().clone(),
             ..Caller::system(self.store.tree.clone())
-        };
+        }
+    }
+
+    /// Checks an action on a path, and returns that path without symbolic links before its last name.
+    async fn permitted(&self, files: &Session, action: Action, path: &str) -> Result<String> {
+        let caller = self.caller(files);
         let place = resolve(&self.store.view(), path, false).await?;
         caller.permit_at(action, &place).await?;
         place.found()?;
@@ -155,6 +159,10 @@ impl Site {
             }
         };
         if let Some(to) = &request.restore_to {
+            self.permitted(files, Action::Read, &path).await?;
+            self.caller(files)
+                .intercept_read(&path, loser.value.size)
+                .await?;
             let replaces = normalize(to)? == normalize(&request.path)?;
             self.restore(files, &path, loser, (to, replaces)).await?;
         }

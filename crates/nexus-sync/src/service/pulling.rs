@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nexus_federation::mechanisms::SiteInfo;
 use nexus_fs::{Reach, WHOLE_BYTES_MAX};
-use nexus_kernel::Result;
+use nexus_kernel::{Kind, Result};
 use nexus_service_api::Context;
 use tokio::time::{Instant, timeout};
 
@@ -27,6 +27,10 @@ impl Site {
     /// Applies one page of changes, and returns whether there were any.
     pub(crate) async fn pull(&self, from: &SiteInfo, waits: bool) -> Result<bool> {
         let pulled = self.try_pull(from, waits).await;
+        let needs_room = pulled
+            .as_ref()
+            .is_err_and(|it| it.kind() == Kind::LimitExceeded);
+        self.other(from.id, |it| it.needs_room = needs_room);
         let failure = pulled.as_ref().err().map(ToString::to_string);
         let earlier = self.other(from.id, |it| {
             std::mem::replace(&mut it.failure, failure.clone())
@@ -88,7 +92,8 @@ impl Site {
             },
         };
         if must_compare {
-            self.compare(&remote, &mut received).await?;
+            self.compare(&remote).await?;
+            *received = Some(Instant::now());
             if is_familiar {
                 self.other(from.id, |it| it.notice = Some((COMPARED, Instant::now())));
             }
@@ -117,7 +122,7 @@ impl Site {
         Ok(page)
     }
 
-    async fn compare(&self, remote: &Remote, progressed: &mut Instant) -> Result<()> {
+    async fn compare(&self, remote: &Remote) -> Result<()> {
         let mut comparison = Comparison::default();
         while !comparison.is_done {
             let rows = Rows {
@@ -125,11 +130,9 @@ impl Site {
                 after: comparison.after.clone(),
             };
             let page = self.page(remote, Question::Rows(rows)).await?;
-            *progressed = Instant::now();
             let updates = self.scan().await.compare(&mut comparison, page).await?;
             self.receive(remote, &updates).await?;
         }
-        *progressed = Instant::now();
         self.engine.lock().await.finish(comparison).await
     }
 

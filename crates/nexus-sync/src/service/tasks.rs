@@ -82,9 +82,14 @@ impl Site {
             .iter()
             .map(|site| self.other(site.id, |it| it.vector.clone().unwrap_or_default()))
             .collect();
+        let needs_room = self.others.lock().values().any(|it| it.needs_room);
         self.scan()
             .await
-            .trim(&vectors, self.store.now().saturating_sub(LOG_NANOS_MAX))
+            .trim(
+                &vectors,
+                self.store.now().saturating_sub(LOG_NANOS_MAX),
+                needs_room,
+            )
             .await
     }
 

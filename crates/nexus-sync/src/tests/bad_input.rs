@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use nexus_api::{ResolveConflict, ask};
-use nexus_fs::At;
-use nexus_kernel::{Durability, Kind};
+use nexus_api::{ResolveConflict, SetQuota, ask};
+use nexus_fs::{At, RetentionLimits};
+use nexus_kernel::{Durability, Kind, Timestamp};
 
 use super::sites::{HOUR, Running, Tamper, settle, sites};
 
@@ -57,7 +57,7 @@ async fn wrong_hashes_and_paths_are_refused() {
             |it| {
                 it.parts
                     .iter_mut()
-                    .for_each(|it| *it = vec![0; it.len()].into())
+                    .for_each(|it| *it = vec![0; it.len()].into());
             },
             "does not match its hash",
         ),
@@ -66,7 +66,7 @@ async fn wrong_hashes_and_paths_are_refused() {
             |it| {
                 it.updates
                     .iter_mut()
-                    .for_each(|it| it.path = "/../x".into())
+                    .for_each(|it| it.path = "/../x".into());
             },
             "outside the zone",
         ),
@@ -82,7 +82,7 @@ async fn wrong_hashes_and_paths_are_refused() {
             |it| {
                 it.updates
                     .iter_mut()
-                    .for_each(|it| it.heads[0].value.kind = 3)
+                    .for_each(|it| it.heads[0].value.kind = 3);
             },
             "malformed",
         ),
@@ -91,7 +91,7 @@ async fn wrong_hashes_and_paths_are_refused() {
                 it.updates
                     .iter_mut()
                     .flat_map(|it| &mut it.id)
-                    .for_each(|it| it.counter += 1)
+                    .for_each(|it| it.counter += 1);
             },
             "out of order",
         ),
@@ -219,4 +219,96 @@ async fn a_write_keeps_the_newest_16_conflicts_listed() {
     }
     a.write("/f", "last").await;
     assert_eq!(a.conflicts(&a.files).await.len(), 16);
+}
+
+#[tokio::test]
+async fn a_site_with_a_full_quota_can_make_room() {
+    let [a, b] = sites().await;
+    b.write("/old", &"o".repeat(800_000)).await;
+    settle(&[&a, &b]).await;
+    b.files
+        .set_quota(ask!(SetQuota {
+            path: "/".into(),
+            storage: Some(1_200_000)
+        }))
+        .await
+        .unwrap();
+    a.write("/new", &"n".repeat(800_000)).await;
+    assert_eq!(b.pull(&a).await.unwrap_err().kind(), Kind::LimitExceeded);
+    b.remove("/old").await.unwrap();
+    while a.pull(&b).await.unwrap() {}
+    b.site.trim().await.unwrap();
+    let limits = RetentionLimits {
+        max_age: Some(std::time::Duration::from_secs(1)),
+        max_versions: None,
+    };
+    b.files.set_retention("/**", limits).await.unwrap();
+    b.files
+        .compact(Timestamp(b.files.now().0 + HOUR), false)
+        .await
+        .unwrap();
+    b.files.gc(false).await.unwrap();
+    settle(&[&a, &b]).await;
+}
+
+#[tokio::test]
+async fn a_damaged_content_does_not_separate_the_healthy_sites() {
+    let [a, b, c] = sites().await;
+    a.write("/z", &"z".repeat(20_000)).await;
+    a.write("/large", &"x".repeat(2 << 20)).await;
+    let etag = a.files.stat("/z", At::Latest).await.unwrap().etag.unwrap();
+    a.site
+        .store
+        .tree
+        .content
+        .objects
+        .delete(&nexus_tree::content::blob_key(&etag))
+        .await
+        .unwrap();
+    for (site, path) in [(&b, "/b"), (&c, "/c")] {
+        site.pull(&a).await.unwrap_err();
+        assert_reports(site, "damaged").await;
+        site.write(path, "text").await;
+    }
+    settle(&[&b, &c]).await;
+    a.remove("/z").await.unwrap();
+    settle(&[&a, &b, &c]).await;
+    assert_eq!(c.describe().await.len(), 3);
+}
+
+#[tokio::test]
+async fn a_grant_whose_commit_failed_does_not_survive_its_revocation() {
+    let [a, b] = sites().await;
+    a.write("/f", "text").await;
+    settle(&[&a, &b]).await;
+    let quota = async |bytes| {
+        b.files
+            .set_quota(ask!(SetQuota {
+                path: "/".into(),
+                bytes: Some(bytes)
+            }))
+            .await
+            .unwrap()
+    };
+    let (ino, role) = (
+        a.files.stat("/f", At::Latest).await.unwrap().ino.0,
+        ["viewer@user:bob".to_owned()],
+    );
+    a.parts
+        .shares
+        .change_role_texts(a.files.context(), ino, &[], &role)
+        .await
+        .unwrap();
+    a.write("/large", &"x".repeat(1_000)).await;
+    quota(100).await;
+    b.pull(&a).await.unwrap_err();
+    b.write("/f", "edited").await;
+    a.parts
+        .shares
+        .change_role_texts(a.files.context(), ino, &role, &[])
+        .await
+        .unwrap();
+    quota(0).await;
+    settle(&[&a, &b]).await;
+    assert!(!b.describe().await.concat().contains("bob"));
 }

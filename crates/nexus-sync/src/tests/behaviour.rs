@@ -148,6 +148,31 @@ async fn an_edit_beats_the_delete_of_its_directory_and_stays_restricted() {
 }
 
 #[tokio::test]
+async fn the_history_of_a_restricted_directory_stays_hidden_when_its_name_is_used_again() {
+    let [a, b] = sites().await;
+    a.write("/d/secret", "text").await;
+    restrict(&a, "/d", false).await.unwrap();
+    settle(&[&a, &b]).await;
+    let then = At::Revision(b.files.revision().await.unwrap());
+    a.remove("/d").await.unwrap();
+    a.files
+        .mkdir("/d", nexus_fs::MkdirOptions::default())
+        .await
+        .unwrap();
+    a.status().await;
+    a.site
+        .engine
+        .lock()
+        .await
+        .trim(&[], 0, false)
+        .await
+        .unwrap();
+    settle(&[&a, &b]).await;
+    b.user("eve").stat("/d", At::Latest).await.unwrap();
+    b.user("eve").stat("/d/secret", then).await.unwrap_err();
+}
+
+#[tokio::test]
 async fn a_concurrent_grant_and_revocation_both_hold() {
     let [a, b] = sites().await;
     let change = async |site: &Running, old: &[&str], new: &[&str]| {
@@ -226,7 +251,13 @@ async fn many_files_take_few_messages_and_commits_from_the_log_and_by_comparison
         assert!(a.network.calls.swap(0, Relaxed) < 10 && site.parts.zone.stats().commits < 20);
     };
     catches_up(&b).await;
-    a.site.engine.lock().await.trim(&[], 0).await.unwrap();
+    a.site
+        .engine
+        .lock()
+        .await
+        .trim(&[], 0, false)
+        .await
+        .unwrap();
     catches_up(&TestSite::new(&a.network).await.start().await).await;
 }
 
@@ -389,12 +420,19 @@ async fn schedules_of_every_kind_of_change_converge_on_real_zones() {
         all.iter().for_each(|site| {
             site.machine
                 .skew
-                .store(HOUR * random.below(5) as i64, Relaxed)
+                .store(HOUR * random.below(5) as i64, Relaxed);
         });
         for step in 0..60 {
             all.swap(0, random.below(3));
             match random.below(20) {
-                0 => all[0].site.engine.lock().await.trim(&[], 0).await.unwrap(),
+                0 => all[0]
+                    .site
+                    .engine
+                    .lock()
+                    .await
+                    .trim(&[], 0, false)
+                    .await
+                    .unwrap(),
                 1 => {
                     let restarted = all.remove(0).stopped.start().await;
                     all.push(restarted);

@@ -99,9 +99,10 @@ fn visible(disk: &Disk, path: &str) -> Vec<Bytes> {
 }
 
 fn is_restricted(disk: &Disk, path: &str) -> bool {
-    ancestors(path)
-        .iter()
-        .any(|it| disk.get(it).is_some_and(|it| !it.roles.is_empty()))
+    ancestors(path).iter().any(|it| {
+        disk.get(it)
+            .is_some_and(|it| it.roles.iter().any(|it| it == "stop"))
+    })
 }
 
 fn violated(what: &str, detail: impl std::fmt::Debug) -> Result<()> {
@@ -122,7 +123,7 @@ impl World {
             comparisons: 0,
         };
         for _ in 0..3 + seed % 3 {
-            let site = world.new_site(seed % 4 > 0);
+            let site = world.new_site(!seed.is_multiple_of(4));
             world.sites.push(site);
         }
         world
@@ -248,16 +249,15 @@ impl World {
             self.random.below(8),
         ) {
             (Some(_), 0 | 1) => self.remove(at, disk, path),
-            (Some(old), choice) if old.value.kind == DIRECTORY => match choice {
-                2 => self.remove(at, disk, path),
-                _ => disk.set(
-                    path,
-                    Some(Observed {
-                        roles: vec!["stop".to_owned()],
-                        ..old
-                    }),
-                ),
-            },
+            (Some(mut old), choice) if old.value.kind == DIRECTORY => {
+                let was_granted = old.roles.pop_if(|it| it.as_str() != "stop").is_some();
+                if choice < 5 {
+                    old.roles = vec!["stop".to_owned()];
+                }
+                old.roles
+                    .extend((!was_granted).then(|| "viewer@user:ann".to_owned()));
+                disk.set(path, Some(old));
+            }
             (Some(old), 2) if disk.get("/b").is_none() => {
                 self.remove(at, disk, path);
                 disk.set("/b", Some(old));
@@ -370,7 +370,7 @@ impl World {
             }
             86..91 => self.sites[at].disk.lock().fuse = Some(self.random.below(3)),
             91..93 => self.dismiss(at)?,
-            93..95 => now(self.sites[at].engine.trim(&[], i64::MAX))?,
+            93..95 => now(self.sites[at].engine.trim(&[], i64::MAX, false))?,
             95..98 => {
                 let site = &mut self.sites[at];
                 now(site.engine.scan())?;

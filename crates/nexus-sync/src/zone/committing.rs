@@ -10,7 +10,7 @@ use nexus_tree::tx::Tx;
 use nexus_tree::{holds, keys};
 
 use super::{CONFLICTS, LOG, ROWS, STATE, ZoneStore, key, position};
-use crate::records::{Author, Row, hash_of, key_of};
+use crate::records::{Author, Location, Row, hash_of, key_of};
 use crate::store::{Batch, Pause};
 
 /// The name under which a commit that brings a conflict appears in the log and the change feed.
@@ -107,7 +107,7 @@ impl ZoneStore {
             tx.as_operation(CONFLICT, Vec::new());
         }
         let aside = self.aside.lock().clone();
-        for ino in aside {
+        for (Location { inode: ino, .. }, _) in aside {
             tx.remove_inode(ino).await?;
             tx.also(Op::Delete(keys::orphan(ino)));
         }
@@ -136,6 +136,9 @@ impl ZoneStore {
         if batch.trims {
             let (start, end) = (key(LOG, ""), key(LOG, &position(state.trimmed + 1)));
             tx.also(Op::DeleteRange(KeyRange { start, end }));
+        }
+        if batch.by.is_none() && state.format != 0 {
+            // Removing files frees nothing until the other sites have been told.
             tx.makes_room();
         }
         for slot in batch.rows.values() {

@@ -49,20 +49,29 @@ impl ZoneStore {
             .as_predecessor(follows.map(|it| it.inode).or(present))
             .await?;
         record.version = record.follows.map_or(0, |it| it.version) + 1;
+        // An attempt that failed may have left the same inode.
+        let is_same = |it: &InodeRecord| {
+            (&it.etag, it.follows, it.parent, &*it.name)
+                == (&source.etag, record.follows, parent, name)
+        };
+        if let Some((location, _)) = self.aside.lock().iter().find(|it| is_same(&it.1)) {
+            return Ok(*location);
+        }
         let stored = self.stored(source, &record).await?;
         tx.place_content(&stored, &mut record).await?;
         let inode = tx.new_ino(Ino::ROOT.0).await?;
-        tx.create_inode(inode, record);
+        tx.create_inode(inode, record.clone());
         tx.also(Op::Put(keys::orphan(inode), bytes::Bytes::new()));
         let committed = Box::pin(tx.commit(Durability::Relaxed)).await?;
         let committed = committed.ok_or_else(|| {
             Error::unavailable("a content was collected while it was being stored; try again")
         })?;
-        self.aside.lock().push(inode);
-        Ok(Location {
+        let location = Location {
             inode,
             revision: committed.revision.0,
-        })
+        };
+        self.aside.lock().push((location, record));
+        Ok(location)
     }
 
     pub(super) async fn stage_effect(&self, tx: &mut Tx<'_>, effect: &Effect) -> Result<()> {
@@ -75,7 +84,10 @@ impl ZoneStore {
             let keeps_target =
                 record.kind != SYMLINK || record.etag == value.etag && effect.follows.is_none();
             // The other names of a file with hard links have rows of their own.
-            record.kind == value.kind && (record.is_dir() || record.links == 1) && keeps_target
+            record.kind == value.kind
+                && (record.is_dir() || record.links == 1)
+                && keeps_target
+                && !effect.is_replacement
         };
         if let Some((ino, _)) = present.take_if(|(_, record)| {
             !effect
@@ -110,9 +122,7 @@ impl ZoneStore {
             return Ok(());
         }
         // Roles have a commit of their own, which comes first. A new directory is thus never open.
-        self.shares
-            .change_role_texts(&tx.caller.context, ino, old_roles, &state.roles)
-            .await
+        self.change_roles(tx, ino, old_roles, &state.roles).await
     }
 
     /// Returns what is at a path. It never follows a symbolic link.
