@@ -6,7 +6,7 @@ use nexus_federation::mechanisms::SiteInfo;
 use nexus_fs::{Reach, WHOLE_BYTES_MAX};
 use nexus_kernel::{Kind, Result};
 use nexus_service_api::Context;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Site;
 use super::fetching::Remote;
@@ -19,6 +19,8 @@ use crate::zone::GONE;
 
 /// How long the log of a third site gets to make a comparison unnecessary.
 const BEFORE_COMPARING: Duration = Duration::from_secs(2);
+/// A waiting pull is repeated if it has not returned this long after its site is known to have news.
+const OVERDUE: Duration = Duration::from_secs(1);
 const COMPARED: &str = "no longer had all the changes that this site lacked, as after a restore, an erasure or an \
     absence of 30 days, so all files were compared; check `nexus conflicts`, and undo sessions of that time at that site";
 
@@ -57,13 +59,25 @@ impl Site {
         let problem = self
             .other(from.id, |it| it.failure.clone())
             .or_else(|| self.problem.lock().clone());
+        let has_news = || self.other(from.id, |it| !vector.covers_all(&it.acknowledged));
+        let is_idle = waits && !has_news();
         let pull = Pull {
-            vector,
-            waits,
+            vector: vector.clone(),
+            waits: is_idle,
             time: self.store.now(),
             problem,
         };
-        let page = self.page(&remote, Question::Pull(pull)).await?;
+        // The request may wait on a dead connection, while the site is back and pulls on a new one.
+        let overdue = async {
+            while !has_news() {
+                sleep(OVERDUE).await;
+            }
+            sleep(OVERDUE).await;
+        };
+        let page = tokio::select! {
+            page = self.page(&remote, Question::Pull(pull)) => page?,
+            () = overdue, if is_idle => return Ok(false),
+        };
         let is_familiar = {
             let engine = self.engine.lock().await;
             page.vector

@@ -97,7 +97,11 @@ impl Site {
         let mut pause = Duration::ZERO;
         loop {
             pause = match self.pull(&from, pause.is_zero()).await {
-                Ok(_) => Duration::ZERO,
+                Ok(true) => Duration::ZERO,
+                Ok(false) => {
+                    sleep(GATHER).await;
+                    Duration::ZERO
+                }
                 Err(error) if error.kind() == Kind::Unavailable => {
                     (pause * 2).clamp(GATHER, RECONNECT_MAX)
                 }
