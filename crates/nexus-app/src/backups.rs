@@ -113,6 +113,23 @@ impl ServedZones {
         Ok(holding(archive, open_zone))
     }
 
+    /// Exports a zone without its secrets, as an archive that can be imported under another name.
+    pub(crate) async fn export_as(&self, zone: &str, name: &str) -> Result<ByteStream> {
+        let open_zone = self.enter(zone).await?.1;
+        // An archive names the zone of the caller who exported it.
+        let system = nexus_service_api::Principal::system();
+        let who = Context::new(Arc::new(nexus_service_api::Principal {
+            zone: name.to_owned(),
+            ..system
+        }));
+        let files = open_zone
+            .as_ref()
+            .map_or(&self.root, |it| &it.zone)
+            .files(who);
+        let archive = files.export_zone(ExportOptions { secrets: false }).await?;
+        Ok(holding(archive, open_zone))
+    }
+
     /// Exports the remainder of an archive from `progress` onwards, with the given blobs.
     ///
     /// # Errors

@@ -323,7 +323,7 @@ impl Node for Neighbours {
                 name: to.to_owned()
             }),
         );
-        let archive = zones.export(name).await?;
+        let archive = zones.export_as(name, to).await?;
         zones
             .import(&Context::system(), request, archive)
             .await

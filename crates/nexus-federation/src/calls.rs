@@ -212,7 +212,12 @@ impl Site {
         if matches!(call, Call::Root(_)) {
             self.state.check_not_shared()?;
         }
-        Ok(self.run(call).await?.to_string().into())
+        // The sender is another site if the zone is shared, and otherwise a member of this cluster.
+        let reply = match self.state.is_shared() {
+            true => self.run(call).await?,
+            false => self.run_for_this_site(call).await?.unwrap_or_default(),
+        };
+        Ok(reply.to_string().into())
     }
 
     /// Calls a zone. Returns `None` if there is no such zone.

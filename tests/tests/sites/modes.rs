@@ -87,6 +87,10 @@ fn every_change_of_mode_keeps_the_acknowledged_writes() {
         ok(&sites.cli(0), &format!("cat /zone:{kept}/removed")),
         "strong"
     );
+    ok(
+        &sites.cli(0),
+        &format!("zones destroy {kept} --confirm {kept}"),
+    );
 }
 
 /// After a crash during a change of mode, all sites end in the same mode, with all files.

@@ -227,10 +227,21 @@ impl Roster {
     /// Destroys the duplicate that an abandoned change has made of the zone.
     async fn discard_kept(&self, abandoned: &Change) -> Result<()> {
         let name = abandoned.kept_name(&self.zone);
-        match self.kept_zones().contains(&name) {
-            true => self.root.node.destroy_zone(&name).await,
-            false => Ok(()),
+        if self.kept_zones().contains(&name) {
+            self.release_references(&name).await?;
+            self.root.node.destroy_zone(&name).await?;
         }
+        Ok(())
+    }
+
+    /// A saved copy begins with the references of its original, but no mount or share may lead to it.
+    async fn release_references(&self, kept: &str) -> Result<()> {
+        if let Some(copy) = self.root.node.site(kept).await? {
+            for id in copy.state.references.all().keys() {
+                copy.state.remove_reference(&Context::system(), id).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Carries out an order, unless that has been done. The caller must hold the zone's turn.
@@ -315,10 +326,10 @@ impl Roster {
             Step::Keep if !coordinates => {
                 change.mounts = self.ask(ModeCall::References).await?;
                 let name = change.kept_name(&self.zone);
-                match self.root.node.zone_names().contains(&name) {
-                    true => Ok(()),
-                    false => self.root.node.copy_zone(&self.zone, &name).await,
+                if !self.kept_zones().contains(&name) {
+                    self.root.node.copy_zone(&self.zone, &name).await?;
                 }
+                self.release_references(&name).await
             }
             Step::Detach => self.stop_voting().await,
             Step::Enable => self.ask(ModeCall::Set(Consistency::Eventual)).await,
