@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use nexus_api::{Batch, BatchChanged, BatchStep, Changed, MoveOptions, Rename, ask};
+use nexus_api::{Batch, BatchChanged, BatchStep, Changed, MoveOptions, Rename, ZONE_MOUNT, ask};
 use nexus_dispatch::{Answering, AnyAnswer, AnyRequest, Caller};
 use nexus_fs::BATCH_STEPS_MAX;
 use nexus_fs::across_zones::{MAY_RESTART, PREPARED_FOR, Phase, Transfer};
@@ -80,6 +80,10 @@ impl Router {
                         && begun.elapsed() < PREPARED_FOR =>
                 {
                     attempts += 1;
+                }
+                // A file that takes too long to arrive can still be copied, as `nexus mv` then does.
+                Err(error) if error.fact(MAY_RESTART).is_some() => {
+                    return Err(error.with(ZONE_MOUNT, true));
                 }
                 results => return Ok(transaction.in_order(results?)),
             }
