@@ -107,7 +107,15 @@ impl Site {
         };
         if must_compare {
             self.compare(&remote).await?;
-            *received = Some(Instant::now());
+            // What an earlier, failed comparison left unfinished is not worth waiting for.
+            let theirs = self.other(from.id, |it| it.vector.clone().unwrap_or_default());
+            *received = self
+                .engine
+                .lock()
+                .await
+                .check_ready_for(&theirs)
+                .is_ok()
+                .then(Instant::now);
             if is_familiar {
                 self.other(from.id, |it| it.notice = Some((COMPARED, Instant::now())));
             }

@@ -8,7 +8,7 @@ use nexus_tree::steps::{Step, put_metadata, set_author};
 use nexus_tree::tx::Tx;
 use nexus_tree::{keys, path};
 
-use super::reading::inode_at;
+use super::reading::{inode_at, is_oversized};
 use super::{ZoneStore, gone};
 use crate::messages::refused;
 use crate::records::{Author, DIRECTORY, FILE, Location, SYMLINK, Source, Value};
@@ -169,7 +169,10 @@ impl ZoneStore {
         if value.kind != DIRECTORY {
             record.modified = value.modified;
         }
-        let has_new_metadata = !value.omits_metadata && replace_metadata(tx, ino, value).await?;
+        // Metadata that was too large to send exists only at its own site.
+        let keeps_metadata =
+            value.omits_metadata || !is_new && is_oversized(&self.view().metadata_of(ino).await?);
+        let has_new_metadata = !keeps_metadata && replace_metadata(tx, ino, value).await?;
         let kind = match value.kind {
             DIRECTORY if is_new => Some(ChangeKind::DirCreate),
             SYMLINK if is_new => Some(ChangeKind::SymlinkCreate),

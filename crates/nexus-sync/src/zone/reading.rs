@@ -23,6 +23,14 @@ const OVERSIZED_LISTED_MAX: usize = 10;
 /// The paths of directories, as long as no directory moves.
 type Directories = HashMap<u64, Option<String>>;
 
+pub(super) fn is_oversized(metadata: &BTreeMap<String, bytes::Bytes>) -> bool {
+    metadata
+        .iter()
+        .map(|it| it.0.len() + it.1.len())
+        .sum::<usize>()
+        > METADATA_BYTES_MAX
+}
+
 /// Returns the inode at a path, without following any symbolic link.
 #[compile_once]
 pub(super) async fn inode_at(view: View<'_>, path: &str) -> Result<Option<u64>> {
@@ -242,11 +250,7 @@ impl ZoneStore {
             _ => return Ok(None),
         };
         let metadata = view.metadata_of(ino).await?;
-        let omits_metadata = metadata
-            .iter()
-            .map(|it| it.0.len() + it.1.len())
-            .sum::<usize>()
-            > METADATA_BYTES_MAX;
+        let omits_metadata = is_oversized(&metadata);
         // Moving a directory can make the paths below it longer than any request may name.
         let is_nameable = path::normalize(&at.path).is_ok();
         if (omits_metadata || !is_nameable) && self.oversized.lock().len() < OVERSIZED_LISTED_MAX {
