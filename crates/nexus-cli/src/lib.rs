@@ -28,6 +28,7 @@ mod password;
 mod patterns;
 mod points;
 mod profile;
+mod replication;
 mod report;
 mod run;
 mod shared_args;

@@ -86,15 +86,36 @@ impl ZoneCopies {
         self.is_async.load(Ordering::Acquire)
     }
 
+    /// Checks that every member could take over the zone in async mode.
+    ///
+    /// # Errors
+    ///
+    /// `Conflict` if a member runs a version without async mode, or cannot be asked.
+    pub async fn check_versions(&self) -> Result<()> {
+        let members = self.leader.replica.members.borrow().members.clone();
+        for member in &members {
+            let message = match self.acknowledged_by(member).await {
+                Some(Some(_)) => continue,
+                Some(None) => {
+                    "a member runs a version of Nexus without async mode; upgrade it first"
+                }
+                None => {
+                    "a member has not confirmed that its version has async mode; start it or move the zone off it, and try again"
+                }
+            };
+            return Err(Error::conflict(message).with("node", &member.address));
+        }
+        Ok(())
+    }
+
     /// Changes the mode. After a change to strong mode, a quorum has every acknowledged change.
     ///
     /// # Errors
     ///
-    /// `Conflict` if a member runs a version without async mode, `Unavailable` without a quorum.
+    /// `Unavailable` without a quorum.
     pub async fn set_async(&self, is_async: bool) -> Result<()> {
         let _changing = self.changing.lock().await;
         if is_async {
-            self.check_versions().await?;
             self.commit(vec![Op::Put(MODE.into(), Bytes::new())])
                 .await?;
             return self.begin().await;
@@ -284,19 +305,6 @@ impl ZoneCopies {
         let logs = timeout(ASK_WITHIN, asking).await.ok()?.ok()?;
         let noted = logs.acknowledged.get(zone).copied();
         (noted.is_some() || logs.ends.contains_key(zone)).then_some(noted)
-    }
-
-    /// Fails if a member that answers could not take over an async zone.
-    async fn check_versions(&self) -> Result<()> {
-        let members = self.leader.replica.members.borrow().members.clone();
-        for member in &members {
-            if self.acknowledged_by(member).await == Some(None) {
-                let message =
-                    "a member runs a version of Nexus without async mode; upgrade it first";
-                return Err(Error::conflict(message).with("node", &member.address));
-            }
-        }
-        Ok(())
     }
 }
 

@@ -58,6 +58,9 @@ pub trait Copies: Send + Sync + 'static {
     /// Returns whether the leader acknowledges writes alone. It is called for every change.
     fn is_async(&self) -> bool;
 
+    /// Fails if a member may run a version without async mode. It changes nothing.
+    async fn check_versions(&self) -> Result<()>;
+
     /// Switches between strong and async mode durably, while the zone is in use.
     async fn set_async(&self, is_async: bool) -> Result<()>;
 

@@ -1,12 +1,12 @@
 //! Tests for zones in async mode.
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Polling};
+use nexus_tests::{Cli, Cluster, Home, Polling, Process, WAIT_MAX, run};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::placement::appending_during;
-use super::{ask, patiently, signal};
+use super::{ask, patiently, read, signal, write};
 
 fn status(cluster: &Cluster, node: usize) -> Value {
     ask(&cluster.http(node), "GET", "/api/v2/sites?zone=team", b"")
@@ -32,8 +32,8 @@ fn write_alone(cluster: &mut Cluster, key: &str, own: &Cli) -> Option<[u64; 2]> 
     patiently(own, "zones wait / --level all");
     cluster.take(1).kill();
     cluster.take(2).kill();
-    let write = |path| http.write(path, "penguin ".repeat(3000)).json()["revision"].as_u64();
-    let revisions = [write("/lost.txt")?, write("/kept.txt")?];
+    let put = |path| http.write(path, "penguin ".repeat(3000)).json()["revision"].as_u64();
+    let revisions = [put("/lost.txt")?, put("/kept.txt")?];
     // These bring the SQL tables and the search index up to the lost writes, if the lease lasts.
     drop(own.run(["sql", "select count(*) from operations"]));
     drop(own.run(["search", "penguin"]));
@@ -127,4 +127,116 @@ fn assert_refused(get: impl Fn(usize, &str) -> Answer, last: u64) {
             assert!(refusal.contains("was lost"), "{target}: {refusal}");
         }
     }
+}
+
+#[test]
+fn a_stored_loss_fails_only_the_waits_that_it_may_concern() {
+    let home = crate::crash::sample("async-zone-with-loss");
+    let node = home.start();
+    let cli = node.cli();
+    assert_eq!(patiently(&cli, "cat /zone:team/kept.txt"), "kept");
+    assert_eq!(patiently(&cli, "cat /zone:team/later.txt"), "later");
+    let status = patiently(&cli, "zones status team");
+    assert!(
+        status.contains("is async") && status.contains("revisions 9 to 10"),
+        "{status}"
+    );
+    for (line, reason) in [
+        ("cat /zone:team/kept.txt --at 9", "was lost"),
+        ("zones wait /zone:team --since 8", "may have lost"),
+        ("zones wait /zone:team --since 10", "was lost"),
+        ("zones wait /zone:team --since 999999", "not reached"),
+    ] {
+        let refusal = cli.fails(line.split(' '));
+        assert!(refusal.contains(reason), "{line}: {refusal}");
+    }
+    // This is an error or a warning, depending on the age of the sample.
+    let said = cli.run(["zones", "wait", "/zone:team"]).stderr;
+    assert!(String::from_utf8_lossy(&said).contains("may have lost"));
+    for line in [
+        "zones wait /zone:team --revision 8",
+        "zones wait /zone:team --since 4113",
+        "zones mount team /team",
+        "write /new.txt new",
+        "mv /new.txt /team/",
+        "verify --zone team",
+    ] {
+        patiently(&cli, line);
+    }
+}
+
+/// Returns a cluster in which the zone at `/team` needs member 1 for a quorum, and the root zone does not.
+fn with_two_copies(environment: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::of(1);
+    cluster.take(0).kill();
+    cluster.start_with(0, environment);
+    cluster.join(0);
+    cluster.join(0);
+    patiently(&cluster.cli(0), "zones create team --at /team");
+    cluster.move_zone("team", &[0, 1]);
+    run(&mut cluster.command(0, &["transfer", &cluster.address(0)]));
+    cluster
+}
+
+#[test]
+fn a_move_into_an_async_zone_keeps_its_source_until_a_quorum_has_the_copy() {
+    let outside = Home::new();
+    let store = format!("file:{}", outside.folder().display());
+    std::fs::write(outside.folder().join("theirs"), "text").unwrap();
+    let cluster = with_two_copies(&[("NEXUS_MOUNTABLE", &store)]);
+    let (cli, http) = (cluster.cli(0), cluster.http(0));
+    patiently(&cli, "zones consistency team async");
+    patiently(&cli, &format!("--zone team stores attach {store} /store"));
+    patiently(&cli, "write -p /tree/file text");
+    write(&cluster, 0, "/file", b"text");
+    let is_there = |path| ask(&http, "GET", &file(path), b"").status == 200;
+    let cases: [(&str, &str, &dyn Fn() -> bool); 3] = [
+        ("mv /file /team/file", "/team/file", &|| is_there("/file")),
+        ("mv /tree /team/tree", "/team/tree/file", &|| {
+            is_there("/tree/file")
+        }),
+        ("mv /team/store/theirs /team/ours", "/team/ours", &|| {
+            outside.folder().join("theirs").exists()
+        }),
+    ];
+    for (number, (line, copy, has_source)) in cases.into_iter().enumerate() {
+        cluster.move_zone("team", &[0, 1]);
+        // A leader's first new file takes a quorum.
+        write(&cluster, 0, &format!("/team/first-{number}"), b"");
+        signal(cluster.process(1), Signal::STOP);
+        let moving = Process::start(&mut cli.command(line.split(' ')));
+        let polling = Polling::by_process();
+        let is_kept = (0..6).all(|_| polling.pause() && has_source());
+        signal(cluster.process(1), Signal::CONT);
+        assert!(is_kept, "{line}");
+        if !moving.wait_for_end(WAIT_MAX).success() && has_source() {
+            cluster.move_zone("team", &[0, 1]);
+            patiently(&cli, line);
+        }
+        assert!(
+            read(&cluster, 0, copy) == b"text" && !has_source(),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_zone_stays_unchanged_while_a_member_may_lack_async_mode() {
+    let mut cluster = Cluster::of(3);
+    let cli = cluster.cli(0);
+    patiently(&cli, "zones create team");
+    cluster.move_zone("team", &[0, 1, 2]);
+    cluster.take(2).kill();
+    let revision = || {
+        let answer = patiently(&cli, "zones wait /zone:team --level local --json");
+        serde_json::from_str::<Value>(&answer).unwrap()["revision"]
+            .as_u64()
+            .unwrap()
+    };
+    // Raising the format would take a revision at each attempt.
+    Polling::by_process().until("a refusal that changes nothing", || {
+        let before = revision();
+        let refusal = cli.fails("zones consistency team async".split(' '));
+        refusal.contains("has not confirmed") && revision() == before
+    });
 }

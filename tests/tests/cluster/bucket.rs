@@ -220,3 +220,35 @@ fn a_closed_zone_moves_to_a_new_bucket_without_a_request() {
         .process(0)
         .wait_for_line("the move", nexus_tests::WAIT_MAX, has_moved);
 }
+
+#[test]
+fn an_async_zone_keeps_its_contents_in_a_bucket_across_a_failover() {
+    let (s3, mut cluster) = (S3::start(), Cluster::of(3));
+    let (store, cli) = (s3.url("p"), cluster.cli_at_any());
+    for node in 0..3 {
+        assert!(cluster.take(node).terminate().success());
+        cluster.start_with(node, &settings(&store));
+    }
+    let key = patiently(&cli, "zone create team");
+    cluster.move_zone("team", &[0, 1, 2]);
+    patiently(&cli, "zones consistency team async");
+    let [old, new] = [0, 1].map(|node| cluster.http(node).with_key(key.trim()));
+    ask(&old, "PUT", &file("/a"), text("kept").as_bytes()).ok();
+    patiently(&cli, "zones wait /zone:team");
+    cluster.take(1).kill();
+    cluster.take(2).kill();
+    // This write is lost or, on a busy machine, refused.
+    drop(old.request("PUT", &file("/a")).body("lost").try_send());
+    cluster.take(0).kill();
+    cluster.start_with(1, &settings(&store));
+    cluster.start_with(2, &settings(&store));
+    ask(&new, "PUT", &file("/b"), text("new").as_bytes()).ok();
+    cluster.start_with(0, &settings(&store));
+    cluster.move_zone("team", &[0, 1, 2]);
+    patiently(&cli, "--zone team gc");
+    for (path, word) in [("/a", "kept"), ("/b", "new")] {
+        assert!(ask(&old, "GET", &file(path), b"").text() == text(word));
+    }
+    s3.wait_for_blobs("p/zones/", 2);
+    patiently(&cli, "--zone team verify");
+}

@@ -29,6 +29,13 @@ fn the_other_sites_report_what_an_async_leader_lost() {
     };
     assert_eq!(read(&sites, other, "/team/file"), "kept");
     await_status(&sites, other, "only the former leader knows");
+    let refusal = sites
+        .cli(other)
+        .fails("zones wait /team --level quorum".split(' '));
+    assert!(
+        refusal.contains(&format!("first_lost: {revision}")),
+        "{refusal}"
+    );
     sites.restart(old);
     for site in 0..3 {
         let status = await_status(&sites, site, &format!(r#""last":{revision}"#));

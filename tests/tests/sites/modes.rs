@@ -168,6 +168,8 @@ fn a_tree_mixes_modes() {
         sites.node(1).http().write("/partner/f", "x").ok().json()["replication"],
         "local"
     );
+    ok(&sites.cli(1), "write -p /outbox/letter text");
+    ok(&sites.cli(1), "mv /outbox /partner/");
     sites.cut(1);
     for (directory, level) in [
         ("", ""),
@@ -199,6 +201,9 @@ fn a_tree_mixes_modes() {
     );
     refused(&cli, "zones consistency notes strong", "needs every site");
     http.write("/notes/g", "still writable").ok();
+    ok(&cli, "mv /f /notes/moved");
+    ok(&cli, "ln -s nowhere /link");
+    ok(&cli, "mv /link /books/ingest/");
     sites.heal(1);
     assert!(ok(&cli, &format!("{wait} --timeout 60s")).contains("2 of 2"));
     assert_eq!(read(&sites, 1, "/notes/f"), "y");

@@ -140,8 +140,11 @@ impl Site {
         if let Some(copies) = &mechanisms.copies
             && (is_async || copies.is_async())
         {
-            // An older version would take over without skipping the lost revisions.
-            self.state.zone.raise_format_for_replicas().await?;
+            if !copies.is_async() {
+                copies.check_versions().await?;
+                // An older version would take over without skipping the lost revisions.
+                self.state.zone.raise_format_for_replicas().await?;
+            }
             copies.set_async(is_async).await?;
         }
         if self.state.sites.is_async.load(Ordering::Acquire) != is_async {
@@ -164,7 +167,7 @@ impl Site {
     /// # Errors
     ///
     /// `NotFound` if the caller cannot see the path, `Unavailable` if the time runs out, and
-    /// `Conflict` if a failover lost the revision.
+    /// `Conflict` if a failover lost the revision or, if none is given, may have lost any revision.
     pub async fn wait_for_replication(
         &self,
         who: &Context,
@@ -186,6 +189,9 @@ impl Site {
         if revision > latest {
             return Err(Error::invalid("the zone has not reached this revision; give a revision that this site returned for a change in this zone").with("revision", revision));
         }
+        if request.revision.is_none() {
+            self.check_nothing_lost(latest).await?;
+        }
         let progress = self
             .await_progress(revision, request.level, u32::MAX, wait_ms)
             .await?;
@@ -195,6 +201,31 @@ impl Site {
             reached: progress.reached,
             copies: progress.copies,
         })
+    }
+
+    /// Reports the latest loss. Only the caller knows whether its own changes began after it.
+    async fn check_nothing_lost(&self, latest: Revision) -> Result<()> {
+        let Some(copies) = self.node.mechanisms().copies else {
+            return Ok(());
+        };
+        let Some(lost) = copies.status().await?.lost.pop() else {
+            return Ok(());
+        };
+        let mut error = Error::conflict(
+            "a failover may have lost some of the changes; repeat those that `nexus zones status` \
+             lists as lost, then wait with --since and the revision of the first one that you repeated, \
+             or for a given revision",
+        )
+        .with("revision", latest)
+        .with("first_lost", lost.first);
+        if let Some(last) = lost.last {
+            error = error.with("last_lost", last);
+        }
+        if let Some(time) = lost.time {
+            let nanos = self.state.clock.now().0.saturating_sub(time.0);
+            error = error.with("seconds_ago", nanos.max(0) / 1_000_000_000);
+        }
+        Err(error)
     }
 
     /// Waits until a revision has reached `level`, or `enough` copies.
@@ -226,6 +257,7 @@ impl Site {
             if begun.elapsed() >= Duration::from_millis(wait_ms) {
                 return Err(Error::unavailable("the changes have not reached enough copies yet; wait again, or see `nexus zones status`")
                     .with("revision", revision)
+                    .with("mode", self.state.mode(&mechanisms).as_str())
                     .with("reached", progress.reached)
                     .with("copies", progress.copies));
             }

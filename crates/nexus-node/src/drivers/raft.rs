@@ -298,6 +298,7 @@ impl SharedZones for Raft {
             term,
             self.config.lease_reads,
             self.config.waits_for_all(name),
+            true,
         )
         .await
     }
@@ -327,10 +328,16 @@ impl SharedZones for Raft {
 }
 
 /// Returns the stores of a zone that this node leads, in the zone's consistency mode.
-pub(super) async fn led(term: Leadership, by_lease: bool, on_all: bool) -> Result<SharedZone> {
-    let copies = Arc::new(RaftCopies(
-        ZoneCopies::open(term.clone(), SystemClock.now()).await?,
-    ));
+pub(super) async fn led(
+    term: Leadership,
+    by_lease: bool,
+    on_all: bool,
+    in_cluster: bool,
+) -> Result<SharedZone> {
+    let copies = Arc::new(RaftCopies {
+        zone: ZoneCopies::open(term.clone(), SystemClock.now()).await?,
+        in_cluster,
+    });
     // Every request passes the read barrier, which confirms the term, so the metastore need not
     // confirm it again.
     let metastore = term.metastore_unconfirmed();

@@ -11,6 +11,7 @@ use nexus_client::{
 };
 
 use crate::location::{below, if_found, join};
+use crate::replication::outlast_failover;
 
 /// The metadata key that marks a directory as the destination of an unfinished move. Its value is
 /// the source's path.
@@ -56,8 +57,9 @@ pub(super) async fn move_path(
             )
             .with("path", to));
         }
-        copy_file(client, &top, options).await?;
+        let first = copy_file(client, &top, options).await?;
         client.sync().await?;
+        await_copies(client, &top, &first).await?;
         let removed = remove(client, &top, options.durability).await;
         return removed.map_err(|error| error.with("copied to", to));
     }
@@ -82,6 +84,20 @@ pub(super) async fn move_path(
     client
         .set_metadata(to, Vec::new(), unmark, options.durability)
         .await
+}
+
+/// Waits until a failover of an async destination cannot lose anything from the change `first` on.
+async fn await_copies(client: &Client, top: &Moved, first: &Changed) -> Result<()> {
+    // A symbolic link may lead nowhere, or into another zone.
+    let parent = Path::new(&top.to).parent().and_then(Path::to_str);
+    let path = parent
+        .filter(|_| top.stat.target.is_some())
+        .unwrap_or(&top.to);
+    outlast_failover(client, path, first).await.map_err(|error| {
+        Error::new(error.kind(), "the source was kept, because a majority of the destination's zone has not confirmed the copy; run the same command again")
+            .with("to", &top.to)
+            .with("cause", error.message())
+    })
 }
 
 /// Refuses a destination that is the source or lies in it. Two mounts can lead to the same files.
@@ -201,15 +217,16 @@ async fn publish(client: &Client, draft: &str, to: &str, replace: Replace) -> Re
     renamed.map(drop)
 }
 
-async fn mark(client: &Client, directory: &str, source: &str) -> Result<()> {
+async fn mark(client: &Client, directory: &str, source: &str) -> Result<Changed> {
     let mark = vec![(MARK.to_owned(), source.to_owned().into())];
     client
         .set_metadata(directory, mark, Vec::new(), Durability::Sync)
         .await
-        .map(drop)
 }
 
 async fn move_entries(client: &Client, top: &Moved, entries: &[Moved]) -> Result<()> {
+    // This change tells the revision at which the copies begin.
+    let mut first = mark(client, &top.to, &top.from).await?;
     let (directories, files): (Vec<&Moved>, Vec<&Moved>) =
         entries.iter().partition(|it| it.stat.is_dir());
     let new = MkdirOptions {
@@ -229,7 +246,9 @@ async fn move_entries(client: &Client, top: &Moved, entries: &[Moved]) -> Result
         copy_attributes(client, directory).await?;
     }
     // A durable commit in the destination's zone makes all earlier ones there durable.
-    mark(client, &top.to, &top.from).await?;
+    let last = mark(client, &top.to, &top.from).await?;
+    first.replication = first.replication.or(last.replication);
+    await_copies(client, top, &first).await?;
     let removals = stream::iter(&files).map(|file| remove(client, file, RELAXED));
     removals
         .buffer_unordered(AT_ONCE)
@@ -250,7 +269,7 @@ async fn copy_unless_copied(client: &Client, file: &Moved) -> Result<()> {
                 replace: Replace::Refuse,
                 ..MoveOptions::default()
             };
-            copy_file(client, file, options).await
+            copy_file(client, file, options).await.map(drop)
         }
         Some(copy) if content(&copy) == content(&file.stat) => copy_attributes(client, file).await,
         Some(_) => Err(Error::conflict(
@@ -261,7 +280,8 @@ async fn copy_unless_copied(client: &Client, file: &Moved) -> Result<()> {
     }
 }
 
-async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Result<()> {
+/// Returns the first change that the copy needs.
+async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Result<Changed> {
     if let Some(target) = &file.stat.target {
         return copy_link(client, file, target, options).await;
     }
@@ -276,10 +296,11 @@ async fn copy_file(client: &Client, file: &Moved, options: MoveOptions) -> Resul
         durability: RELAXED,
         ..WriteOptions::default()
     };
-    client
+    let written = client
         .write_announced(&file.to, content.body, Some(content.stat.size), options)
         .await?;
-    copy_attributes(client, file).await
+    copy_attributes(client, file).await?;
+    Ok(written)
 }
 
 async fn copy_link(
@@ -287,7 +308,7 @@ async fn copy_link(
     link: &Moved,
     target: &str,
     options: MoveOptions,
-) -> Result<()> {
+) -> Result<Changed> {
     let parent = link.to.rsplit_once('/').map(|(parent, _)| parent);
     if let Some(parent) = parent.filter(|parent| options.parents && !parent.is_empty()) {
         let new = MkdirOptions {
@@ -299,12 +320,13 @@ async fn copy_link(
         client.mkdir(parent, new).await?;
     }
     if options.replace == Replace::Refuse {
-        return client.symlink(target, &link.to, RELAXED).await.map(drop);
+        return client.symlink(target, &link.to, RELAXED).await;
     }
     let draft = draft_of(link);
     if_found(client.remove(&draft, RemoveOptions::default()).await)?;
-    client.symlink(target, &draft, RELAXED).await?;
-    publish(client, &draft, &link.to, options.replace).await
+    let made = client.symlink(target, &draft, RELAXED).await?;
+    publish(client, &draft, &link.to, options.replace).await?;
+    Ok(made)
 }
 
 async fn copy_attributes(client: &Client, entry: &Moved) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The `nexus zones` commands for consistency modes, and for zones that have several sites.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
@@ -15,10 +15,7 @@ use crate::app::App;
 use crate::location::RemotePath;
 use crate::report::{note, warn_all};
 use crate::zones::of_node;
-use crate::{format, points};
-
-/// The longest wait of one request.
-const ROUND: Duration = Duration::from_secs(30);
+use crate::{format, points, replication};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Sites {
@@ -42,6 +39,9 @@ history, keys and roles. The other sites keep their former copies as separate zo
         name: String,
     },
     /// Wait until the changes in a zone have reached more of its copies
+    #[command(after_help = "\
+A failover of an async zone can lose changes. Without --since or --revision, this command fails for
+an hour after such a loss, and later warns of it.")]
     Wait(Wait),
     /// Stop holding a zone together with other sites, and keep the copy as an independent zone
     Leave {
@@ -67,6 +67,9 @@ pub(super) struct Wait {
     /// Wait for the changes up to this revision [default: the latest]
     #[arg(long, value_name = "NUMBER")]
     revision: Option<u64>,
+    /// The revision of your first change; fail if a failover may have lost it or a later one
+    #[arg(long, value_name = "NUMBER", conflicts_with = "revision")]
+    since: Option<u64>,
     /// How many copies to wait for; `local` only reports how many there are
     #[arg(long, default_value = "all")]
     #[arg(value_parser = one_of([ReplicationLevel::Local, ReplicationLevel::Quorum, ReplicationLevel::All], ReplicationLevel::as_str))]
@@ -126,19 +129,10 @@ impl Sites {
 
 impl Wait {
     async fn run(self, app: &mut App) -> Result<()> {
-        let (client, begun) = (app.client().await?, Instant::now());
-        let mut request =
+        let client = app.client().await?;
+        let request =
             ask!(WaitForReplication { path: self.path.to_string(), ..self.{revision, level} });
-        let done = loop {
-            let left = self.timeout.saturating_sub(begun.elapsed());
-            request.wait_ms = Some(left.min(ROUND).as_millis() as u64);
-            match client.call(request.clone()).await {
-                Err(error) if left > ROUND && error.fact("reached").is_some() => {
-                    request.revision = error.fact("revision").and_then(|it| it.parse().ok());
-                }
-                done => break done?,
-            }
-        };
+        let done = replication::wait(&client, request, self.since, self.timeout).await?;
         app.out.show_value(&done, |_| {
             format!(
                 "revision {} is on {} of {} copies",

@@ -6,25 +6,36 @@ use nexus_driver_raft::{CopyLag, Loss, ZoneCopies};
 use nexus_kernel::{Result, Revision};
 use nexus_server::mechanisms::{Copies, Progress};
 
-pub(super) struct RaftCopies(pub ZoneCopies);
+pub(super) struct RaftCopies {
+    pub zone: ZoneCopies,
+    /// False for a group that spans sites, which only versions with async mode can join.
+    pub in_cluster: bool,
+}
 
 #[async_trait]
 impl Copies for RaftCopies {
     fn is_async(&self) -> bool {
-        self.0.is_async()
+        self.zone.is_async()
+    }
+
+    async fn check_versions(&self) -> Result<()> {
+        match self.in_cluster {
+            true => self.zone.check_versions().await,
+            false => Ok(()),
+        }
     }
 
     async fn set_async(&self, is_async: bool) -> Result<()> {
-        self.0.set_async(is_async).await
+        self.zone.set_async(is_async).await
     }
 
     async fn progress(&self, revision: Revision) -> Result<Progress> {
-        let (reached, copies) = self.0.progress(revision).await?;
+        let (reached, copies) = self.zone.progress(revision).await?;
         Ok(Progress { reached, copies })
     }
 
     async fn status(&self) -> Result<ZoneStatus> {
-        let (lags, losses) = (self.0.lags().await?, self.0.losses().await);
+        let (lags, losses) = (self.zone.lags().await?, self.zone.losses().await);
         Ok(ZoneStatus {
             copies: lags.into_iter().map(describe_copy).collect(),
             lost: losses.into_iter().map(describe_loss).collect(),
@@ -33,7 +44,7 @@ impl Copies for RaftCopies {
     }
 
     async fn close(&self) {
-        if let Err(error) = self.0.close().await {
+        if let Err(error) = self.zone.close().await {
             tracing::debug!(%error, "an async zone was closed without a quorum");
         }
     }

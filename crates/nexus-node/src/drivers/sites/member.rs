@@ -136,7 +136,7 @@ impl Member {
             *self.opened.lock() = Some(Opened::Leader {
                 term: term.number(),
             });
-            return Box::pin(led(term, false, false)).await;
+            return Box::pin(led(term, false, false, false)).await;
         }
         let following = self.cluster.follow_unconfirmed().await?;
         if following.metastore().sync().await? == Revision::ZERO {
