@@ -24,7 +24,7 @@ mod owner;
 /// An S3 server, and a client that accesses its bucket directly, as another program would.
 pub(crate) struct S3 {
     runtime: Runtime,
-    server: Server,
+    pub(crate) server: Server,
     other: S3Bucket,
 }
 
@@ -49,11 +49,11 @@ impl S3 {
         uri(self.server.address, folder)
     }
 
-    fn keys(&self) -> Vec<String> {
+    pub(crate) fn keys(&self) -> Vec<String> {
         self.runtime.block_on(self.server.backend.keys())
     }
 
-    fn store(&self, key: &str, text: &'static str) {
+    pub(crate) fn store(&self, key: &str, text: &'static str) {
         let body = stream::iter([Ok(Bytes::from_static(text.as_bytes()))]).boxed();
         let stored = self.other.put(key, body, &Condition::None);
         self.runtime.block_on(stored).expect("the server answers");

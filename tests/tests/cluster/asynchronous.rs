@@ -1,12 +1,13 @@
 //! Tests for zones in async mode.
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Home, Polling, Process, WAIT_MAX, run};
+use nexus_tests::{Cli, Cluster, Polling, Process, WAIT_MAX, run};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::placement::appending_during;
 use super::{ask, patiently, read, signal, write};
+use crate::buckets::{CREDENTIALS, S3};
 
 fn status(cluster: &Cluster, node: usize) -> Value {
     ask(&cluster.http(node), "GET", "/api/v2/sites?zone=team", b"")
@@ -180,12 +181,26 @@ fn with_two_copies(environment: &[(&str, &str)]) -> Cluster {
 
 #[test]
 fn a_move_into_an_async_zone_keeps_its_source_until_a_quorum_has_the_copy() {
-    let outside = Home::new();
-    let store = format!("file:{}", outside.folder().display());
-    std::fs::write(outside.folder().join("theirs"), "text").unwrap();
-    let cluster = with_two_copies(&[("NEXUS_MOUNTABLE", &store)]);
+    let s3 = S3::start();
+    s3.store("m/theirs", "text");
+    let cluster = with_two_copies(&[
+        (
+            "NEXUS_MOUNTABLE",
+            &format!("s3://,http://{}", s3.server.address),
+        ),
+        ("NEXUS_MASTER_KEY", "env:MASTER"),
+        ("MASTER", &"k".repeat(32)),
+    ]);
+    let secret = CREDENTIALS
+        .map(|(name, value)| format!("{name}={value}\n"))
+        .concat();
+    let store = format!("{}&credentials=ours", s3.uri("m"));
     let (cli, http) = (cluster.cli(0), cluster.http(0));
     patiently(&cli, "zones consistency team async");
+    cli.ok_with_input(
+        "--zone team credentials set ours".split(' '),
+        secret.as_bytes(),
+    );
     patiently(&cli, &format!("--zone team stores attach {store} /store"));
     patiently(&cli, "write -p /tree/file text");
     write(&cluster, 0, "/file", b"text");
@@ -196,7 +211,7 @@ fn a_move_into_an_async_zone_keeps_its_source_until_a_quorum_has_the_copy() {
             is_there("/tree/file")
         }),
         ("mv /team/store/theirs /team/ours", "/team/ours", &|| {
-            outside.folder().join("theirs").exists()
+            s3.keys().iter().any(|key| key == "m/theirs")
         }),
     ];
     for (number, (line, copy, has_source)) in cases.into_iter().enumerate() {
