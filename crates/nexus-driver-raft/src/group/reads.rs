@@ -164,6 +164,10 @@ impl Group {
     /// arrived twice, Raft would count a late heartbeat response for it as confirming other
     /// requests.
     pub(super) fn handle_read_index(&mut self, question: Message) {
+        if self.is_quorum_with(question.from) && self.reads.uncommitted.len() < QUESTIONS_MAX {
+            self.note_applied();
+            return self.answer_confirmed(Box::new(question), self.committed());
+        }
         match self.serves()
             && self.reads.gathered.len() + self.reads.uncommitted.len() < QUESTIONS_MAX
         {
@@ -172,6 +176,34 @@ impl Group {
                 .gathered
                 .push(ReadWaiter::Follower(Box::new(question))),
             false => self.answer(question, None),
+        }
+    }
+
+    /// Returns whether this leader and a follower at another site are a quorum, which saves a round.
+    /// A later leader needs the vote of one of them. This one has not given it, and a follower that has
+    /// given it ignores a response from this term.
+    fn is_quorum_with(&self, follower: u64) -> bool {
+        let raft = &self.raw.raft;
+        self.member(follower).is_some_and(|it| it.site != 0)
+            && self.serves()
+            && raft.commit_to_current_term()
+            && !raft.has_pending_conf()
+            && raft
+                .prs()
+                .has_quorum(&[self.id(), follower].into_iter().collect())
+    }
+
+    /// Sends a read index that also covers the entries that were applied early.
+    fn answer_confirmed(&mut self, question: Box<Message>, index: u64) {
+        match self.early.uncommitted.last() {
+            Some(early) => self
+                .reads
+                .uncommitted
+                .push_back((early.max(index), question)),
+            None => self.answer(
+                *question,
+                Some(index.max(self.early.uncommitted.last_ever())),
+            ),
         }
     }
 
@@ -266,16 +298,7 @@ impl Group {
             for waiter in round.waiters {
                 match waiter {
                     ReadWaiter::Here(reply) => replies.push(reply),
-                    ReadWaiter::Follower(question) => match self.early.uncommitted.last() {
-                        Some(index) => self
-                            .reads
-                            .uncommitted
-                            .push_back((index.max(read.index), question)),
-                        None => self.answer(
-                            *question,
-                            Some(read.index.max(self.early.uncommitted.last_ever())),
-                        ),
-                    },
+                    ReadWaiter::Follower(question) => self.answer_confirmed(question, read.index),
                 }
             }
             self.await_state(read.index, Some(round.began), replies);
