@@ -15,6 +15,8 @@ pub struct Cluster {
     key: String,
     /// The URL of the database that the members share, unless they use Raft.
     database: Option<String>,
+    /// Whether the members have a `sites.address`.
+    is_site: bool,
 }
 
 struct Member {
@@ -36,6 +38,20 @@ impl Cluster {
     #[must_use]
     pub fn of(nodes: usize) -> Self {
         let mut cluster = Self::founded_in(Home::new(), None);
+        for _ in 1..nodes {
+            cluster.join(0);
+        }
+        cluster
+    }
+
+    /// Like [`of`](Self::of), with members that can hold replicas of zones that span sites.
+    #[must_use]
+    pub fn site_of(nodes: usize) -> Self {
+        let mut cluster = Self::of(1);
+        cluster.is_site = true;
+        cluster.take(0).kill();
+        cluster.start(0);
+        cluster.wait_until_up_to_date(0, 0);
         for _ in 1..nodes {
             cluster.join(0);
         }
@@ -202,6 +218,10 @@ impl Cluster {
     #[track_caller]
     pub fn start_with(&mut self, node: usize, environment: &[(&str, &str)]) {
         let (address, mut environment) = (self.address(node), environment.to_vec());
+        let for_sites = format!("{}:12100", self.members[node].host);
+        if self.is_site {
+            environment.push(("NEXUS_SITES_ADDRESS", &for_sites));
+        }
         if let Some(url) = &self.database {
             environment.extend([
                 ("NEXUS_METASTORE", &**url),

@@ -1,7 +1,8 @@
 //! Tests of zones that span sites.
 
 mod asynchronous;
+mod clusters;
+mod eventual;
 mod members;
 mod modes;
-mod eventual;
 mod replicas;

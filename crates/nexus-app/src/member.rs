@@ -21,10 +21,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::errors::{moving, stopping};
+use crate::errors::{moving, offered, stopping};
 use crate::handles::SWEEP_EVERY;
 use crate::zones::{Owner, Registry};
-use crate::{App, ServedZone, Services, ZoneHost};
+use crate::{App, Replicas, ServedZone, Services, ZoneHost, Zones};
 
 mod calls;
 mod contracts;
@@ -53,6 +53,8 @@ pub struct MemberParts {
     pub profile: Profile,
     /// The settings that apply while it is the coordinator.
     pub policy: Policy,
+    /// Present if the member can hold replicas of zones that span sites.
+    pub replicas: Option<Arc<Replicas>>,
 }
 
 /// The zones that one member of a cluster leads.
@@ -64,6 +66,8 @@ pub struct MemberZones {
     pub cluster: Arc<dyn Replication>,
     /// Cancel this when the member stops serving.
     pub closing: CancellationToken,
+    /// Present if the member can hold replicas of zones that span sites.
+    pub replicas: Option<Arc<Replicas>>,
     pub(crate) open: Registry,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) policy: Policy,
@@ -92,6 +96,7 @@ impl MemberZones {
             open: Registry::new(parts.host, parts.rates),
             clock: parts.clock,
             policy: parts.policy,
+            replicas: parts.replicas,
             profile: parts.profile,
             link,
             client: OnceLock::new(),
@@ -107,6 +112,9 @@ impl MemberZones {
     /// Does the background work of the zones, until the future is dropped.
     pub async fn run(self: Arc<Self>) -> Infallible {
         let owner = Owner::Member(Arc::clone(&self));
+        if let Some(replicas) = &self.replicas {
+            replicas.start(owner.clone());
+        }
         let handles = async {
             loop {
                 sleep(SWEEP_EVERY).await;
@@ -162,13 +170,42 @@ impl MemberZones {
 
     /// Returns the coordinator, while this member leads the root zone.
     pub fn coordinator(&self) -> Result<Arc<Coordinator>> {
-        self.root
+        self.zones()?.1.coordinator()
+    }
+
+    /// Returns the root zone and the list of zones, while this member leads the root zone.
+    pub(crate) fn zones(&self) -> Result<(ServedZone, Arc<Zones>)> {
+        self.root.borrow().as_ref().ok_or_else(stopping)?.zones()
+    }
+
+    pub(crate) fn site_replicas(&self) -> Result<&Arc<Replicas>> {
+        offered(
+            self.replicas.as_ref(),
+            "this member cannot hold replicas for other sites",
+        )
+    }
+
+    /// Returns a zone that any member may lead.
+    pub(crate) fn listed(&self, name: &str) -> Result<ListedZone> {
+        self.table
             .borrow()
-            .as_ref()
-            .ok_or_else(stopping)?
-            .zones()?
-            .1
-            .coordinator()
+            .find(name)
+            .map(|it| it.zone.clone())
+            .ok_or_else(moving)
+    }
+
+    /// Returns whether this member has the site's replica of a zone that spans sites.
+    fn holds(&self, entry: &Entry) -> bool {
+        entry.at.is_held && entry.at.leader == self.id
+    }
+
+    pub(crate) fn held_zones(&self) -> Vec<String> {
+        let table = self.table.borrow();
+        table
+            .entries()
+            .filter(|it| self.holds(it))
+            .map(|it| it.zone.name.clone())
+            .collect()
     }
 
     /// Returns the version of this member's placement table.

@@ -126,8 +126,10 @@ impl ServedZone {
     /// Expired handles are swept until `stopped` is cancelled, which should happen after the last
     /// request. All other background work ends when [`App::closing`] is cancelled.
     pub fn start(&self, stopped: CancellationToken) {
-        if let Some(replicas) = self.replicas() {
-            replicas.start(self);
+        if let Some(zones) = &self.services.zones
+            && let Some(replicas) = &zones.replicas
+        {
+            replicas.start(Owner::Root(self.clone(), Arc::clone(zones)));
         }
         self.start_automation();
         if let Some(zones) = &self.services.zones {

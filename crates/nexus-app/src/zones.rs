@@ -31,6 +31,7 @@ pub use nexus_federation::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator};
 pub use open_zone::OpenZone;
 pub(crate) use owner::Owner;
 pub(crate) use registry::Registry;
+pub(crate) use replicas::HolderCall;
 pub use replicas::Replicas;
 
 /// Provides the stores of zones. The host must close the zones that are still open when serving
@@ -252,7 +253,10 @@ impl Zones {
                 return Ok(Some(open));
             }
         }
-        self.enter_shared(root, name).await.map(Some)
+        self.owner(root)
+            .enter_shared(name, ConsistencyLevel::requested())
+            .await
+            .map(Some)
     }
 
     /// Counts a request against the rate limit of its zone.
@@ -416,6 +420,7 @@ impl ServedZone {
 
     /// Opens a zone, and describes it.
     pub(crate) async fn describe_zone(&self, who: &Context, name: &str) -> Result<ZoneInfo> {
+        self.check_not_shared()?;
         if who.principal.zone != name || who.principal.rights != Rights::Admin || self.is_root() {
             let (_, zones) = self.zones()?;
             zones.list.permit(who).await?;

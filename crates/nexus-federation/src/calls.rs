@@ -209,15 +209,21 @@ impl Site {
     /// `Unsupported` for a message that this version cannot read, and the errors of the call.
     pub async fn answer(self, message: Bytes) -> Result<Bytes> {
         let call = serde_json::from_slice(&message).map_err(|_| unreadable())?;
+        let reply = self.run_for_this_site(call).await?.unwrap_or_default();
+        Ok(reply.to_string().into())
+    }
+
+    /// Works like [`answer`](Self::answer), for a message from another site of this zone.
+    ///
+    /// # Errors
+    ///
+    /// The errors of `answer`, and `Unsupported` for a call that concerns the root zone.
+    pub async fn answer_other_site(self, message: Bytes) -> Result<Bytes> {
+        let call = serde_json::from_slice(&message).map_err(|_| unreadable())?;
         if matches!(call, Call::Root(_)) {
             self.state.check_not_shared()?;
         }
-        // The sender is another site if the zone is shared, and otherwise a member of this cluster.
-        let reply = match self.state.is_shared() {
-            true => self.run(call).await?,
-            false => self.run_for_this_site(call).await?.unwrap_or_default(),
-        };
-        Ok(reply.to_string().into())
+        Ok(self.run(call).await?.to_string().into())
     }
 
     /// Calls a zone. Returns `None` if there is no such zone.
@@ -244,7 +250,8 @@ impl Site {
 
     fn deliver<'a>(&'a self, zone: &'a str, call: Call) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
-            if zone != self.state.name {
+            let is_own_status = matches!(&call, Call::Root(RootCall::Roster(of, RosterCall::Status)) if *of == self.state.name);
+            if zone != self.state.name && !is_own_status {
                 self.state.check_not_shared()?;
             }
             let is_change = call.is_change();
@@ -270,7 +277,8 @@ impl Site {
         if matches!(call, Call::PrepareDestroy) && self.state.is_shared() {
             return Ok(Some(Value::Array(Vec::new())));
         }
-        match self.state.follows() {
+        // A guest gets its name at its own site, which then forwards the request.
+        match self.state.follows() && !matches!(call, Call::Guest(_)) {
             true => self.send_call(&self.state.name, call).await,
             false => self.run(call).await.map(Some),
         }

@@ -95,6 +95,8 @@ impl Site {
         if let Some(guest) = caller.context.principal.guest() {
             check_watch(&request)?;
             if !names::is_peer(&guest.from) {
+                // Another member of this cluster may have packed the key already.
+                idempotency::unpack(&mut sent);
                 idempotency::pack(&mut sent);
             }
         }

@@ -14,9 +14,9 @@ use futures::future::BoxFuture;
 use nexus_kernel::{Error, Result, Revision};
 use nexus_macros::compile_once;
 use nexus_placement::{Policy, Profile};
-use nexus_server::ClusterAdmin;
 use nexus_server::gateway::{Gateway, Transport};
 use nexus_server::member::{MemberParts, MemberZones, Replication};
+use nexus_server::{ClusterAdmin, Replicas};
 use nexus_services::rates::Rates;
 use nexus_store_api::Metric;
 use tokio::net::TcpListener;
@@ -121,6 +121,7 @@ impl Member {
             Vec::from_iter(driver),
         );
         let stores = Arc::new(ZoneStores::new(environment, Arc::clone(&rates)));
+        let sites = self.environment.storage.sites.clone();
         let parts = MemberParts {
             cluster: self.cluster.clone(),
             host: stores.clone(),
@@ -128,6 +129,7 @@ impl Member {
             clock: Arc::clone(&self.environment.zone.clock),
             profile: self.profile.clone(),
             policy: self.policy,
+            replicas: sites.map(|groups| Arc::new(Replicas::new(groups))),
         };
         let (follower, health) = (
             Arc::new(Follower::new(self)),
@@ -207,12 +209,11 @@ impl Member {
         stores: &Arc<ZoneStores>,
         stop: impl Future<Output = ()>,
     ) -> Result<()> {
-        let mut node = OpenNode::open_with(
-            stores.environment.clone(),
-            None,
-            Some(Arc::clone(&stores.rates)),
-        )
-        .await?;
+        let mut environment = stores.environment.clone();
+        // The site's replicas must not be closed when the term ends.
+        environment.storage.sites = None;
+        let mut node =
+            OpenNode::open_with(environment, None, Some(Arc::clone(&stores.rates))).await?;
         let served = async {
             let (app, mut services, coordinator) = node
                 .start_coordinating(&gateway.member, term.number())

@@ -111,6 +111,9 @@ impl OpenNode {
         };
         let zones = Zones::coordinated(list, Arc::clone(member), term).await?;
         let coordinator = zones.coordinator()?;
+        if let Some(replicas) = member.replicas.clone() {
+            services.mechanisms.consensus = Some(replicas);
+        }
         (services.zones, services.member) = (Some(Arc::new(zones)), Some(Arc::clone(member)));
         Ok((app, services, coordinator))
     }

@@ -109,7 +109,7 @@ pub struct Storage {
     pub is_bucket_on_hold: Arc<AtomicBool>,
     /// The shared stores, if the zones are in a cluster or a database.
     pub shared: Option<Arc<dyn SharedZones>>,
-    /// Present on a running single node that can hold replicas of zones that span sites.
+    /// Present on a running node that can hold replicas of zones that span sites.
     pub sites: Option<Arc<dyn SiteStores>>,
     /// The database that replaces the zones' own record stores, if they share one.
     pub records: Option<Arc<dyn SharedRecords>>,
@@ -130,22 +130,26 @@ impl Storage {
         let folder = self.folder_of(zone).unwrap_or_default();
 
         let (id, name) = zone.map_or(("", ROOT_ZONE), |zone| (&zone.id, &zone.name));
+        let spans_sites = zone.is_some_and(ListedZone::is_shared);
         let shared = match (zone, &self.sites, &self.shared) {
-            (Some(zone), Some(sites), _) if zone.is_shared() => sites.open(zone).await?,
-            (_, _, Some(shared)) => shared.open(id, name).await?,
-            _ => { zone.map_or(Ok(()), ListedZone::check_not_shared)?; return self.drivers.open(zone, &folder).await; }
+            (Some(zone), Some(sites), _) if spans_sites => sites.open(zone).await?,
+            (_, _, Some(shared)) if !spans_sites => shared.open(id, name).await?,
+            _ => {
+                zone.map_or(Ok(()), ListedZone::check_not_shared)?;
+                return self.drivers.open(zone, &folder).await;
+            }
         };
         let may_move = zone.is_none()
             || shared.is_read_only
             || !self.is_bucket_on_hold.load(Ordering::Relaxed);
-        let opened = match self.shared {
-            Some(_) => {
+        let opened = match spans_sites {
+            false => {
                 self.drivers
                     .open_shared_objects(id, &shared, may_move)
                     .await
             }
             // Other sites cannot read this site's bucket.
-            None => Ok((Arc::clone(&shared.stores.objects), None)),
+            true => Ok((Arc::clone(&shared.stores.objects), None)),
         };
         let (objects, driver) = opened.map_err(|error| error.with("zone", name))?;
         Ok(OpenStores {

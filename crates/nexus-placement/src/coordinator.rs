@@ -1,7 +1,7 @@
 //! [`Coordinator`], which owns the placement table for one term of the root zone.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures::future::join_all;
 use nexus_kernel::{Metastore, Result, Txn};
@@ -61,6 +61,8 @@ pub struct Coordinator {
     progress: Mutex<HashMap<String, Progress>>,
     /// The leaders that requests are waiting for, and until when, by zone id.
     called: Mutex<HashMap<String, (NodeId, Instant)>>,
+    /// The guards of [`keep_here`](Self::keep_here), by zone id.
+    kept: Mutex<HashMap<String, Weak<()>>>,
     /// Starts the next round of planning.
     stirred: Notify,
 }
@@ -104,12 +106,17 @@ impl Coordinator {
             measured: Mutex::default(),
             progress: Mutex::default(),
             called: Mutex::default(),
+            kept: Mutex::default(),
             stirred: Notify::new(),
         });
         coordinator
             .change(|_| stored.into_keys().map(|id| (id, None)).collect())
             .await?;
         if coordinator.nodes.is_placed() {
+            // The previous term may have ended just after it changed the holder of a zone.
+            coordinator
+                .change(|table| coordinator.differences(table))
+                .await?;
             coordinator.begin_placement().await?;
             coordinator
                 .change(|table| coordinator.without_lost_members(table))
@@ -162,7 +169,9 @@ impl Coordinator {
     pub async fn note_opening(self: Arc<Self>, node: NodeId, id: &str) -> Result<bool> {
         let opens = |at: &mut Assignment| {
             at.closed = None;
-            at.leader == node && !self.is_handing_over(id)
+            at.leader == node
+                && !self.is_handing_over(id)
+                && (node == self.term.node || !self.is_kept(id))
         };
         Ok(self.edit(id, opens).await?.is_some())
     }
@@ -215,12 +224,27 @@ impl Coordinator {
                     == (&zone.name, &zone.description, zone.quota, zone.unfinished)
                     && old.storage_quota == zone.storage_quota
                     && old.site == zone.site
+                    && (old.holder, old.is_confined) == (zone.holder, zone.is_confined)
             };
+            let holder = zone.holder.map(|it| it.node);
+            let is_due = |at: &Assignment| at.is_held.then_some(at.leader) != holder;
             let at = match table.get(id) {
-                Some(old) if is_same(&old.zone) => continue,
+                Some(old) if is_same(&old.zone) && !is_due(&old.at) => continue,
+                old if let Some(leader) = holder => {
+                    let epoch = old.map_or(0, |it| it.at.epoch);
+                    let mut at = Assignment {
+                        epoch,
+                        leader,
+                        is_held: true,
+                        ..Assignment::default()
+                    };
+                    at.settle_on([leader].into());
+                    at
+                }
                 // A restored zone takes over the pin of the one that it replaces.
                 Some(old) => Assignment {
                     pinned: table.find(&zone.name).unwrap_or(old).at.pinned.clone(),
+                    is_held: false,
                     ..old.at.clone()
                 },
                 None => self.assign_new(planner.get_or_insert_with(|| self.survey(table).0), zone),
@@ -281,6 +305,7 @@ impl Coordinator {
         let has_replicas = self.policy.replicas != Replicas::InDatabase;
         let stale = table
             .entries()
+            .filter(|it| !it.at.is_held)
             .filter(|it| has_replicas && it.at.holders.iter().any(|id| !nodes.contains_key(id)));
         let corrected = stale.cloned().map(|mut entry| {
             let at = &mut entry.at;
@@ -306,6 +331,9 @@ impl Coordinator {
         let zones = table.entries().map(|entry| {
             let mut zone = Zone::of(entry);
             zone.called_to = called.get(&entry.zone.id).map(|(node, _)| *node);
+            if self.is_kept(&entry.zone.id) {
+                zone.called_to = Some(self.term.node);
+            }
             if let Some(now) = measured.get(&entry.zone.id) {
                 (zone.bytes, zone.rate, zone.is_busy) =
                     (now.usage.bytes, now.rate(), now.usage.is_busy);

@@ -52,6 +52,7 @@ impl Replicas {
 
     pub(crate) fn wanted(self, at: &Assignment) -> usize {
         match self {
+            _ if at.is_held => 1,
             Self::Auto => REPLICAS.max(at.former_replicas),
             Self::AtLeast(count) => count.max(Self::Auto.wanted(at)),
             Self::Exactly(count) => count,
@@ -382,7 +383,9 @@ impl Planner {
 
     /// Returns whether the balancer may move a zone.
     pub(crate) fn is_free(&self, zone: &Zone<'_>) -> bool {
-        zone.wanted_leader().is_none() && self.is_available(&zone.entry.at)
+        !zone.entry.at.is_held
+            && zone.wanted_leader().is_none()
+            && self.is_available(&zone.entry.at)
     }
 
     pub(crate) fn knows_all_nodes(&self) -> bool {
@@ -391,8 +394,8 @@ impl Planner {
 
     /// Returns the next step towards where a zone should be, if one is needed and possible.
     pub(crate) fn next_step(&mut self, zone: &Zone<'_>) -> Option<Step> {
-        self.is_available(&zone.entry.at).then_some(())?;
         let at = &zone.entry.at;
+        (!at.is_held && self.is_available(at)).then_some(())?;
         if at.is_recovering {
             return Some(Step::Replicate {
                 voters: [at.leader].into(),

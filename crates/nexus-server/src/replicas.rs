@@ -18,15 +18,19 @@ use tokio::task::JoinSet;
 use crate::front::serve_in_other;
 use crate::protocol::Protocol;
 use crate::request_body::complete_or_failing;
-use crate::shared::{FromMember, Shared};
+use crate::shared::{Common, FromMember};
 
 /// One connection carries the requests and watches of all clients of a site.
 const STREAMS_MAX: u32 = 100_000;
 
 /// Serves until the future is dropped, which also closes the connections.
 #[compile_once]
-pub(crate) async fn serve(root: Shared, mut builder: Builder<TokioExecutor>) {
-    let Some(replicas) = root.replicas() else {
+pub(crate) async fn serve(
+    common: Common,
+    replicas: Option<Arc<Replicas>>,
+    mut builder: Builder<TokioExecutor>,
+) {
+    let Some(replicas) = replicas else {
         return;
     };
     builder
@@ -35,10 +39,10 @@ pub(crate) async fn serve(root: Shared, mut builder: Builder<TokioExecutor>) {
         .max_local_error_reset_streams(None);
     let mut connections = JoinSet::new();
     while let Some((zone, stream)) = replicas.groups.accept().await {
-        let (root, replicas) = (root.clone(), Arc::clone(&replicas));
+        let (common, replicas) = (common.clone(), Arc::clone(&replicas));
         let service = tower::service_fn(move |request| {
             respond(
-                root.clone(),
+                common.clone(),
                 Arc::clone(&replicas),
                 zone.clone(),
                 complete_or_failing(request),
@@ -54,7 +58,7 @@ pub(crate) async fn serve(root: Shared, mut builder: Builder<TokioExecutor>) {
 
 #[compile_once]
 async fn respond(
-    root: Shared,
+    common: Common,
     replicas: Arc<Replicas>,
     zone: String,
     mut request: Request,
@@ -67,7 +71,7 @@ async fn respond(
     }
     request.extensions_mut().insert(FromMember);
     match replicas.enter_as_leader(&zone).await {
-        Ok(open) => serve_in_other(&root.common, open, request, None).await,
+        Ok(open) => serve_in_other(&common, open, request, None).await,
         Err(error) => protocol.refuse(error),
     }
 }

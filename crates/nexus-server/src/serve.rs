@@ -101,7 +101,11 @@ async fn serve_all(
     let cut_off = CancellationToken::new();
     let _when_dropped = cut_off.clone().drop_guard();
     shared.start(cut_off.clone());
-    let forwarded = crate::replicas::serve(shared.clone(), builder(silence_max));
+    let forwarded = crate::replicas::serve(
+        Clone::clone(&shared.common),
+        shared.replicas(),
+        builder(silence_max),
+    );
     tokio::spawn(cut_off.clone().run_until_cancelled_owned(forwarded));
     tokio::pin!(shutdown);
     loop {

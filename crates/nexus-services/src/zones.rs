@@ -46,6 +46,9 @@ pub struct ListedZone {
     /// This node's part in the zone's Raft group, if that group spans sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voter: Option<Voter>,
+    /// In a cluster, the member that is the `voter`. No other member stores the zone meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<Holder>,
     /// Whether other sites could store rows and keys in the zone. It outlasts `voter` until this site's
     /// administrator leaves the zone, because another site can dissolve the group.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -54,6 +57,15 @@ pub struct ListedZone {
     /// the site's users by it, so it stays when the site leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
+}
+
+/// The member of a cluster that holds the site's replica of a zone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// The member's id.
+    pub node: u64,
+    /// Whether the site has left, and the member is returning its copy to the cluster.
+    pub is_returning: bool,
 }
 
 /// The kinds of voter in a Raft group that spans sites.
@@ -220,6 +232,7 @@ impl ZoneList {
             destroyed: false,
             unfinished: false,
             voter: None,
+            holder: None,
             is_confined: false,
             site: None,
         }

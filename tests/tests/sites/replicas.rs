@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// Repeats a request while it fails with `Unavailable`, as it may during an election.
 #[track_caller]
-fn patiently(send: impl Fn() -> Answer) -> Answer {
+pub(super) fn patiently(send: impl Fn() -> Answer) -> Answer {
     let polling = Polling::by_request();
     loop {
         let answer = send();
@@ -31,12 +31,12 @@ pub(super) fn read(sites: &Sites, site: usize, path: &str) -> String {
 }
 
 #[track_caller]
-fn ok(cli: &Cli, line: &str) -> String {
+pub(super) fn ok(cli: &Cli, line: &str) -> String {
     cli.ok(line.split(' ')).trim().to_owned()
 }
 
 #[track_caller]
-fn assert_has(text: &str, part: &str) {
+pub(super) fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in {text}");
 }
 

@@ -13,9 +13,10 @@ use futures::future::join_all;
 use nexus_api::{NewKey, ROOT_ZONE, Refusal, ZoneInfo};
 use nexus_client::{Client, Options, error_from_detail};
 use nexus_federation::SentPrincipal;
+use nexus_federation::mechanisms::{SiteId, SiteInfo, SiteLink};
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
-use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update};
+use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update, shown};
 use nexus_proto::Wire;
 use nexus_proto::v1::{ErrorDetail, Fact};
 use nexus_service_api::Principal;
@@ -29,7 +30,7 @@ use tokio::time::timeout;
 
 use super::{Entered, MemberZones, Patience, Route, refusals};
 use crate::errors::{in_zone, moving, stopping};
-use crate::zones::{Owner, info};
+use crate::zones::{HolderCall, Owner, info};
 use crate::{ConsistencyLevel, ServedZone};
 
 /// How long the members have to say whether they have been upgraded.
@@ -52,6 +53,8 @@ enum Call {
     HasTransactions,
     /// A call for the leader of the zone with this name.
     Zone(String, ZoneCall),
+    /// A call for the member that holds the site's replica of the zone with this name.
+    Holder(String, HolderCall),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -65,6 +68,10 @@ enum ZoneCall {
     Bearer(Voucher),
     BrowserLogin(LoginRequest),
     AdoptRefusals(Vec<Refusal>),
+    /// Asks the root zone for the sites of the named zone.
+    Sites(String),
+    /// Asks the root zone to send the payload to a site of the named zone.
+    ToSite(String, SiteId),
     Root(RootCall),
 }
 
@@ -203,6 +210,11 @@ impl MemberZones {
                 })
                 .await
             }
+            Call::Holder(name, call) => {
+                self.site_replicas()?
+                    .answer_as_holder(&name, call, payload)
+                    .await
+            }
             Call::HasTransactions => Ok(Bytes::new()),
             Call::Drain => {
                 self.is_drained.store(true, Ordering::Relaxed);
@@ -231,6 +243,15 @@ impl MemberZones {
         }
         match call {
             ZoneCall::Site => entered.into_site()?.answer(payload).await,
+            ZoneCall::Sites(zone) => {
+                let link = self.site_replicas()?.attached_link(&zone)?;
+                Ok(to_json(&link.sites().await?))
+            }
+            ZoneCall::ToSite(zone, site) => {
+                drop(entered.permit);
+                let link = self.site_replicas()?.attached_link(&zone)?;
+                link.send(site, payload).await
+            }
             ZoneCall::Describe => {
                 let zone = self.led(name)?.zone;
                 Ok(info(&zone, self.open.used(&zone)).encode())
@@ -285,7 +306,7 @@ impl MemberZones {
                 Err(error) => Err(error),
             };
             match attempt {
-                Ok(Err(error)) if !matches!(call, ZoneCall::Site) => {
+                Ok(Err(error)) if !matches!(call, ZoneCall::Site | ZoneCall::ToSite(..)) => {
                     patience.after(self, error).await?;
                 }
                 Ok(result) => return result,
@@ -314,6 +335,26 @@ impl MemberZones {
 
     pub(crate) async fn call_site(self: &Arc<Self>, name: &str, message: Bytes) -> Result<Bytes> {
         self.call_zone(name, ZoneCall::Site, message).await
+    }
+
+    #[compile_once]
+    pub(crate) async fn call_holder(
+        self: &Arc<Self>,
+        node: NodeId,
+        zone: &str,
+        call: HolderCall,
+        payload: Bytes,
+    ) -> Result<Bytes> {
+        let call = Call::Holder(zone.to_owned(), call);
+        self.send(node, call, payload).await.map_err(|error| {
+let message = "the member that holds this site's replica does not answer; start it, \
+                 or if it is lost for good, run `nexus cluster remove` and `nexus zones leave --force`";
+Error::unavailable(message).with("node", shown(node)).because(error)
+})?
+    }
+
+    pub(crate) fn site_link(self: Arc<Self>, zone: &str) -> Arc<dyn SiteLink> {
+        Arc::new(ThroughRoot(self, zone.to_owned()))
     }
 
     pub(crate) async fn bearer_in_root(self: &Arc<Self>, of: Voucher) -> Result<Option<Principal>> {
@@ -487,5 +528,25 @@ impl Nodes for Members {
             .send(node, Call::Order(zone.to_owned(), order), Bytes::new())
             .await?
             .map(drop)
+    }
+}
+
+/// The link to the other sites of a zone, through whichever member leads the root zone.
+struct ThroughRoot(Arc<MemberZones>, String);
+
+#[async_trait]
+impl SiteLink for ThroughRoot {
+    fn zone(&self) -> &str {
+        &self.1
+    }
+
+    async fn sites(&self) -> Result<Vec<SiteInfo>> {
+        let call = ZoneCall::Sites(self.1.clone());
+        from_json(&self.0.call_zone(ROOT_ZONE, call, Bytes::new()).await?)
+    }
+
+    async fn send(&self, to: SiteId, message: Bytes) -> Result<Bytes> {
+        let call = ZoneCall::ToSite(self.1.clone(), to);
+        self.0.call_zone(ROOT_ZONE, call, message).await
     }
 }

@@ -28,7 +28,11 @@ impl MemberZones {
                 return false;
             };
             self.open.host.identify(&table.root);
-            let changes = ids.iter().map(|id| (&**id, table.get(id).map(|it| &it.at)));
+            // The cluster's driver must not open the folder of a site's replica.
+            let changes = ids
+                .iter()
+                .filter(|id| !table.get(id).is_some_and(|it| self.holds(it)))
+                .map(|id| (&**id, table.get(id).map(|it| &it.at)));
             self.cluster.assign(&Vec::from_iter(changes));
             for entry in ids
                 .iter()

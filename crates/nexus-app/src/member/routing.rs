@@ -80,15 +80,15 @@ impl MemberZones {
         if name == ROOT_ZONE {
             return self.route_to_root(level).await;
         }
-        let is_led = match self
+        let (is_led, is_shared) = match self
             .table
             .borrow()
             .find(name)
             .filter(|it| !it.zone.unfinished)
         {
-            Some(entry) if self.leads(entry) => true,
+            Some(entry) if self.leads(entry) => (true, entry.zone.is_shared()),
             Some(entry) if entry.at.is_placed() => return Ok(Route::At(entry.at.leader)),
-            _ => false,
+            _ => (false, false),
         };
         if !is_led {
             return match self.route_to_root(level.through()).await? {
@@ -97,16 +97,22 @@ impl MemberZones {
             };
         }
         let owner = Owner::Member(Arc::clone(self));
+        let entering = async {
+            match is_shared {
+                true => Box::pin(owner.enter_shared(name, level.through())).await,
+                false => owner.enter(name, Some(level)).await,
+            }
+        };
         let open = tokio::select! {
             biased;
-            open = owner.enter(name, Some(level)) => open?,
+            open = entering => open?,
             () = self.until_lost(name) => return Err(moving()),
         };
         let is_current = self.table.borrow().get(&open.listed.id).is_some();
         let permit = open
             .zone
             .permit()
-            .filter(|_| is_current)
+            .filter(|_| is_current && open.listed.is_shared() == is_shared)
             .ok_or_else(moving)?;
         Ok(Route::Here(Entered {
             zone: open.zone.clone(),

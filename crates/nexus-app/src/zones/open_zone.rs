@@ -84,6 +84,7 @@ impl OpenZone {
         Arc::strong_count(&self.used_until) == 1
             && self.used_until.lock().elapsed() >= time
             && !self.zone.has_local_work()
+            && !self.listed.is_shared()
             && self.zone.mode() != nexus_api::Consistency::Eventual
             && !jobs.is_some_and(|it| it.keeps_zone_open())
             && !automation.is_some_and(|it| it.workflows.are_busy())

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use nexus_kernel::{Error, Result};
 use nexus_placement::Usage;
@@ -10,10 +11,13 @@ use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{OpenZone, ZoneHost};
 use crate::ServedZone;
+
+/// How long the requests in progress may take before a zone is closed for a conversion.
+const FINISH_WITHIN: Duration = Duration::from_secs(2);
 
 pub(crate) struct Registry {
     pub host: Arc<dyn ZoneHost>,
@@ -89,6 +93,21 @@ impl Registry {
         if let Some(zone) = self.shut(name).await {
             self.host.close_unused(&zone).await;
         }
+    }
+
+    /// Like [`close`](Self::close), but gives the requests in progress a moment to finish.
+    pub(super) async fn close_when_unused(&self, name: &str) {
+        let Some(open) = self.zones.write().remove(name) else {
+            return;
+        };
+        let (zone, end) = (Arc::clone(&open.listed), Instant::now() + FINISH_WITHIN);
+        while open.is_held() && Instant::now() < end {
+            sleep(FINISH_WITHIN / 100).await;
+        }
+        open.zone.app.closing.cancel();
+        open.zone.stop().await;
+        drop(open);
+        self.host.close_unused(&zone).await;
     }
 
     pub(crate) async fn shut_all(&self) {

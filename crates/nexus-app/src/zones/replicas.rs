@@ -11,16 +11,20 @@ use nexus_federation::mechanisms::{SiteId, SiteLink};
 use nexus_kernel::{Error, Result};
 use nexus_macros::compile_once;
 use nexus_services::task::run_to_completion;
-use nexus_services::zones::Voter;
+use nexus_services::zones::{ListedZone, Voter};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
-use super::{OpenZone, Zones};
+use super::{OpenZone, Owner, Zones};
 use crate::errors::{offered, stopping, turned_away};
 use crate::site_groups::{SiteGroups, SiteMember};
-use crate::{ConsistencyLevel, ServedZone, WeakZone};
+use crate::{ConsistencyLevel, ServedZone};
 
+mod holding;
 mod membership;
+
+pub(crate) use membership::HolderCall;
 
 /// How long a request waits for a leader. This allows for several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -33,11 +37,13 @@ const ROUND: Duration = Duration::from_secs(1);
 pub struct Replicas {
     /// The driver.
     pub groups: Arc<dyn SiteGroups>,
-    root: OnceLock<WeakZone>,
+    owner: OnceLock<WeakOwner>,
     links: Mutex<HashMap<String, Arc<dyn SiteLink>>>,
     /// The routes to the leaders of the zones that have been opened, by name.
     routes: Mutex<HashMap<String, Route>>,
 }
+
+type WeakOwner = Box<dyn Fn() -> Option<Owner> + Send + Sync>;
 
 struct Route {
     member: Arc<dyn SiteMember>,
@@ -53,50 +59,63 @@ fn no_leader(zone: &str) -> Error {
 
 #[compile_once]
 impl Replicas {
-    /// Creates the service, which begins to work when the root zone is served.
+    /// Creates the service, which begins to work when the node serves.
     #[must_use]
     pub fn new(groups: Arc<dyn SiteGroups>) -> Self {
         Self {
             groups,
-            root: OnceLock::new(),
+            owner: OnceLock::new(),
             links: Mutex::default(),
             routes: Mutex::default(),
         }
     }
 
     /// Keeps the members running and their zones open, so that a leader does its background work.
-    pub(crate) fn start(self: Arc<Self>, root: &ServedZone) {
-        self.root.get_or_init(|| root.downgrade());
-        tokio::spawn(
-            root.app
-                .closing
-                .clone()
-                .run_until_cancelled_owned(async move {
-                    while let Ok((root, zones)) = self.zones() {
-                        let mut shared = zones.list.all();
-                        shared.retain(|zone| zone.is_shared());
-                        let opening =
-                            Vec::from_iter(shared.iter().map(|it| zones.own_copy(&root, &it.name)));
-                        // Requests and the zone's status report the errors.
-                        drop(join_all(opening).await);
-                        sleep(ROUND).await;
-                    }
-                }),
-        );
+    pub(crate) fn start(&self, owner: Owner) {
+        self.owner.get_or_init(|| owner.downgrade());
+        let closing = owner.closing().clone();
+        tokio::spawn(closing.run_until_cancelled_owned(async move {
+            loop {
+                let shared = owner.shared_zones();
+                let opening = Vec::from_iter(shared.iter().map(|name| owner.own_copy(name)));
+                // Requests and the zone's status report the errors.
+                drop(join_all(opening).await);
+                sleep(ROUND).await;
+            }
+        }));
     }
 
-    fn zones(&self) -> Result<(ServedZone, Arc<Zones>)> {
-        self.root
+    fn owner(&self) -> Result<Owner> {
+        self.owner
             .get()
-            .and_then(WeakZone::upgrade)
-            .ok_or_else(stopping)?
-            .zones()
+            .and_then(|upgrade| upgrade())
+            .ok_or_else(stopping)
+    }
+
+    /// Fails on a cluster member that does not lead the root zone.
+    fn zones(&self) -> Result<(ServedZone, Arc<Zones>)> {
+        match self.owner()? {
+            Owner::Root(root, zones) => Ok((root, zones)),
+            Owner::Member(member) => member.zones(),
+        }
+    }
+
+    /// Returns this site's member of a shared zone's group. The caller must hold the zone's lock.
+    async fn running(&self, zone: &ListedZone) -> Result<Arc<dyn SiteMember>> {
+        if zone.holder.is_some_and(|it| it.is_returning) {
+            return Err(turned_away(
+                "this site is leaving the zone; retry, and if this lasts, repeat `nexus zones leave`",
+            ));
+        }
+        self.groups.member(zone).await
     }
 
     /// Enters a zone that this site leads, for a request that another site has forwarded.
     pub async fn enter_as_leader(&self, name: &str) -> Result<OpenZone> {
-        let (root, zones) = self.zones()?;
-        let open = zones.enter_shared(&root, name).await?;
+        let open = self
+            .owner()?
+            .enter_shared(name, ConsistencyLevel::now())
+            .await?;
         match &open.zone.services.federation {
             Some(state) if state.is_shared() && !state.follows() => Ok(open),
             _ => Err(turned_away(
@@ -121,16 +140,56 @@ impl Replicas {
 }
 
 #[compile_once]
-impl Zones {
+impl Owner {
+    fn downgrade(&self) -> WeakOwner {
+        match self {
+            Self::Root(root, _) => {
+                let root = root.downgrade();
+                Box::new(move || {
+                    let (root, zones) = root.upgrade()?.zones().ok()?;
+                    Some(Self::Root(root, zones))
+                })
+            }
+            Self::Member(member) => {
+                let member = Arc::downgrade(member);
+                Box::new(move || member.upgrade().map(Self::Member))
+            }
+        }
+    }
+
+    fn closing(&self) -> &CancellationToken {
+        match self {
+            Self::Root(root, _) => &root.app.closing,
+            Self::Member(member) => &member.closing,
+        }
+    }
+
+    fn replicas(&self) -> Option<&Arc<Replicas>> {
+        match self {
+            Self::Root(_, zones) => zones.replicas.as_ref(),
+            Self::Member(member) => member.replicas.as_ref(),
+        }
+    }
+
+    fn shared_zones(&self) -> Vec<String> {
+        match self {
+            Self::Root(_, zones) => {
+                let shared = zones.list.all().into_iter().filter(|it| it.is_shared());
+                shared.map(|it| it.name.clone()).collect()
+            }
+            Self::Member(member) => member.held_zones(),
+        }
+    }
+
     /// Returns a shared zone once this site's copy is as current as the request demands.
-    pub(super) async fn enter_shared(
-        self: &Arc<Self>,
-        root: &ServedZone,
+    pub(crate) async fn enter_shared(
+        &self,
         name: &str,
+        level: ConsistencyLevel,
     ) -> Result<OpenZone> {
-        let (level, end) = (ConsistencyLevel::requested(), Instant::now() + PATIENCE);
+        let end = Instant::now() + PATIENCE;
         loop {
-            let failure = match self.own_copy(root, name).await {
+            let failure = match self.own_copy(name).await {
                 Ok(open) if timeout(PATIENCE, open.may_answer(Some(level))).await == Ok(true) => {
                     return Ok(open);
                 }
@@ -138,7 +197,7 @@ impl Zones {
                 Err(error) if error.kind() == nexus_kernel::Kind::Unavailable => error,
                 Err(error) => return Err(error),
             };
-            if Instant::now() >= end || root.app.closing.is_cancelled() {
+            if Instant::now() >= end || self.closing().is_cancelled() {
                 return Err(failure.to_not_applied());
             }
             sleep(RETRY_AFTER).await;
@@ -146,36 +205,30 @@ impl Zones {
     }
 
     /// Returns this site's copy of a zone, without asking other sites whether it is current.
-    async fn own_copy(
-        self: &Arc<Self>,
-        root: &ServedZone,
-        name: &str,
-    ) -> Result<OpenZone> {
-        match self.open.get(name) {
+    async fn own_copy(&self, name: &str) -> Result<OpenZone> {
+        match self.registry().get(name) {
             Some(open) if self.is_current(name) => Ok(open),
-            _ => {
-                run_to_completion(Arc::clone(self).reopen_copy(root.clone(), name.to_owned())).await
-            }
+            _ => run_to_completion(self.clone().reopen_copy(name.to_owned())).await,
         }
     }
 
     fn is_current(&self, name: &str) -> bool {
-        let routes = self.replicas.as_ref().map(|it| it.routes.lock());
+        let routes = self.replicas().map(|it| it.routes.lock());
         routes.is_some_and(|all| all.get(name).is_some_and(|it| it.member.is_current()))
     }
 
-    async fn reopen_copy(self: Arc<Self>, root: ServedZone, name: String) -> Result<OpenZone> {
-        let _guard = self.open.lock(&name).await;
-        let zone = self.list.find(&name)?;
+    async fn reopen_copy(self, name: String) -> Result<OpenZone> {
+        let _guard = self.registry().lock(&name).await;
+        let zone = self.find(&name)?;
         if zone.is_shared() && !self.is_current(&name) {
-            self.open.close(&name).await;
+            self.registry().close(&name).await;
             let replicas = offered(
-                self.replicas.as_ref(),
+                self.replicas(),
                 "the zone has replicas at other sites; serve it with a node that was built with \
                  --features driver-raft",
             )?;
             replicas.routes.lock().remove(&name);
-            let member = replicas.groups.member(&zone).await?;
+            let member = replicas.running(&zone).await?;
             if zone.voter == Some(Voter::Witness) {
                 let message =
                     "this site is a witness of the zone and has no files; use another site";
@@ -189,7 +242,7 @@ impl Zones {
                 },
             );
         }
-        self.owner(&root).opened(&name).await
+        self.opened(&name).await
     }
 }
 
@@ -198,6 +251,9 @@ impl ServedZone {
     #[doc(hidden)]
     #[must_use]
     pub fn replicas(&self) -> Option<Arc<Replicas>> {
+        if let Some(member) = &self.services.member {
+            return member.replicas.clone();
+        }
         self.root()
             .as_ref()
             .unwrap_or(self)

@@ -169,7 +169,7 @@ impl Zones {
     }
 
     /// Erases the stores of a failed restore, or those that a restore has replaced.
-    async fn erase_staged(&self, name: &str) {
+    pub(super) async fn erase_staged(&self, name: &str) {
         let left = self.list.all().into_iter().find(|zone| zone.name == name);
         if let Some(zone) = left
             && let Err(error) = self.erase(&zone).await

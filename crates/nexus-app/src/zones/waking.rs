@@ -59,6 +59,8 @@ impl Owner {
     /// Stores or removes a zone's record. The caller must hold the zone's lock.
     pub(super) async fn note_sleep(&self, zone: &ListedZone, closed: Option<Closed>) -> Result<()> {
         let records = match self {
+            // The zone cannot move, and its other sites must not depend on this site's root zone.
+            _ if zone.is_shared() => return Ok(()),
             Self::Member(member) => return member.note_sleep(zone, closed).await,
             Self::Root(root, zones)
                 if zones.opens_on_demand() && root.services.automation.is_some() =>
@@ -128,7 +130,9 @@ impl Owner {
     async fn wake(&self, name: String) -> Option<String> {
         let (registry, zone) = (
             self.registry(),
-            self.find(&name).ok().filter(|zone| !zone.unfinished)?,
+            self.find(&name)
+                .ok()
+                .filter(|zone| !zone.unfinished && !zone.is_shared())?,
         );
         let is_awake = async {
             if registry.get(&name).is_none() {

@@ -310,6 +310,12 @@ impl Roster {
             };
             return Err(Error::conflict(problem).with("site", group.name(id)));
         }
+        // Only the root zone's node can hold the zone's writes.
+        if self.root.node.has_shared_stores() {
+            let message = "a zone cannot change to or from eventual mode while a cluster or a node on a \
+                 database is one of its sites; have that site leave first";
+            return Err(Error::unsupported(message).with("site", group.name(group.own)));
+        }
         self.check_can_share(order.to).await
     }
 

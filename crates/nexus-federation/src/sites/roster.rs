@@ -41,7 +41,7 @@ impl Site {
 
 fn cannot_vote() -> Error {
     Error::unsupported(
-        "only a single node with local stores and the feature driver-raft can hold a strong or \
+        "only a node or cluster with local stores and the feature driver-raft can hold a strong or \
          async zone together with other sites; use eventual mode, or share without --replica",
     )
 }

@@ -86,7 +86,7 @@ impl Follower {
         took: &mut Duration,
     ) -> Result<()> {
         let ((root, ended), begun) = (self.cluster.follow("").await?, Instant::now());
-        environment.storage.data = None;
+        (environment.storage.data, environment.storage.sites) = (None, None);
         // This member may have no replica of a mounted zone, so mounts lead to the zone's leader.
         environment.services.member = Some(Arc::clone(&gateway.member));
         environment.storage.shared = Some(Arc::new(Replicas {

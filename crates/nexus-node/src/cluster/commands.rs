@@ -119,10 +119,6 @@ pub(crate) async fn run(config: &Config, command: ClusterCommand) -> Result<Stri
 /// Rejects settings that a cluster member does not support.
 fn check(config: &Config) -> Result<()> {
     drivers::check(config)?;
-    if config.member.sites_address.is_some() {
-        let message = "a cluster member cannot hold replicas for other sites; remove this setting";
-        return Err(Error::unsupported(message).with("setting", "sites.address"));
-    }
     let config = &drivers::on_member_disk(config)?;
     let refused = [
         ("metastore", config.stores.metastore.scheme() != "redb"),

@@ -49,7 +49,7 @@ pub(super) async fn add_node_services(
 /// Serves until `stop` is cancelled, and then runs `close`.
 pub(super) fn spawn(
     config: &Config,
-    environment: Environment,
+    mut environment: Environment,
     cluster: Arc<dyn Cluster>,
     listener: TcpListener,
     stop: CancellationToken,
@@ -67,6 +67,7 @@ pub(super) fn spawn(
             .replicas
             .map_or(Replicas::Auto, Replicas::Exactly),
     };
+    environment.storage.sites = drivers::site_stores(config);
     let member = Member {
         cluster,
         profile: profile(config, &environment),

@@ -31,6 +31,12 @@ pub(super) fn open(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalOb
     Ok(store)
 }
 
+/// Makes sure that the store in a zone's folder, which is being erased, is not used again.
+#[cfg(feature = "driver-raft")]
+pub(super) fn forget(zone_folder: &std::path::Path) {
+    OPEN.lock().remove(&zone_folder.join("objects"));
+}
+
 fn open_new(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
     let mut config = LocalConfig::new(uri.path_or(&from.folder.join("objects")));
     if from.config.is_one_of_many {

@@ -29,6 +29,9 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{StoreOpener, local, redb, zones};
 use crate::config::Config;
 
+/// The file of the Raft log, in the folder `cluster`.
+pub(super) const LOG: &str = "log.redb";
+
 /// The free space required in addition to the disk reserve. It covers entries in flight when the
 /// disk fills, and the Raft log's turnover.
 const LOG_ROOM_BYTES: u64 = 256 << 20;
@@ -69,7 +72,7 @@ impl MemberDisk {
         let mut config = super::on_member_disk(config)?;
         let reserve_bytes = std::mem::take(&mut config.disk_reserve_bytes);
         let log = RedbConfig {
-            path: config.data.join(CLUSTER).join("log.redb"),
+            path: config.data.join(CLUSTER).join(LOG),
             // redb buffers writes in half of its cache. If a checkpoint does not fit there, it writes
             // each page twice.
             cache_bytes: 32 << 20,
@@ -207,14 +210,21 @@ impl Disk for MemberDisk {
                 "cannot cleanly close a zone that is being destroyed"
             );
         }
-        remove_folder(&zone_folder(&self.config.data, zone)).await
+        let folder = zone_folder(&self.config.data, zone);
+        local::forget(&folder);
+        remove_folder(&folder).await
     }
 
     async fn listed_zones(&self, root: &dyn Metastore) -> Result<Vec<String>> {
         let mut ids = Vec::new();
         for row in nexus_fs::stored_service_rows(root, SERVICE).await? {
             let zone = ListedZone::read(&row)?;
-            zone.check_not_shared()?;
+            match zone.holder.filter(|_| !self.is_founding) {
+                Some(holder) if holder.is_returning => {}
+                // The zone has no Raft group in this cluster.
+                Some(_) => continue,
+                None => zone.check_not_shared()?,
+            }
             if zone.bucket.is_some() && self.is_founding {
                 let message = "a zone stores its contents in a single node's bucket, which a cluster \
                      cannot read; export the zone and destroy it first";

@@ -12,6 +12,7 @@ use futures::future::join_all;
 use nexus_driver_raft::{Disk, ROOT};
 use nexus_host::{SharedZone, SiteStores};
 use nexus_kernel::{Error, Kind, Result};
+use nexus_platform::data_folder::DataFolder;
 use nexus_server::mechanisms::SiteId;
 use nexus_server::site_groups::{SiteGroups, SiteMember};
 use nexus_services::zones::ListedZone;
@@ -75,7 +76,7 @@ impl Groups {
     fn first_address(&self) -> Result<&str> {
         self.config.member.sites_address.as_deref().ok_or_else(|| {
             Error::invalid(
-                "a site needs a port for the replicas of a strong or async zone; at every site, set \
+                "a site needs a port for the replicas of a strong or async zone; on every node, set \
                  `sites.address` to a HOST:PORT that the others can reach, and restart the node",
             )
         })
@@ -141,7 +142,10 @@ fn with_advice(error: Error) -> Error {
 #[async_trait]
 impl SiteGroups for Groups {
     async fn check(&self, zone: &ListedZone) -> Result<()> {
-        if zone.bucket.is_some() || self.config.stores.objects.scheme() == "memory" {
+        let shares_bucket =
+            DataFolder::is_of_member(&self.config.data) && super::bucket_of(&self.config).is_some();
+        if zone.bucket.is_some() || shares_bucket || self.config.stores.objects.scheme() == "memory"
+        {
             return Err(Error::unsupported(
                 "a replica keeps the zone's contents on its own disk; use a node whose \
                  `object_store` is local:, or eventual mode",

@@ -1,7 +1,7 @@
 //! The moves that somebody asks for: those of an administrator, of a node that needs a zone beside
 //! another, and of a node that stops.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nexus_api::path::shown as shown_text;
@@ -93,6 +93,27 @@ impl Coordinator {
 }
 
 impl Coordinator {
+    /// Draws a zone to this node, and lets no other node open it, until the guard is dropped.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown zone, and `Conflict` before placement has begun.
+    pub fn keep_here(&self, name: &str) -> Result<Arc<()>> {
+        let id = self.placed(name)?.zone.id;
+        let mut kept = self.kept.lock();
+        kept.retain(|_, guard| guard.strong_count() > 0);
+        let guard = kept.get(&id).and_then(Weak::upgrade).unwrap_or_default();
+        kept.insert(id, Arc::downgrade(&guard));
+        Ok(guard)
+    }
+
+    pub(super) fn is_kept(&self, id: &str) -> bool {
+        self.kept
+            .lock()
+            .get(id)
+            .is_some_and(|guard| guard.strong_count() > 0)
+    }
+
     fn placed(&self, name: &str) -> Result<Entry> {
         let entry = self.table.borrow().find(name).cloned();
         let entry = entry
@@ -123,6 +144,7 @@ impl Coordinator {
     }
 
     fn check_targets(&self, entry: &Entry, to: &[NodeId]) -> Result<()> {
+        entry.zone.check_not_shared()?;
         let wanted = self.replicas().wanted(&entry.at);
         if to.len() > wanted || (1..to.len()).any(|at| to[..at].contains(&to[at])) {
             let message = "name each node once, and no more nodes than the zone has replicas";

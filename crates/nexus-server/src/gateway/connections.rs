@@ -33,6 +33,12 @@ impl Gateway {
     #[compile_once]
     pub async fn serve(self: Arc<Self>, listener: TcpListener, tls: Option<Tls>) {
         let _when_dropped = self.cut_off.clone().drop_guard();
+        let from_sites = crate::replicas::serve(
+            self.common.clone(),
+            self.member.replicas.clone(),
+            builder(self.limits.silence_max),
+        );
+        self.spawn(from_sites.map(Ok).boxed());
         // Forwarded connections count too, but are never refused: their own member has admitted them.
         let permits = Arc::new(Semaphore::new(self.limits.connections_max));
         let clients = async {

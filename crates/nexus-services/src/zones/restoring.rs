@@ -67,6 +67,9 @@ impl ZoneList {
                 name: ask.name.clone(),
                 id: staged.id.clone(),
                 bucket: staged.bucket.clone(),
+                voter: staged.voter,
+                holder: staged.holder,
+                is_confined: staged.is_confined || old.as_ref().is_some_and(|it| it.is_confined),
                 destroyed: false,
                 unfinished: false,
                 ..old.as_deref().unwrap_or(staged).clone()

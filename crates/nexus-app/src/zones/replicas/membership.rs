@@ -16,11 +16,15 @@ use nexus_proto::Wire;
 use nexus_service_api::{Context, Service};
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, Voter};
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::holding::Origin;
 use super::{PATIENCE, RETRY_AFTER, Replicas, no_leader};
+use crate::errors::moving;
 use crate::site_groups::SiteMember;
-use crate::{ServedZone, Zones};
+use crate::zones::Owner;
+use crate::{ConsistencyLevel, ServedZone, Zones};
 
 /// The first byte of a message between sites: a request for a token to join with, a call of the
 /// federation layer, and a request for the leader's status.
@@ -30,8 +34,6 @@ const STATUS: u8 = 3;
 /// Passes a request for a token on to the leader. The id of the joining site follows.
 const TOKEN: u8 = 4;
 
-/// How long the requests in progress may take before a zone is closed for a conversion.
-const FINISH_WITHIN: Duration = Duration::from_secs(2);
 /// How long a joining site may be without contact with the leader.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -45,6 +47,18 @@ const OUTWARD_SERVICES: [&str; 7] = [
     "mounts",
     "peers",
 ];
+
+/// What the leader of a cluster's root zone asks of the member that holds a zone's replica.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum HolderCall {
+    /// The payload is a message from this site.
+    Answer(SiteId),
+    Remove(SiteId),
+    CatchUp,
+    AwaitVote,
+    Status,
+    Return,
+}
 
 enum Conversion {
     Found(SiteId),
@@ -102,7 +116,23 @@ impl Zones {
             return Ok(());
         }
         root.app.zone.raise_format_for_replicas().await?;
-        self.close_when_unused(&zone).await;
+        if let Some((member, _)) = &self.cluster {
+            return match how {
+                Conversion::Found(own) => self.hold(member, &zone, Origin::Founded(own)).await,
+                Conversion::Join { token, own } => {
+                    self.hold(member, &zone, Origin::Joined(token, own.is_witness))
+                        .await
+                }
+                Conversion::Detach => self.take_back(member, &zone).await,
+                Conversion::Release => {
+                    self.list.relist(&name, |it| it.is_confined = false).await?;
+                    self.publish().await?;
+                    member.close_at_leader(&zone.id).await;
+                    Ok(())
+                }
+            };
+        }
+        self.open.close_when_unused(&name).await;
         replicas.routes.lock().remove(&name);
         let voter = match how {
             Conversion::Found(own) => groups
@@ -120,29 +150,25 @@ impl Zones {
             Conversion::Release => None,
             Conversion::Detach => groups.detach(&zone).await.map(|()| None)?,
         };
-        let record = |zone: &mut ListedZone| (zone.voter, zone.is_confined) = (voter, is_confined);
-        self.list.relist(&name, record).await.map(drop)
-    }
-
-    /// New requests wait for the zone's lock, which the caller must hold.
-    async fn close_when_unused(&self, zone: &ListedZone) {
-        let Some(open) = self.open.zones.write().remove(&zone.name) else {
-            return;
+        let record = |zone: &mut ListedZone| {
+            // A backup of a cluster names a holder.
+            (zone.voter, zone.holder, zone.is_confined) = (voter, None, is_confined);
         };
-        let end = Instant::now() + FINISH_WITHIN;
-        while open.is_held() && Instant::now() < end {
-            sleep(RETRY_AFTER).await;
-        }
-        open.zone.app.closing.cancel();
-        open.zone.stop().await;
-        drop(open);
-        self.host.close_unused(zone).await;
+        self.list.relist(&name, record).await.map(drop)
     }
 }
 
 #[compile_once]
 impl Replicas {
     fn link(&self, zone: &str) -> Result<Arc<dyn SiteLink>> {
+        match self.owner()? {
+            Owner::Root(..) => self.attached_link(zone),
+            Owner::Member(member) => Ok(member.site_link(zone)),
+        }
+    }
+
+    /// Returns a link that works while this node serves the root zone.
+    pub(crate) fn attached_link(&self, zone: &str) -> Result<Arc<dyn SiteLink>> {
         self.links
             .lock()
             .get(zone)
@@ -159,16 +185,56 @@ impl Replicas {
     }
 
     fn listed(&self, zone: &str) -> Result<Arc<ListedZone>> {
-        self.zones()?.1.list.find(zone)
+        match self.owner()? {
+            Owner::Root(_, zones) => zones.list.find(zone),
+            Owner::Member(member) => member.listed(zone).map(Arc::new),
+        }
+    }
+
+    /// Makes a call if another member of this cluster holds the zone, and otherwise returns `None`.
+    async fn at_holder(
+        &self,
+        zone: &str,
+        call: HolderCall,
+        payload: Bytes,
+    ) -> Result<Option<Bytes>> {
+        match (self.owner()?, self.listed(zone)?.holder) {
+            (Owner::Member(member), Some(holder)) if holder.node != member.id => member
+                .call_holder(holder.node, zone, call, payload)
+                .await
+                .map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Serves a call from the leader of this cluster's root zone.
+    pub(crate) async fn answer_as_holder(
+        &self,
+        zone: &str,
+        call: HolderCall,
+        payload: Bytes,
+    ) -> Result<Bytes> {
+        let Owner::Member(member) = self.owner()? else {
+            return Err(moving());
+        };
+        member.led(zone)?.zone.holder.ok_or_else(moving)?;
+        match call {
+            HolderCall::Answer(from) => return self.answer(zone, from, payload).await,
+            HolderCall::Status => return self.status(zone).await.map(Wire::encode),
+            HolderCall::Remove(site) => self.remove(zone, site).await?,
+            HolderCall::CatchUp => self.catch_up(zone).await?,
+            HolderCall::AwaitVote => self.until_voting(zone).await?,
+            HolderCall::Return => run_to_completion(member.return_copy(zone.to_owned())).await?,
+        }
+        Ok(Bytes::new())
     }
 
     async fn member(&self, name: &str) -> Result<Arc<dyn SiteMember>> {
-        let (_, zones) = self.zones()?;
-        let (groups, name) = (Arc::clone(&self.groups), name.to_owned());
+        let (owner, name) = (self.owner()?, name.to_owned());
         run_to_completion(async move {
-            let _guard = zones.open.lock(&name).await;
-            match zones.list.find(&name)? {
-                zone if zone.is_shared() => groups.member(&zone).await,
+            let _guard = owner.registry().lock(&name).await;
+            match (owner.find(&name)?, owner.replicas()) {
+                (zone, Some(replicas)) if zone.is_shared() => replicas.running(&zone).await,
                 _ => Err(no_sites(&name)),
             }
         })
@@ -180,9 +246,12 @@ impl Replicas {
         run_to_completion(zones.convert(root, name.to_owned(), how)).await
     }
 
-    async fn own_copy(&self, name: &str) -> Result<ServedZone> {
-        let (root, zones) = self.zones()?;
-        Ok(zones.own_copy(&root, name).await?.zone)
+    /// Restarts the background work of a converted zone. A cluster member does that by itself.
+    async fn reopen(&self, name: &str) -> Result<()> {
+        match self.owner()? {
+            Owner::Member(_) => Ok(()),
+            owner => owner.own_copy(name).await.map(drop),
+        }
     }
 
     async fn ask_leader(&self, zone: &str, message: Bytes) -> Result<Bytes> {
@@ -245,7 +314,11 @@ impl Consensus for Replicas {
             return Ok(());
         }
         self.groups.check(&listed).await?;
-        check_self_contained(&self.own_copy(zone).await?).await
+        let open = match self.owner()? {
+            Owner::Member(member) => member.bring_to_hold(zone).await?.0,
+            owner => owner.own_copy(zone).await?,
+        };
+        check_self_contained(&open.zone).await
     }
 
     async fn found(&self, zone: &str) -> Result<()> {
@@ -269,11 +342,18 @@ impl Consensus for Replicas {
             let token = String::from_utf8_lossy(&token).into_owned();
             self.convert(zone, Conversion::Join { token, own }).await?;
         }
-        self.until_voting(zone).await
+        match self
+            .at_holder(zone, HolderCall::AwaitVote, Bytes::new())
+            .await?
+        {
+            Some(_) => Ok(()),
+            None => self.until_voting(zone).await,
+        }
     }
 
     async fn remove(&self, zone: &str, site: SiteId) -> Result<()> {
-        if !self.listed(zone)?.is_shared() {
+        let elsewhere = self.at_holder(zone, HolderCall::Remove(site), Bytes::new());
+        if elsewhere.await?.is_some() || !self.listed(zone)?.is_shared() {
             return Ok(());
         }
         let removed = async { self.member(zone).await?.remove(site).await }.await;
@@ -291,24 +371,30 @@ impl Consensus for Replicas {
     }
 
     async fn catch_up(&self, zone: &str) -> Result<()> {
-        let (root, zones) = self.zones()?;
-        match self.listed(zone)?.voter {
-            Some(Voter::Replica) => zones.enter_shared(&root, zone).await.map(drop),
-            _ => Ok(()),
+        let elsewhere = self.at_holder(zone, HolderCall::CatchUp, Bytes::new());
+        if elsewhere.await?.is_none() && self.listed(zone)?.voter == Some(Voter::Replica) {
+            self.owner()?
+                .enter_shared(zone, ConsistencyLevel::now())
+                .await?;
         }
+        Ok(())
     }
 
     async fn detach(&self, zone: &str) -> Result<()> {
         self.convert(zone, Conversion::Detach).await?;
-        self.own_copy(zone).await.map(drop)
+        self.reopen(zone).await
     }
 
     async fn release(&self, zone: &str) -> Result<()> {
         self.convert(zone, Conversion::Release).await?;
-        self.own_copy(zone).await.map(drop)
+        self.reopen(zone).await
     }
 
     async fn answer(&self, zone: &str, from: SiteId, message: Bytes) -> Result<Bytes> {
+        let elsewhere = self.at_holder(zone, HolderCall::Answer(from), message.clone());
+        if let Some(response) = elsewhere.await? {
+            return Ok(response);
+        }
         match message.first() {
             Some(&INVITE) => {
                 // The clocks of sites may be hours apart, so only the leader can date the token.
@@ -325,7 +411,10 @@ impl Consensus for Replicas {
             }
             Some(&CALL) => {
                 let open = self.enter_as_leader(zone).await?;
-                open.zone.site()?.answer(message.slice(1..)).await
+                open.zone
+                    .site()?
+                    .answer_other_site(message.slice(1..))
+                    .await
             }
             Some(&STATUS) => {
                 let (open, mut status) = (self.enter_as_leader(zone).await?, ZoneStatus::default());
@@ -344,6 +433,10 @@ impl Consensus for Replicas {
     }
 
     async fn status(&self, zone: &str) -> Result<ZoneStatus> {
+        let elsewhere = self.at_holder(zone, HolderCall::Status, Bytes::new());
+        if let Some(status) = elsewhere.await? {
+            return ZoneStatus::decode(status);
+        }
         let copies = async { self.member(zone).await?.copies().await };
         let (status, copies) = tokio::join!(self.leader_status(zone), copies);
         let mut status = status.unwrap_or_else(|error| ZoneStatus {

@@ -14,7 +14,7 @@ use nexus_service_api::SystemEntropy;
 use nexus_services::zones::ListedZone;
 
 use crate::config::Config;
-use crate::drivers::member_disk::{MemberDisk, blocking, state_file};
+use crate::drivers::member_disk::{LOG, MemberDisk, blocking, state_file};
 use crate::drivers::{StoreOpener, redb, zones};
 
 /// The number of ports that begin at `sites.address`.
@@ -55,8 +55,8 @@ impl Folder {
         let mut config = zones::config_of(node, &zone.id, None)?;
         config.data = zone_folder(&node.data, &zone.id);
         // A member outlives the setting, and must still find its object store if that is open.
-config.member.sites_address.get_or_insert_default();
-Ok(Self(Box::new(config)))
+        config.member.sites_address.get_or_insert_default();
+        Ok(Self(Box::new(config)))
     }
 
     /// Backups omit the credentials, so a restored site cannot vote with an old log.
@@ -79,6 +79,7 @@ Ok(Self(Box::new(config)))
     /// Removes what an earlier attempt has left, and creates an empty Raft log.
     async fn new_disk(&self) -> Result<MemberDisk> {
         let own = self.0.data.join(CLUSTER);
+        make_folder(&self.0.data).await?;
         remove_folder(&own).await?;
         make_folder(&own).await?;
         self.disk().await
@@ -109,7 +110,8 @@ Ok(Self(Box::new(config)))
         let (own, detached) = (self.0.data.join(CLUSTER), self.0.data.join(DETACHED));
         make_folder(&self.0.data).await?;
         remove_folder(&detached).await?;
-        if !own.exists() {
+        // A cluster's own zone has this subfolder too, but no log in it.
+        if !own.join(LOG).exists() {
             return Ok(());
         }
         self.change(Box::new(remove_credentials)).await?;
