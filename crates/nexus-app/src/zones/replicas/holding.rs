@@ -8,7 +8,7 @@ use nexus_federation::mechanisms::SiteId;
 use nexus_fs::ExportOptions;
 use nexus_kernel::{Error, Kind, Outcome, Result};
 use nexus_macros::compile_once;
-use nexus_service_api::Context;
+use nexus_service_api::{Context, Principal};
 use nexus_services::zones::{Holder, ListedZone, Voter};
 
 use super::HolderCall;
@@ -137,7 +137,12 @@ impl MemberZones {
         let host = &self.open.host;
         let source = self.adopt(zone, host.open(zone).await)?;
         let copying = async {
-            let files = source.files(Context::system());
+            // An archive names the zone of the caller who exported it.
+            let who = Principal {
+                zone: zone.name.clone(),
+                ..Principal::system()
+            };
+            let files = source.files(Context::new(Arc::new(who)));
             let archive = files.export_zone(ExportOptions { secrets: true }).await?;
             let report = host.import(staged, &zone.name, archive, None).await?;
             if let Some(problem) = report.problems.first() {
