@@ -281,10 +281,6 @@ settings! {
     /// A comma-separated list of local paths to hide from sandboxes. The node's own data,
     /// configuration, secrets and home folder are always hidden.
     SANDBOXES_HIDDEN: "sandboxes.hidden" = "";
-    /// The HOST:PORT at which other sites reach this node's replicas of strong and async zones. Each
-    /// such zone keeps the first free one of the 100 ports that begin here (needs the build feature
-    /// driver-raft).
-    SITES_ADDRESS: "sites.address" = "";
     /// What sandboxes may do with the hosts that no other setting names: open or none. If it is empty,
     /// it is none when `sandboxes.allow_hosts` is set, and open otherwise.
     SANDBOXES_NETWORK: "sandboxes.network" = "";
@@ -305,6 +301,10 @@ settings! {
     /// The disk space that each sandbox may take for its home folder. Its fork counts against the
     /// zone's quota instead. Empty means no limit.
     SANDBOXES_MAX_STAGED: "sandboxes.max_staged" = "";
+    /// The HOST:PORT at which other sites reach this node's replicas of strong and async zones. Each
+    /// such zone keeps the first free one of the 100 ports that begin here (needs the build feature
+    /// driver-raft).
+    SITES_ADDRESS: "sites.address" = "";
     /// The minimum severity that is logged: off, error, warn, info, debug or trace. It can also be
     /// set per module, as in info,nexus_fs=debug.
     LOG_LEVEL: "log.level" = "info";
