@@ -2,6 +2,7 @@
 //! dropped. It then heals the link, and checks both trees against the rules in the manual.
 
 mod site;
+mod strong;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,6 +24,9 @@ pub(crate) struct Options {
     /// How long the sites are apart.
     #[arg(long, default_value_t = 10.0)]
     minutes: f64,
+    /// Instead, cut off each of three sites of a strong zone in turn.
+    #[arg(long, conflicts_with = "minutes")]
+    strong: bool,
 }
 
 /// What both sites must have in the end, by path.
@@ -33,6 +37,9 @@ struct Expected {
 }
 
 pub(crate) fn run(program: &Path, nodes: usize, options: &Options) -> Result<bool> {
+    if options.strong {
+        return strong::run(program, nodes);
+    }
     let mut sites = [
         Site::start(program, 1, nodes)?,
         Site::start(program, 2, nodes)?,

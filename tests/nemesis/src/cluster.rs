@@ -29,6 +29,8 @@ pub(crate) struct Setup {
     pub(crate) standalone: bool,
     /// Whether the nodes get plain folders instead of in-memory disks of their own.
     pub(crate) on_disk: bool,
+    /// Whether the nodes can hold replicas of zones that span sites.
+    pub(crate) is_site: bool,
 }
 
 pub(crate) struct Cluster {
@@ -130,6 +132,12 @@ impl Cluster {
         }
         command.env("HOME", enclosure::FOLDER);
         command.envs(self.setup.settings.iter().cloned());
+        if self.setup.is_site {
+            command.env(
+                "NEXUS_SITES_ADDRESS",
+                format!("{}:2030", network::host(node)),
+            );
+        }
         if !self.uses_raft() && !self.setup.standalone {
             command.env("NEXUS_CLUSTER_ADDRESS", network::address(node));
         }

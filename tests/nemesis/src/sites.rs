@@ -27,7 +27,7 @@ impl Access {
     }
 }
 
-fn numbers(site: usize, nodes: usize) -> std::ops::RangeInclusive<usize> {
+pub(crate) fn numbers(site: usize, nodes: usize) -> std::ops::RangeInclusive<usize> {
     (site - 1) * nodes + 1..=site * nodes
 }
 
@@ -53,6 +53,7 @@ pub(crate) fn found(program: &Path, site: usize, nodes: usize) -> Result<Access>
     let setup = Setup {
         program: program.to_owned(),
         settings,
+        is_site: true,
         ..Setup::default()
     };
     let fingerprint = Sha256::digest(made.cert.der());
