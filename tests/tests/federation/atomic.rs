@@ -158,6 +158,24 @@ fn a_file_moves_between_zones_with_its_attributes_and_only_once() {
 }
 
 #[test]
+fn a_move_warns_of_a_lost_restriction_and_an_undo_of_its_other_part() {
+    let home = Home::new();
+    let node = home.start();
+    let cli = node.cli();
+    mount_two(&node);
+    let notes = |line: &str| String::from_utf8(cli.run(line.split(' ')).stderr).unwrap();
+    for line in ["write -p /a/hr/f x", "write /a/open x", "restrict /a/hr"] {
+        ok(&cli, line);
+    }
+    assert_eq!(notes("mv /a/open /a/z/"), "");
+    assert!(notes("mv /a/hr/f /a/z/").contains("more people may"));
+    for _ in 0..2 {
+        assert!(notes("undo --last").contains("only one zone's part"));
+    }
+    assert_eq!([ok(&cli, "ls /a/hr"), ok(&cli, "ls /a/z")], ["f", "open"]);
+}
+
+#[test]
 fn the_roles_quotas_locks_and_hooks_of_each_zone_apply() {
     let home = Home::new();
     let folder = home.folder().join("hooks");

@@ -5,9 +5,10 @@ mod last;
 use std::collections::HashSet;
 
 use clap::{ArgGroup, Args};
-use nexus_api::{ListLastChanges, Undo as UndoRequest, ask};
+use nexus_api::{ListLastChanges, ReadLog, Undo as UndoRequest, ask};
 use nexus_client::{
-    Kind, OnConflict, Result, Revision, UndoConflict, UndoEffect, UndoKind, UndoLines, UndoReport,
+    Client, Kind, OnConflict, Result, Revision, UndoConflict, UndoEffect, UndoKind, UndoLines,
+    UndoReport,
 };
 
 use crate::app::App;
@@ -15,7 +16,7 @@ use crate::format::{printable, shell_word};
 use crate::location::RemotePath;
 use crate::mounts::note_left_out;
 use crate::points;
-use crate::report::{Verbosity, verbosity};
+use crate::report::{Verbosity, note, verbosity};
 use crate::shared_args::DurabilityArgument;
 use crate::style::{Paint, Style};
 
@@ -122,7 +123,11 @@ impl Undo {
                 show_conflicts(app, &told)?;
                 Err(error)
             }
-            done => show(app, &done?, self.dry_run),
+            done => {
+                let report = done?;
+                note_other_parts(&client, &request).await;
+                show(app, &report, self.dry_run)
+            }
         }
     }
 
@@ -191,6 +196,33 @@ impl Restore {
         let report = client.restore(self.path.as_str(), at, options).await?;
         note_left_out(&client, self.path.as_str(), "restore each by its own path").await;
         show(app, &report, self.dry_run)
+    }
+}
+
+/// Says so if the undone operation is one zone's part of a change across zones.
+async fn note_other_parts(client: &Client, undo: &UndoRequest) {
+    let Some(revision) = undo.operation else {
+        return;
+    };
+    let log = ask!(ReadLog {
+        path_prefix: undo.path_prefix.clone(),
+        since: Some(revision.saturating_sub(1).to_string().into()),
+        limit: Some(1),
+        in_parts: true,
+    });
+    let records = client
+        .call(log)
+        .await
+        .map(|page| page.records)
+        .unwrap_or_default();
+    if records
+        .iter()
+        .any(|it| it.revision.0 == revision && it.operation.as_deref() == Some("transaction"))
+    {
+        note(
+            "this is only one zone's part of a change across zones, so a moved file may be in both \
+             zones or in neither until you undo every part; `nexus undo --last` takes one part at a time",
+        );
     }
 }
 

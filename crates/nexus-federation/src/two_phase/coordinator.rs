@@ -85,7 +85,13 @@ impl Router {
                 Err(error) if error.fact(MAY_RESTART).is_some() => {
                     return Err(error.with(ZONE_MOUNT, true));
                 }
-                results => return Ok(transaction.in_order(results?)),
+                results => {
+                    let mut changes = transaction.in_order(results?);
+                    for (position, warning) in plan.warnings {
+                        changes[position].warnings.push(warning);
+                    }
+                    return Ok(changes);
+                }
             }
         }
     }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use nexus_api::path::is_within;
 use nexus_api::{
-    BatchStep, FileKind, GetMetadata, GetTags, MoveOptions, Precondition, Replace, Stat, StatPath,
-    WriteOptions, ZONE_MOUNT, ask,
+    BatchStep, FileKind, GetMetadata, GetSharing, GetTags, MoveOptions, Precondition, Replace,
+    Stat, StatPath, WriteOptions, ZONE_MOUNT, ask,
 };
 use nexus_dispatch::Caller;
 use nexus_dispatch::requests::{OpenFile, ReadOptions};
@@ -43,6 +43,8 @@ pub(super) struct Plan {
     /// Why a file that changes zones cannot be read. The plan can then only be replayed, because an
     /// earlier attempt of the same request may have moved the file.
     pub failure: Option<Error>,
+    /// The warnings of the steps that change zones, each with its position.
+    pub warnings: Vec<(usize, String)>,
     moved_bytes: u64,
 }
 
@@ -201,6 +203,9 @@ impl Router {
                     Err(error) => plan.failure = Some(error.with("step", position)),
                 }
             }
+            if plan.failure.is_none() && self.may_expose(who, from, &new).await {
+                plan.warnings.push((position, exposure(from)));
+            }
             let (leaves, arrives) = source.halves();
             if moves {
                 let remove = BatchStep::Remove {
@@ -226,6 +231,34 @@ impl Router {
             plan.add_fence(fence, route)?;
         }
         Ok(plan)
+    }
+
+    /// Returns whether a file leaves a restricted directory, or a mount for the open tree around it.
+    #[compile_once]
+    async fn may_expose(&self, who: &Context, from: &str, to: &Destination) -> bool {
+        let sharing = self
+            .call(
+                who,
+                ask!(GetSharing {
+                    path: from.to_owned()
+                }),
+            )
+            .await;
+        match sharing.map(|it| it.restricted_at) {
+            Ok(None) => false,
+            // Every mounted directory is restricted for guests.
+            Ok(Some(path)) if !to.route.is_empty() => !self
+                .call(
+                    who,
+                    ask!(StatPath {
+                        path,
+                        no_follow: true
+                    }),
+                )
+                .await
+                .is_ok_and(|it| it.mount),
+            _ => true,
+        }
     }
 
     /// Reads a file. Its attributes come first, so that their revision covers everything else.
@@ -285,6 +318,13 @@ impl Router {
             metadata,
         })
     }
+}
+
+fn exposure(path: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    format!(
+        "the roles that protected {name} stay in its old zone, so more people may be able to read it now; check the roles of the destination"
+    )
 }
 
 /// Returns the paths of the steps, followed by those of the fences.

@@ -65,6 +65,9 @@ impl Caller {
             check_may_change(&tx, steps).await?;
             tx.check_may_be_part().await?;
             tx.may_be_rewritten = true;
+            if !matches!(phase, Phase::Decide { participants, .. } if participants.is_empty()) {
+                tx.as_operation("transaction", Vec::new());
+            }
             // With this operation, a part that changes nothing is prepared too.
             tx.also(format_with_prepared(self.tree.content.algorithm()));
             if let Phase::Decide {
