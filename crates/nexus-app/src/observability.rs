@@ -61,6 +61,7 @@ pub(crate) struct ZoneGauges(
     pub(crate) App,
     pub(crate) Arc<Handles>,
     pub(crate) Weak<Zones>,
+    pub(crate) Weak<nexus_federation::Federation>,
 );
 
 /// Builds samples from lines that each give a name, a [`SampleValue`] variant with its value, and a
@@ -73,7 +74,8 @@ macro_rules! samples {
 
 impl Gauges for ZoneGauges {
     fn sample(&self) -> Vec<Sample> {
-        let Self(app, handles, zones) = self;
+        let Self(app, handles, zones, federation) = self;
+        let (unreachable, changing) = federation.upgrade().map_or((0, 0), |it| it.site_counts());
         let stats = app.zone.stats();
         let mut all = samples! {
             "cache_hits": Counter(stats.cache_hits), "Lookups of names and inodes served from the in-memory cache";
@@ -87,6 +89,8 @@ impl Gauges for ZoneGauges {
                  revisions";
             "collected_rows": Counter(stats.collected), "Rows of history and of the operation log deleted by retention";
             "open_handles": Gauge(handles.count() as f64), "File handles currently held open by clients";
+            "sites_unreachable": Gauge(unreachable as f64), "Other sites that do not answer or refuse this one, counted once for each shared zone";
+            "zones_changing_mode": Gauge(changing as f64), "Zones whose writes wait for a change of their consistency mode";
             "zone_quota_used_ratio_max": Gauge(zones.upgrade().map_or(0.0, |zones| zones.fullest_quota())),
                 "The largest share of its quota of files, bytes or storage that an open zone uses";
         };

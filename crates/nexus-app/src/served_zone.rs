@@ -118,6 +118,11 @@ impl ServedZone {
             self.app.clone(),
             Arc::clone(&self.handles),
             zones,
+            self.services
+                .federation
+                .as_ref()
+                .map(Arc::downgrade)
+                .unwrap_or_default(),
         ))
     }
 

@@ -74,6 +74,7 @@ fn a_removed_site_exchanges_nothing_more() {
     assert!(ok(&sites.cli(0), "zones wait /team").contains("2 of 2"));
     sites.heal(2);
     await_status(&sites, 2, "to keep the copy as an independent zone");
+    refused(&sites.cli(2), "write /team/late x", "was removed");
     ok(&sites.cli(2), "zones leave team");
     assert_eq!(ok(&sites.cli(2), "ls /team"), "before\nfrom-c");
     assert_eq!(ok(&sites.cli(1), "ls /team"), "after\nbefore");
@@ -89,6 +90,11 @@ fn a_removed_site_exchanges_nothing_more() {
 fn roles_stay_with_the_users_of_their_site() {
     let sites = Sites::start(2);
     sites.share("team", "eventual");
+    refused(
+        &sites.cli(1),
+        "share /team --with @site.a/ann --as denied",
+        "@root/NAME",
+    );
     let anns = [0, 1].map(|site| {
         sites
             .node(site)

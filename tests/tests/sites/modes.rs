@@ -153,6 +153,29 @@ fn a_change_of_mode_survives_a_crash() {
     }
 }
 
+/// A site does not wait for a coordinator that died before it could commit.
+#[test]
+fn an_uncommitted_change_ends_without_its_coordinator() {
+    let mut sites = Sites::start(2);
+    sites.share("team", "eventual");
+    // The second site cannot take this file, so the change cannot get past its exchange.
+    ok(&sites.cli(1), "zones set team --bytes 1KiB");
+    write(&sites, 0, "/team/large", &"x".repeat(4096));
+    let cli = sites.cli(0);
+    let _command = Process::start(&mut cli.command(["zones", "consistency", "team", "strong"]));
+    sites
+        .node(0)
+        .process()
+        .wait_for_line("the step", WAIT_MAX, |it| it.find("\"Drain\""));
+    assert_eq!(sites.status("team", 1)["changing_to"], "strong");
+    sites.kill(0);
+    write(&sites, 1, "/team/meanwhile", "x");
+    sites.restart(0);
+    ok(&sites.cli(1), "zones wait /team --timeout 60s");
+    write(&sites, 0, "/team/afterwards", "x");
+    assert_eq!(sites.status("team", 0)["mode"], "eventual");
+}
+
 /// Each response says how far the change has come in the zone that it reached, and a caller can wait
 /// for more.
 #[test]
@@ -200,6 +223,11 @@ fn a_tree_mixes_modes() {
         "not reached this revision",
     );
     refused(&cli, "zones consistency notes strong", "needs every site");
+    assert!(
+        http.get("/metrics")
+            .text()
+            .contains("nexus_sites_unreachable 1")
+    );
     http.write("/notes/g", "still writable").ok();
     ok(&cli, "mv /f /notes/moved");
     ok(&cli, "ln -s nowhere /link");

@@ -19,7 +19,10 @@ use super::{Call, Table};
 use crate::paging::page_limit;
 
 pub(super) fn serve(table: &mut Table) {
-    table.serve(|call, request| async move {
+    table.serve(|call, request: nexus_api::Share| async move {
+        if let Ok(site) = call.zone()?.site() {
+            site.check_site_subject(&request.with).await?;
+        }
         let sharing = shares(&call)?.share(call.context(), request).await?;
         Ok(with_links(&call, sharing))
     });

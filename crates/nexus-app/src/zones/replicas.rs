@@ -52,8 +52,8 @@ struct Route {
 
 fn no_leader(zone: &str) -> Error {
     Error::unavailable(
-        "this site cannot reach a majority of the zone's sites, and with two sites both are needed; \
-         see `nexus zones status`",
+        "this site cannot reach a majority of the zone's sites (if it has two, both are needed), or was \
+         removed from them; see `nexus zones status`",
     ).with("zone", zone)
 }
 

@@ -70,6 +70,15 @@ fn steps(to: Consistency) -> &'static [Step] {
 }
 
 impl Change {
+    pub(super) fn is_committed(&self) -> bool {
+        self.has_done(Step::Commit)
+    }
+
+    /// Returns whether the coordinator may have committed, because this site has done its part.
+    pub(super) fn is_prepared(&self) -> bool {
+        self.is_committed() || steps(self.to).get(self.done) == Some(&Step::Commit)
+    }
+
     fn has_done(&self, step: Step) -> bool {
         steps(self.to).iter().take(self.done).any(|it| *it == step)
     }
@@ -110,10 +119,15 @@ impl Federation {
     ///
     /// # Errors
     ///
-    /// `Unavailable` while the zone's mechanism is being replaced.
+    /// `Unavailable` while the zone's mechanism is being replaced, and `Conflict` at a removed site.
     pub fn admit_write(&self, zone: &Self) -> Result<OwnedRwLockReadGuard<()>> {
         let guard = Arc::clone(&zone.sites.changes).try_read_owned().ok();
         let group = self.sites.group(&zone.name);
+        if group.as_ref().is_some_and(|it| !it.has(it.own)) {
+            return Err(Error::conflict(
+                "this site was removed from the zone, so a write would reach no other site; run `nexus zones leave` to use the copy as an independent zone",
+            ));
+        }
         let is_frozen = group.is_some_and(|it| {
             it.change
                 .as_ref()
@@ -154,7 +168,18 @@ impl Roster {
     /// Begins or resumes a change. The caller must hold the zone's turn.
     #[compile_once]
     pub(super) async fn coordinate(&self, id: &str, to: Consistency) -> Result<()> {
-        let ordered = self.order_steps(id, to).await;
+        // Another site may have abandoned an interrupted change, and taken writes since.
+        let is_stale = self
+            .group()?
+            .change
+            .as_ref()
+            .is_some_and(|it| !it.is_committed());
+        let ordered = match is_stale {
+            true => Err(Error::unavailable(
+                "an earlier change of mode was interrupted; try again",
+            )),
+            false => self.order_steps(id, to).await,
+        };
         let group = self.group()?;
         *self
             .root
@@ -305,7 +330,9 @@ impl Roster {
                 _ if member.is_witness => {
                     "an eventual zone has no witness; remove it first with `nexus zones remove-site`"
                 }
-                None => "a site without a public URL cannot vote; have it leave first",
+                None => {
+                    "a site without a public URL cannot vote; have it leave, and join again with --public-url"
+                }
                 Some(_) => continue,
             };
             return Err(Error::conflict(problem).with("site", group.name(id)));

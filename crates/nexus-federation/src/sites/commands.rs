@@ -164,3 +164,27 @@ impl Site {
         .await
     }
 }
+
+#[compile_once]
+impl Site {
+    /// Refuses `@site.NAME` for the first site, because a role for that name would have no effect.
+    pub async fn check_site_subject(&self, subject: &str) -> Result<()> {
+        let Some((_, rest)) = subject.split_once("@site.") else {
+            return Ok(());
+        };
+        let zone = &self.state.name;
+        let first: Option<String> = match self.node.locate(ROOT_ZONE).await? {
+            Located::Here(root) => root.roster(zone).first_site(),
+            _ => {
+                self.call_root(RootCall::Roster(zone.clone(), RosterCall::FirstSite))
+                    .await?
+            }
+        };
+        match rest.split(['/', '.']).next() == first.as_deref() {
+            true => Err(Error::invalid(
+                "the users of a zone's first site are named without the site; write @root/NAME, or @root for all of them",
+            )),
+            false => Ok(()),
+        }
+    }
+}

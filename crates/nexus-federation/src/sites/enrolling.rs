@@ -144,8 +144,12 @@ impl Roster {
         let Ok(group) = self.group() else {
             let name = joined_as.as_deref().or(request.known_as.as_deref());
             let (name, address) = (name.unwrap_or("origin"), given?);
-            self.create(self.new_group(Some(name.to_owned()), Some(address.clone()), false)?)
-                .await?;
+            let mut group = self.new_group(Some(name.to_owned()), Some(address.clone()), false)?;
+            group
+                .members
+                .values_mut()
+                .for_each(|own| own.is_first = joined_as.is_none());
+            self.create(group).await?;
             return Ok(address);
         };
         self.check_settled(&group)?;

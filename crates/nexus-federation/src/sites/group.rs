@@ -51,6 +51,9 @@ pub(crate) struct Member {
     pub key: String,
     pub is_witness: bool,
     pub is_removed: bool,
+    /// Whether the site created the zone, which therefore knows its users without a site name.
+    #[serde(default)]
+    pub is_first: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -107,6 +107,15 @@ impl Roster {
         }
     }
 
+    pub(super) fn first_site(&self) -> Option<String> {
+        let group = self.group().ok()?;
+        let first = group
+            .members
+            .values()
+            .find(|it| it.is_first && !it.is_removed)?;
+        Some(first.name.clone())
+    }
+
     pub(super) fn sites(&self) -> Vec<SiteInfo> {
         let Ok(group) = self.group() else {
             return Vec::new();
@@ -125,6 +134,7 @@ impl Roster {
         self.root.allow_moves();
         match call {
             RosterCall::Status => self.status().await.map(Proto).map(encode),
+            RosterCall::FirstSite => Ok(encode(self.first_site())),
             RosterCall::Sites => Ok(encode(self.sites())),
             RosterCall::Send { to, channel, body } => self
                 .send(to, channel, body.0)

@@ -46,6 +46,8 @@ pub(crate) enum ModeCall {
 pub(crate) enum RosterCall {
     Status,
     Sites,
+    /// Returns the name of the site that created the zone, if it is still a member.
+    FirstSite,
     Send {
         to: SiteId,
         channel: u32,

@@ -112,6 +112,7 @@ impl Roster {
             key: public_key(&state.reveal(&secret)?),
             is_witness,
             is_removed: false,
+            is_first: false,
         };
         let mut group = Group {
             own,

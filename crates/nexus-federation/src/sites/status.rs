@@ -8,6 +8,7 @@ use super::group::Group;
 use super::messages::ModeCall;
 use super::roster::Roster;
 use crate::sent::Proto;
+use crate::state::Federation;
 
 /// Returns what an administrator should know about a zone with this many sites.
 pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> {
@@ -24,6 +25,9 @@ pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> 
         (Consistency::Async, _) => Some("A failover loses the acknowledged writes that no other copy has; `nexus zones wait` waits for more copies.".to_owned()),
         (Consistency::Eventual, _) => Some("Revisions, locks and compare-and-set do not span sites; `nexus conflicts` lists concurrent writes.".to_owned()),
     });
+    if sites > 1 && mode == Consistency::Eventual {
+        notes.push("A key of the zone from before eventual mode works at every site, and must be revoked at each.".to_owned());
+    }
     notes
 }
 
@@ -44,7 +48,29 @@ impl Roster {
     #[compile_once]
     pub(super) async fn status(&self) -> Result<ZoneStatus> {
         let group = self.group().ok();
-        let mut status = match (self.report().await, &group) {
+        let report = match group
+            .as_ref()
+            .filter(|it| it.change.is_some() || it.is_voting && !it.has(it.own))
+        {
+            // The mechanism is being replaced or has ended, so its advice would mislead.
+            Some(group) => {
+                let was_eventual = group
+                    .change
+                    .as_ref()
+                    .is_some_and(|it| it.to != Consistency::Eventual);
+                let mode = if was_eventual {
+                    Consistency::Eventual
+                } else {
+                    Consistency::Strong
+                };
+                Ok(ZoneStatus {
+                    mode,
+                    ..ZoneStatus::default()
+                })
+            }
+            None => self.report().await,
+        };
+        let mut status = match (report, &group) {
             (Err(error), Some(group)) if group.is_shared() => ZoneStatus {
                 mode: if group.is_voting {
                     Consistency::Strong
@@ -107,16 +133,58 @@ impl Roster {
                 ));
             }
         }
+        let all = group.current();
+        let down = all
+            .iter()
+            .filter(|it| it.0 != group.own && problem_of(it.0).is_some())
+            .count();
+        if group.is_voting
+            && group.change.is_none()
+            && group.has(group.own)
+            && 2 * down >= all.len()
+        {
+            status.problems.push("no site can be removed without a majority; if the others are lost for good, continue alone with `nexus zones leave --force`".to_owned());
+        }
+        if group.address(group.own).is_none() {
+            status.notes.push(
+                "This site has no public URL, so the zone must stay eventual while it is a member."
+                    .to_owned(),
+            );
+        }
         if group.joining.is_some() {
             status.problems.push("this site has not finished joining; repeat `nexus zones join` with the same invitation, or give up with `nexus zones leave --force`".to_owned());
         }
         if let Some(change) = &group.change {
             status.changing_to = Some(change.to);
             status.problems.push(format!(
-                "writes wait until the site {} has finished changing the mode; if that site is lost for good, run `nexus zones leave --force`",
+                "writes wait until the site {0} has finished changing the mode, which needs every site; \
+                 remove a lost site with `nexus zones remove-site` at {0}, or if {0} itself is lost \
+                 for good, run `nexus zones leave --force`",
                 group.name(change.coordinator)
             ));
             status.problems.extend(problem_of(group.own));
         }
+    }
+}
+
+impl Federation {
+    /// Returns how many sites do not answer, and how many zones are changing their mode. Call this on
+    /// the root zone.
+    #[must_use]
+    pub fn site_counts(&self) -> (usize, usize) {
+        let (mut unreachable, mut changing) = (0, 0);
+        for group in self
+            .sites
+            .zones()
+            .iter()
+            .filter_map(|zone| self.sites.group(zone))
+        {
+            for site in group.others() {
+                unreachable +=
+                    usize::from(self.sites.contact(&group, site).problem.lock().is_some());
+            }
+            changing += usize::from(group.change.is_some());
+        }
+        (unreachable, changing)
     }
 }

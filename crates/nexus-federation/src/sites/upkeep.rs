@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use super::group::{Members, REMOVED};
+use super::group::{Group, Members, REMOVED};
 use super::messages::{CONTROL, Control, from_json, to_json};
 use super::roster::Roster;
 use crate::mechanisms::SiteId;
@@ -90,6 +90,12 @@ impl Roster {
             Some(change) if change.coordinator == group.own => {
                 self.coordinate(&change.id, change.to).await
             }
+            // The coordinator cannot commit without this site, so there is no need to wait for it.
+            Some(change)
+                if !change.is_prepared() && self.is_unreachable(&group, change.coordinator) =>
+            {
+                self.end_change(&change.id).await
+            }
             None if !group.is_shared() => self.stop_voting().await,
             // A site that left by force has not given up its vote.
             None if group.is_voting && group.joining.is_none() && group.has(group.own) => {
@@ -103,6 +109,11 @@ impl Roster {
             }
             _ => Ok(()),
         }
+    }
+
+    fn is_unreachable(&self, group: &Group, site: SiteId) -> bool {
+        let contact = self.root.state.sites.contact(group, site);
+        !group.has(site) || contact.problem.lock().is_some()
     }
 
     /// Exchanges the lists of members with a site.
@@ -125,9 +136,13 @@ impl Roster {
             self.update(|now| now.mark_removed(group.own)).await?;
         }
         let (members, their_change): (Members, Option<String>) = from_json(&reply?)?;
-        // The change was known here before the question was sent, so the coordinator has ended it.
+        // The change was known here before the question was sent, so the other site has ended it.
+        // Once this site is prepared, every site has begun it.
         if let Some(change) = &group.change
-            && change.coordinator == site
+            && (change.coordinator == site
+                || change.coordinator != group.own
+                    && change.is_prepared()
+                    && !change.is_committed())
             && their_change.as_ref() != Some(&change.id)
         {
             self.end_change(&change.id).await?;

@@ -112,7 +112,11 @@ impl Sites {
             }
             Self::Status { name } => client.call(ask!(GetZoneStatus { zone: name })).await?,
             Self::Leave { name, force } => {
-                client.call(ask!(RemoveSite { zone: name, force })).await?
+                let status = client.call(ask!(RemoveSite { zone: name, force })).await?;
+                note(
+                    "the copy keeps the roles of all sites; if you restore it as a new zone, this site's users get the roles of the first site's users with the same names",
+                );
+                status
             }
             Self::RemoveSite { name, site } => {
                 client
