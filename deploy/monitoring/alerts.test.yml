@@ -261,3 +261,17 @@ tests:
         eval_time: 61m
         exp_samples:
           - {labels: '{alertname="NexusLeadersAreUneven", cluster="a"}', value: 1}
+
+  - name: an unreachable site and a change of mode alert only if they last
+    interval: 1m
+    input_series:
+      - {series: 'nexus_sites_unreachable{cluster="a", instance="a1"}', values: 1x20}
+      - {series: 'nexus_zones_changing_mode{cluster="a", instance="a1"}', values: 1x20}
+      - {series: 'nexus_sites_unreachable{cluster="b", instance="b1"}', values: 0x9 1x10}
+      - {series: 'nexus_zones_changing_mode{cluster="b", instance="b1"}', values: 0x9 1x10}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="NexusSiteIsUnreachable", cluster="a"}', value: 1}
+          - {labels: '{alertname="NexusModeChangeIsStuck", cluster="a"}', value: 1}

@@ -285,3 +285,21 @@ groups:
         annotations:
           summary: "One node leads far more zones than the average ({{ $labels.cluster }})"
           description: "Look for pinned zones, and for drained or full nodes, in `nexus zones placement`."
+      - alert: NexusSiteIsUnreachable
+        expr: >-
+          max by (cluster) (nexus_sites_unreachable) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Another site has been out of reach for 15 minutes ({{ $labels.cluster }})"
+          description: "Find the site with `nexus zones status`, and check its node and the network."
+      - alert: NexusModeChangeIsStuck
+        expr: >-
+          max by (cluster) (nexus_zones_changing_mode) > 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Writes have waited for a change of a zone's mode for 15 minutes ({{ $labels.cluster }})"
+          description: "Read the problems that `nexus zones status` lists, and start any site that is down."
