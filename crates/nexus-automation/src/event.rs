@@ -53,7 +53,7 @@ pub(crate) fn cloud_event(
 ) -> Value {
     let mut data = of_change(record, change);
     data["causes"] = json!(causes);
-    if record.operation.as_deref() == Some("conflict") {
+    if record.operation.as_deref() == Some(nexus_fs::Record::CONFLICT) {
         data["conflict"] = json!(true);
     }
     json!({

@@ -87,7 +87,7 @@ pub(crate) fn event(record: &Record, change: &Change, zone: &str) -> Value {
         "actor": record.actor,
         "on_behalf_of": record.on_behalf_of,
         "session": record.session,
-        "conflict": (record.operation.as_deref() == Some("conflict")).then_some(true),
+        "conflict": (record.operation.as_deref() == Some(nexus_types::Record::CONFLICT)).then_some(true),
         "time": rfc3339(record.time),
     }))
 }

@@ -12,6 +12,7 @@ use crate::vector::{Dot, Vector};
 mod applying;
 mod comparing;
 mod merging;
+mod moving;
 mod offering;
 mod scanning;
 
@@ -32,6 +33,8 @@ pub(crate) struct Engine {
     pub state: State,
     /// What the latest page of a comparison knew beyond this site. Applying any of it raises the horizon.
     compared: Vector,
+    /// The last rows of the files that were recently removed here.
+    removed: Vec<Row>,
     /// Whether the stored state may differ, because a commit was interrupted.
     is_stale: bool,
 }
@@ -45,6 +48,7 @@ impl Engine {
             store,
             origin,
             compared: Vector::default(),
+            removed: Vec::new(),
             is_stale: false,
         })
     }
@@ -58,6 +62,7 @@ impl Engine {
                 ));
             }
             self.state = stored;
+            self.removed.clear();
             self.is_stale = false;
         }
         Ok(Batch {

@@ -155,5 +155,8 @@ fn is_well_formed(head: &Version) -> bool {
         _ => false,
     };
     // A later write must be able to exceed the clock.
-    fits_kind && value.mode <= 0o7777 && head.clock < i64::MAX - (1 << 40)
+    fits_kind
+        && head.former.iter().all(|it| check_path(it).is_ok())
+        && value.mode <= 0o7777
+        && head.clock < i64::MAX - (1 << 40)
 }

@@ -108,6 +108,13 @@ pub(crate) struct Version {
     /// Absent if this site never had the content.
     #[prost(message, optional, tag = "13")]
     pub location: Option<Location>,
+    /// Identifies the entry across changes and moves. Entries that sites created separately, and that have
+    /// become one, have several numbers. A directory that only stands in for a missing one has none.
+    #[prost(fixed64, repeated, tag = "14")]
+    pub identities: Vec<u64>,
+    /// The paths from which a directory, or a file with roles, was moved.
+    #[prost(string, repeated, tag = "15")]
+    pub former: Vec<String>,
 }
 
 /// What a site knows about a path. A deleted path normally has no row.

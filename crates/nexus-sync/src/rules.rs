@@ -9,6 +9,7 @@ use crate::vector::{Dot, Lineage, Vector};
 
 /// A write keeps this many losers listed. Older ones remain as versions.
 const LOSERS_MAX: usize = 16;
+const IDENTITIES_MAX: usize = 32;
 /// A directory remembers this many lifted barriers. A concurrent change can bring an older one back.
 const LIFTED_MAX: usize = 256;
 
@@ -65,6 +66,12 @@ impl Revoked {
 impl Version {
     pub(crate) fn is_directory(&self) -> bool {
         self.value.kind == DIRECTORY
+    }
+
+    pub(crate) fn is_same_entry(&self, other: &Self) -> bool {
+        self.identities
+            .iter()
+            .any(|it| other.identities.contains(it))
     }
 
     /// A directory beats a file, a later content an earlier one, and a merged text its inputs.
@@ -193,12 +200,56 @@ impl Row {
             .any(|head| head.revoked.covers(role) && !head.roles.contains(role))
     }
 
+    /// Returns whether a grant is suspended, because it would open a restricted directory that another site
+    /// created separately under the same name.
+    fn suspends(&self, head: &Version, role: &Role) -> bool {
+        let has = |it: &Version, text: &str| it.roles.iter().any(|role| role.text == text);
+        let mut others = self
+            .of_winning_kind()
+            .filter(|it| !it.identities.is_empty() && !it.is_same_entry(head));
+        self.path != "/"
+            && !is_barrier(&role.text)
+            && others.any(|it| has(it, "stop") && !has(it, &role.text))
+    }
+
+    pub(crate) fn has_suspended_grants(&self) -> bool {
+        self.of_winning_kind()
+            .any(|head| head.roles.iter().any(|role| self.suspends(head, role)))
+    }
+
+    /// Returns the identities of a version that a change with this dot writes.
+    fn identities(&self, dot: Dot, is_directory: bool) -> Vec<u64> {
+        let same = self
+            .heads
+            .iter()
+            .filter(|it| it.is_directory() == is_directory);
+        let mut all: Vec<u64> = same.flat_map(|it| &it.identities).copied().collect();
+        all.sort_unstable();
+        all.dedup();
+        all.truncate(IDENTITIES_MAX);
+        if all.is_empty() {
+            let hash =
+                blake3::hash(format!("{} {} {}", dot.origin, dot.counter, self.path).as_bytes());
+            all.extend(
+                hash.as_bytes()
+                    .first_chunk()
+                    .copied()
+                    .map(u64::from_be_bytes),
+            );
+        }
+        all
+    }
+
     /// Returns the roles in force: those that a concurrent version has, and that none has revoked.
     pub(crate) fn roles(&self) -> Vec<Role> {
         if self.heads.iter().all(|head| head.roles.is_empty()) {
             return Vec::new();
         }
-        let all = self.of_winning_kind().flat_map(|head| &head.roles);
+        let all = self.of_winning_kind().flat_map(|head| {
+            head.roles
+                .iter()
+                .filter(move |role| !self.suspends(head, role))
+        });
         let mut roles: Vec<Role> = all
             .filter(|role| !self.has_revoked(role))
             .cloned()
@@ -237,7 +288,7 @@ impl Row {
                     .any(|it| it.is_barrier() && next.lacks(it)))
     }
 
-    fn revoked(&self) -> Revoked {
+    pub(crate) fn revoked(&self) -> Revoked {
         let mut revoked = Revoked::default();
         for head in self.of_winning_kind() {
             revoked.grants.add(head.revoked.grants.dots());
@@ -323,12 +374,21 @@ impl Row {
                 .map(|it| it.clock + 1)
                 .fold(time, i64::max),
             author: seen.author,
+            identities: self.identities(dot, seen.value.kind == DIRECTORY),
+            former: self
+                .winner()
+                .map(|it| it.former.clone())
+                .unwrap_or_default(),
             value: seen.value,
             revoked: self.revoked(),
             kept: heads.iter().map(|it| it.dot).collect(),
             location: Some(Location::default()),
             ..Version::default()
         };
+        for head in self.of_winning_kind() {
+            let suspended = head.roles.iter().filter(|role| self.suspends(head, role));
+            version.revoked.grants.add(suspended.map(|role| role.dot));
+        }
         for role in self.roles() {
             match seen.roles.binary_search(&role.text) {
                 Ok(_) => version.roles.push(role),

@@ -89,7 +89,7 @@ struct Other {
 
 fn not_eventual() -> Error {
     Error::unavailable(
-        "the zone is closed or not in eventual mode at this site; see `nexus zones status`",
+        "the site is not synchronising the zone, as while it joins, stops or changes the mode; wait a moment",
     )
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct LocalCommit {
     pub time: i64,
     pub by: Author,
     pub touched: Vec<Touched>,
+    /// The old path of each rename, by its new path.
+    pub moves: BTreeMap<String, String>,
 }
 
 /// A change of the tree.

@@ -3,6 +3,7 @@
 mod bad_input;
 mod behaviour;
 mod disk;
+mod renames;
 mod schedules;
 mod sites;
 

@@ -31,6 +31,8 @@ const ROWS: &str = "row/";
 const LOG: &str = "log/";
 /// The paths that have losers, by their hash.
 pub(crate) const CONFLICTS: &str = "conflict/";
+/// The directories that have suspended grants, by their hash.
+pub(crate) const SUSPENDED: &str = "suspended/";
 /// A page of records has at most this many of them, and about this many bytes.
 const PAGE: usize = 2_048;
 const PAGE_BYTES: usize = 2 << 20;

@@ -37,6 +37,9 @@ pub struct Record {
 }
 
 impl Record {
+    /// The `operation` of a commit in which a version lost against a change at another site.
+    pub const CONFLICT: &str = "conflict";
+
     /// Returns a copy of this record with a different list of changes.
     #[must_use]
     pub fn with_changes(&self, changes: Vec<Change>) -> Self {

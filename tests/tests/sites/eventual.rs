@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nexus_tests::{Cli, Polling, Sites, run};
+use nexus_tests::{Cli, Home, Polling, Sites, run};
 use serde_json::Value;
 
 #[track_caller]
@@ -175,4 +175,27 @@ fn conflicts_are_compared_and_resolved_in_the_console() {
     assert_eq!(ok(&sites.cli(1), "cat /team/restored"), "written at a");
     assert_eq!(ok(&sites.cli(1), "cat /team/dismissed"), "written at b");
     assert!(conflicts(&sites.cli(1)).is_empty());
+}
+
+#[test]
+fn a_zone_of_format_12_opens_with_its_conflict() {
+    let (home, sample) = (
+        Home::new(),
+        concat!(env!("CARGO_MANIFEST_DIR"), "/samples/zone-format-12.tar.gz"),
+    );
+    run(Command::new("tar")
+        .args(["-xzf", sample, "-C"])
+        .arg(home.folder()));
+    home.knows_admin_key(
+        std::fs::read_to_string(home.folder().join("admin-key"))
+            .unwrap()
+            .trim(),
+    );
+    let node = home.start();
+    assert_eq!(
+        ok(&node.cli(), "conflicts").lines().next(),
+        Some("/team/f.txt")
+    );
+    ok(&node.cli(), "conflicts restore /team/f.txt");
+    assert_eq!(ok(&node.cli(), "cat /team/f.txt"), "loser");
 }

@@ -100,21 +100,21 @@ async fn list(app: &mut App, top: String) -> Result<()> {
     if all.is_empty() && !app.out.is_json() {
         note("there are no conflicts");
     }
-    app.out.show_each(&all, |one, style| {
+    all.iter().try_for_each(|one| app.out.show_value(one, |style| {
         let loser = one.version.map_or_else(|| "a file".to_owned(), |it| format!("version {it}"));
         format!(
             "{}\n  kept: the {} by {} at site {}\n  lost: {loser} by {} at site {}, {}, {}\n  etag: {}",
             printable(&one.path),
             if one.winner_is_directory { "directory" } else { "version" },
-            one.winner_author,
-            one.winner_site,
-            one.author,
-            one.site,
+            printable(&one.winner_author),
+            printable(&one.winner_site),
+            printable(&one.author),
+            printable(&one.site),
             style.time(one.time),
             size(one.size),
             one.etag,
         )
-    })
+    }))
 }
 
 async fn of_zone(client: &Client, path: &str) -> Result<Vec<SiteConflict>> {

@@ -164,6 +164,11 @@ impl Engine {
             own = Some(self.next_dot(batch));
             row.context.add(row.dots());
             row.heads.retain(|head| !head.is_directory());
+        } else if let Some(version) = self.roles_left_behind(batch, old, &row).await? {
+            row.insert(Version {
+                dot: *own.insert(self.next_dot(batch)),
+                ..version
+            });
         } else if let Some(merged) = self.merge(old, &mut row).await? {
             row.insert(Version {
                 dot: *own.insert(self.next_dot(batch)),

@@ -187,17 +187,12 @@ impl Engine {
             if old.describes(seen.as_ref()) {
                 continue;
             }
-            let dot = import.unwrap_or_else(|| self.next_dot(batch));
-            let heads = seen
-                .map(|seen| old.written(seen, dot, commit.time))
-                .unwrap_or_default();
-            let row = Row {
-                heads,
-                ..Row::empty(&path)
-            };
-            match import {
-                Some(_) => batch.put(row),
-                None => self.publish(batch, &old, row, dot, commit).await?,
+            match (import, seen) {
+                (Some(dot), Some(seen)) => batch.put(Row {
+                    heads: old.written(seen, dot, commit.time),
+                    ..Row::empty(&path)
+                }),
+                (_, seen) => self.record(batch, old, seen, commit).await?,
             }
         }
         Ok(())
@@ -260,7 +255,7 @@ impl Engine {
     }
 
     /// Stores a row that a local change has produced, and logs it.
-    async fn publish(
+    pub(super) async fn publish(
         &self,
         batch: &mut Batch,
         old: &Row,

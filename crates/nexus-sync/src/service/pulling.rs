@@ -78,6 +78,11 @@ impl Site {
             page = self.page(&remote, Question::Pull(pull)) => page?,
             () = overdue, if is_idle => return Ok(false),
         };
+        self.catch_up(remote, page, waits).await
+    }
+
+    async fn catch_up(&self, remote: Remote, page: Response, waits: bool) -> Result<bool> {
+        let from = &remote.site;
         let is_familiar = {
             let engine = self.engine.lock().await;
             page.vector

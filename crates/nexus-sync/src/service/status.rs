@@ -10,6 +10,7 @@ use super::{Other, Site};
 use crate::engine::Engine;
 use crate::records::Entry;
 use crate::store::Store;
+use crate::zone::SUSPENDED;
 
 const MINUTE_NANOS: u64 = 60_000_000_000;
 /// Clocks that differ by this many minutes are reported.
@@ -88,6 +89,13 @@ impl Site {
             let path = nexus_tree::path::shown(path);
             format!("{path} is not sent completely; shorten its custom metadata to 100 KiB, and its path to 4096 bytes")
         }));
+        for row in self.store.page(SUSPENDED, "", "", 20).await?.entries {
+            let path = nexus_tree::path::shown(&String::from_utf8_lossy(&row.value.bytes));
+            status.problems.push(format!(
+                "sites created {path} separately and restricted it, so roles on it are suspended; with --zone, move its \
+                 files apart and share it again"
+            ));
+        }
         Ok(status)
     }
 }

@@ -45,7 +45,7 @@ struct World {
     owed: BTreeSet<Fact>,
     /// The lines that were written below a restriction. No restriction is ever lifted.
     secret: BTreeSet<Fact>,
-    /// The paths at which a user has confirmed a content, which counts as an edit and may beat a delete.
+    /// The paths at which a user has confirmed a content or moved a loser to, which may beat a delete.
     renewed: BTreeSet<String>,
     serial: usize,
     merges: usize,
@@ -244,6 +244,7 @@ impl World {
             .find(|it| disk.get(it).is_some_and(|it| it.value.kind == FILE))
             .unwrap_or(path);
         let mut touched = vec![Touched::tree(path)];
+        let mut moves = std::collections::BTreeMap::new();
         match (
             disk.get(path).map(|it| Observed::clone(it)),
             self.random.below(8),
@@ -259,8 +260,11 @@ impl World {
                 disk.set(path, Some(old));
             }
             (Some(old), 2) if disk.get("/b").is_none() => {
+                self.renewed
+                    .extend((visible(disk, path).len() > 1).then(|| "/b".to_owned()));
                 self.remove(at, disk, path);
                 disk.set("/b", Some(old));
+                moves.insert("/b".to_owned(), path.to_owned());
                 touched.insert(0, Touched::tree("/b"));
                 self.write(disk, "/b");
             }
@@ -282,6 +286,7 @@ impl World {
             time: disk.now,
             by,
             touched,
+            moves,
         });
     }
 

@@ -9,12 +9,9 @@ use nexus_tree::records::encode;
 use nexus_tree::tx::Tx;
 use nexus_tree::{holds, keys};
 
-use super::{CONFLICTS, LOG, ROWS, STATE, ZoneStore, key, position};
+use super::{CONFLICTS, LOG, ROWS, STATE, SUSPENDED, ZoneStore, key, position};
 use crate::records::{Author, Location, Row, hash_of, key_of};
 use crate::store::{Batch, Pause};
-
-/// The name under which a commit that brings a conflict appears in the log and the change feed.
-const CONFLICT: &str = "conflict";
 
 #[nexus_macros::declare_send]
 impl ZoneStore {
@@ -104,7 +101,7 @@ impl ZoneStore {
             self.stage_effect(tx, effect).await?;
         }
         if batch.has_conflict {
-            tx.as_operation(CONFLICT, Vec::new());
+            tx.as_operation(nexus_fs::Record::CONFLICT, Vec::new());
         }
         let aside = self.aside.lock().clone();
         for (Location { inode: ino, .. }, _) in aside {
@@ -120,6 +117,9 @@ impl ZoneStore {
             tx.add_guard(Guard::RevisionIs(key(STATE, ""), revision));
         } else {
             tx.add_guard(Guard::Absent(key(STATE, "")));
+            tx.also(nexus_tree::tree::format_with_holds(
+                self.tree.content.algorithm(),
+            ));
             // A collection that is under way must learn of the hold.
             let collecting = tx.collecting().await?;
             tx.guard_against_collection(collecting);
@@ -169,5 +169,8 @@ fn companions(row: &Row) -> Vec<(bytes::Bytes, bytes::Bytes)> {
     let held = aside.map(|it| holds::state_row(it.inode, it.revision, &hash_of(&row.path)));
     let listed = (!row.losers().is_empty())
         .then(|| (key(CONFLICTS, &hash_of(&row.path)), row.path.clone().into()));
-    held.chain(listed).collect()
+    let suspended = row
+        .has_suspended_grants()
+        .then(|| (key(SUSPENDED, &hash_of(&row.path)), row.path.clone().into()));
+    held.chain(listed).chain(suspended).collect()
 }

@@ -90,6 +90,13 @@ impl ZoneStore {
                 directories.clear();
             }
             let touched = self.touched_by(&record, &mut directories).await?;
+            let renames = record
+                .changes
+                .iter()
+                .filter(|it| matches!(it.kind, ChangeKind::FileRename | ChangeKind::DirRename));
+            let moves = renames
+                .filter_map(|it| Some((it.path.clone(), it.old_path.clone()?)))
+                .collect();
             let Record {
                 revision,
                 time,
@@ -111,6 +118,7 @@ impl ZoneStore {
                 time: time.0,
                 by,
                 touched,
+                moves,
             });
         }
         Ok((commits, until.0))

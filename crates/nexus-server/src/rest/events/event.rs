@@ -63,7 +63,7 @@ impl<'a> Event<'a> {
             actor: &record.actor,
             on_behalf_of: record.on_behalf_of.as_deref(),
             session: record.session.as_deref(),
-            conflict: (record.operation.as_deref() == Some("conflict")).then_some(true),
+            conflict: (record.operation.as_deref() == Some(Record::CONFLICT)).then_some(true),
             time: Time(record.time),
         }
     }
