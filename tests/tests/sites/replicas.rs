@@ -246,6 +246,11 @@ fn a_shared_zone_is_confined() {
             text.contains("replicas at other sites") || text.contains("cannot be forwarded"),
             "{text}"
         );
+        let steps =
+            ["/x", "/team/x"].map(|path| json!({"op": "write", "path": path, "content": "x"}));
+        let batch = json!({ "steps": steps });
+        let refusal = patiently(|| sites.node(site).http().post("/api/v2/batch", &batch));
+        assert_has(&refusal.text(), "cannot be changed atomically");
         // The reconciler of one site leaves the mounts of the other alone.
         ok(&sites.cli(site), "zones reconcile");
         write(&sites, 1 - site, "/team/f", "still mounted");
