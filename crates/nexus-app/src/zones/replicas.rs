@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use nexus_client::{Client, Options};
 use nexus_federation::mechanisms::{SiteId, SiteLink};
-use nexus_kernel::{Error, Result};
+use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, Voter};
@@ -194,7 +194,12 @@ impl Owner {
                     return Ok(open);
                 }
                 Ok(_) => no_leader(name),
-                Err(error) if error.kind() == nexus_kernel::Kind::Unavailable => error,
+                // A site that leaves is denied from its removal until its copy has been detached.
+                Err(error)
+                    if matches!(error.kind(), Kind::Unavailable | Kind::PermissionDenied) =>
+                {
+                    error
+                }
                 Err(error) => return Err(error),
             };
             if Instant::now() >= end || self.closing().is_cancelled() {
