@@ -78,6 +78,8 @@ impl Federation {
             && request.get::<Whoami>().is_none()
             && request.get::<CheckReady>().is_none()
             && request.get::<ExportArchive>().is_none()
+            // Any site can refuse a change across zones.
+            && !crate::two_phase::is_from_coordinator(request)
     }
 }
 

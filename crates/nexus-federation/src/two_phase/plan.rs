@@ -175,7 +175,7 @@ impl Router {
         let located = self
             .locate_zones(caller, paths_of(steps, &who.fences))
             .await;
-        // Members of an earlier version, and other sites, do not serve the request.
+        // Members of an earlier version do not serve the request.
         let located = located.map_err(|error| match (error.kind(), error.fact(ZONE_MOUNT)) {
             (Kind::Unsupported, None) => error.with(ZONE_MOUNT, true),
             _ => error,
