@@ -71,12 +71,12 @@ fn a_cluster_shares_a_zone_and_takes_it_back() {
             thread::spawn(move || ok(&cli, &line)),
             cluster.http(2).with_key(&key),
         );
-        while !command.is_finished() {
+        Polling::by_request().until("the command has ended", || {
             let path = format!("/{}", written.len());
             patiently(|| bob.write(&path, "kept")).ok();
             written.push(path);
-            thread::sleep(std::time::Duration::from_millis(20));
-        }
+            command.is_finished()
+        });
         command.join().expect("the command should succeed");
     };
     write_during(&cluster, sites.cli(0), join);
