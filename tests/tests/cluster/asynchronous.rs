@@ -1,7 +1,7 @@
 //! Tests for zones in async mode.
 
 use nexus_tests::http::{Answer, file};
-use nexus_tests::{Cli, Cluster, Polling, Process, WAIT_MAX, run};
+use nexus_tests::{Cli, Cluster, Home, Polling, Process, WAIT_MAX, run};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -170,9 +170,17 @@ fn a_stored_loss_fails_only_the_waits_that_it_may_concern() {
 fn with_two_copies(environment: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::of(1);
     cluster.take(0).kill();
-    cluster.start_with(0, environment);
-    cluster.join(0);
-    cluster.join(0);
+    let environment = [environment, &[("NEXUS_CLUSTER_REPLICAS", "2")]].concat();
+    cluster.start_with(0, &environment);
+    for _ in 0..2 {
+        let (token, new) = (
+            run(&mut cluster.command(0, &["invite"])),
+            cluster.add(Home::new()),
+        );
+        run(&mut cluster.command(new, &["join", "--address", &cluster.address(new), &token]));
+        cluster.start_with(new, &environment);
+        cluster.wait_until_up_to_date(0, new);
+    }
     patiently(&cluster.cli(0), "zones create team --at /team");
     cluster.move_zone("team", &[0, 1]);
     run(&mut cluster.command(0, &["transfer", &cluster.address(0)]));
@@ -216,10 +224,17 @@ fn a_move_into_an_async_zone_keeps_its_source_until_a_quorum_has_the_copy() {
     ];
     for (number, (line, copy, has_source)) in cases.into_iter().enumerate() {
         cluster.move_zone("team", &[0, 1]);
+        Polling::by_process().until("two copies", || {
+            status(&cluster, 0)["copies"].as_array().unwrap().len() == 2
+        });
         // A leader's first new file takes a quorum.
         write(&cluster, 0, &format!("/team/first-{number}"), b"");
         signal(cluster.process(1), Signal::STOP);
         let moving = Process::start(&mut cli.command(line.split(' ')));
+        // A copy from another zone appears without a quorum, unless the leader's lease ends first.
+        Polling::by_process().until("the copy", || {
+            line.contains("/store/") || http.get(&file(copy)).status != 404
+        });
         let polling = Polling::by_process();
         let is_kept = (0..6).all(|_| polling.pause() && has_source());
         signal(cluster.process(1), Signal::CONT);
