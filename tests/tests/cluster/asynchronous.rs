@@ -211,6 +211,9 @@ fn a_move_into_an_async_zone_keeps_its_source_until_a_quorum_has_the_copy() {
     );
     patiently(&cli, &format!("--zone team stores attach {store} /store"));
     patiently(&cli, "write -p /tree/file text");
+    // The first move between zones asks every member for its version.
+    write(&cluster, 0, "/early", b"");
+    patiently(&cli, "mv /early /team/");
     write(&cluster, 0, "/file", b"text");
     let is_there = |path| ask(&http, "GET", &file(path), b"").status == 200;
     let cases: [(&str, &str, &dyn Fn() -> bool); 3] = [
