@@ -113,7 +113,8 @@ impl ServedZones {
         Ok(holding(archive, open_zone))
     }
 
-    /// Exports a zone without its secrets, as an archive that can be imported under another name.
+    /// Exports a zone as an archive that can be imported as `name`. Only an archive for the zone
+    /// itself has its secrets.
     pub(crate) async fn export_as(&self, zone: &str, name: &str) -> Result<ByteStream> {
         let open_zone = self.enter(zone).await?.1;
         // An archive names the zone of the caller who exported it.
@@ -126,7 +127,11 @@ impl ServedZones {
             .as_ref()
             .map_or(&self.root, |it| &it.zone)
             .files(who);
-        let archive = files.export_zone(ExportOptions { secrets: false }).await?;
+        let archive = files
+            .export_zone(ExportOptions {
+                secrets: name == zone,
+            })
+            .await?;
         Ok(holding(archive, open_zone))
     }
 

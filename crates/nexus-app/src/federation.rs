@@ -252,7 +252,11 @@ impl Node for Neighbours {
             replace: true
         });
         zones
-            .import(&Context::system(), request, zones.export(name).await?)
+            .import(
+                &Context::system(),
+                request,
+                zones.export_as(name, name).await?,
+            )
             .await
             .map(drop)
     }

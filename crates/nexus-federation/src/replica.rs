@@ -90,9 +90,6 @@ impl Site {
         caller: &Caller,
         mut request: AnyRequest,
     ) -> Result<AnyAnswer> {
-        if crate::two_phase::is_from_coordinator(&request) {
-            self.check_may_take_part()?;
-        }
         let (zone, header) = (&self.state.name, member_caller(&caller.context));
         let mut sent = caller.clone();
         // The header has this name.

@@ -43,6 +43,24 @@ fn paths_roles_and_earlier_history_stay() {
     }
 }
 
+/// A crash skips more revisions than the new zone can make up for with empty commits.
+#[test]
+fn a_zone_with_many_revisions_can_be_split() {
+    let home = Home::new();
+    let node = home.start();
+    ok(&node.cli(), "write -p /team/f one");
+    node.kill();
+    let node = home.start();
+    let admin = node.cli();
+    ok(&admin, "write /team/f two");
+    assert!(node.http().revision() > 50_000);
+
+    ok(&admin, "zone split /team");
+    assert_eq!(ok(&admin, "cat /zone:team/f"), "two");
+    ok(&admin, "write /team/f three");
+    assert_eq!(ok(&admin, "cat /team/f"), "three");
+}
+
 #[test]
 fn no_write_is_lost_or_refused_during_a_split() {
     let home = Home::new();

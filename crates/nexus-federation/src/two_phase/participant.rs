@@ -97,7 +97,7 @@ impl Router {
 
 impl Site {
     /// Refuses a zone that could lose an acknowledged part, or whose other sites could see half.
-    pub(crate) fn check_may_take_part(&self) -> Result<()> {
+    fn check_may_take_part(&self) -> Result<()> {
         if self.state.mode(&self.node.mechanisms()) == Consistency::Strong
             && !self.state.is_shared()
         {
