@@ -78,8 +78,21 @@ impl Engine {
         let clock = version.clock;
         row.heads.push(version);
         self.publish(batch, &before, row, dot, commit).await?;
+        self.move_losers(batch, &before.path, losers, clock, commit)
+            .await
+    }
+
+    /// Lists the losers of a moved file at its new path, whose winner has this clock.
+    async fn move_losers(
+        &self,
+        batch: &mut Batch,
+        path: &str,
+        losers: Vec<Version>,
+        clock: i64,
+        commit: &LocalCommit,
+    ) -> Result<()> {
         for loser in losers {
-            let (old, dot) = (self.row(batch, &before.path).await?, self.next_dot(batch));
+            let (old, dot) = (self.row(batch, path).await?, self.next_dot(batch));
             // No lineage at the new path may contain the loser.
             let written = Dot {
                 origin: !dot.origin,
