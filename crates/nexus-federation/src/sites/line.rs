@@ -98,6 +98,12 @@ impl Roster {
             Some(_) => self.dial(to, channel, body).await,
             None => self.send_through_tunnel(to, channel, body).await,
         };
+        if sent
+            .as_ref()
+            .is_err_and(|error| error.fact(REMOVED).is_some())
+        {
+            self.update(|now| now.mark_removed(group.own)).await?;
+        }
         sent.map_err(|error| error.with("site", group.name(to)))
     }
 

@@ -10,7 +10,7 @@ use nexus_macros::compile_once;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use super::group::{Group, Members, REMOVED};
+use super::group::{Group, Members};
 use super::messages::{CONTROL, Control, from_json, to_json};
 use super::roster::Roster;
 use crate::mechanisms::SiteId;
@@ -129,12 +129,6 @@ impl Roster {
             .await;
         *self.root.state.sites.contact(&group, site).problem.lock() =
             reply.as_ref().err().map(|it| it.message().to_owned());
-        if reply
-            .as_ref()
-            .is_err_and(|error| error.fact(REMOVED).is_some())
-        {
-            self.update(|now| now.mark_removed(group.own)).await?;
-        }
         let (members, their_change): (Members, Option<String>) = from_json(&reply?)?;
         // The change was known here before the question was sent, so the other site has ended it.
         // Once this site is prepared, every site has begun it.
