@@ -7,6 +7,7 @@ use nexus_api::CopyStatus;
 use nexus_federation::mechanisms::SiteId;
 use nexus_kernel::Result;
 use nexus_services::zones::ListedZone;
+use serde::{Deserialize, Serialize};
 use tokio::io::DuplexStream;
 
 /// The groups of one node. A zone must be closed while it is founded, joined or detached, and each
@@ -58,4 +59,16 @@ pub trait SiteMember: Send + Sync + 'static {
 
     /// Describes the members, each named by its address.
     async fn copies(&self) -> Result<Vec<(SiteId, CopyStatus)>>;
+}
+
+/// What the leader of a cluster's root zone asks of the member that holds a zone's replica.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum HolderCall {
+    /// The payload is a message from this site.
+    Answer(SiteId),
+    Remove(SiteId),
+    CatchUp,
+    AwaitVote,
+    Status,
+    Return,
 }

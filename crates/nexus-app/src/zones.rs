@@ -31,7 +31,6 @@ pub use nexus_federation::{ROOT_ADMINISTRATOR_SUFFIX, is_root_administrator};
 pub use open_zone::OpenZone;
 pub(crate) use owner::Owner;
 pub(crate) use registry::Registry;
-pub(crate) use replicas::HolderCall;
 pub use replicas::Replicas;
 
 /// Provides the stores of zones. The host must close the zones that are still open when serving

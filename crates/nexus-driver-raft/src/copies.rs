@@ -100,7 +100,8 @@ impl ZoneCopies {
                     "a member runs a version of Nexus without async mode; upgrade it first"
                 }
                 None => {
-                    "a member has not confirmed that its version has async mode; start it or move the zone off it, and try again"
+                    "a member has not confirmed that its version has async mode; start it or move \
+                     the zone off it, and try again"
                 }
             };
             return Err(Error::conflict(message).with("node", &member.address));
@@ -157,7 +158,8 @@ impl ZoneCopies {
     /// `Conflict` if a failover has lost the revision, `Unavailable` if the term has ended.
     pub async fn progress(&self, revision: Revision) -> Result<(u32, u32)> {
         if self.failovers.lock().skips(revision.0) {
-            let message = "the revision was lost when the zone's leader failed; repeat the change, and see `nexus zones status`";
+            let message = "the revision was lost when the zone's leader failed; repeat the \
+                           change, and see `nexus zones status`";
             return Err(Error::conflict(message).with("revision", revision));
         }
         // A change is acknowledged just before the Raft loop learns its revision.
@@ -239,7 +241,8 @@ impl ZoneCopies {
                 tracing::warn!(
                     zone = &*self.leader.replica.zone,
                     revision = kept,
-                    "taking over an async zone; any later revision is lost, see `nexus zones status`"
+                    "taking over an async zone; any later revision is lost, see `nexus zones \
+                     status`"
                 );
                 failovers.add(period, kept, EARLY_ENTRIES_MAX, now.0);
                 self.commit(failovers.ops()).await?;

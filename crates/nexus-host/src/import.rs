@@ -155,8 +155,9 @@ async fn list_entry_of(storage: &Storage, name: &str) -> Result<Arc<ListedZone>>
     let root = OfflineRoot::open(storage).await?;
     let relisted = async {
         let list = ZoneList::open(root.parts()).await?;
-        list.find(name).map_or(Ok(()), |zone| zone.check_not_shared())?;
-list.relist(name, |zone| zone.bucket = bucket).await
+        list.find(name)
+            .map_or(Ok(()), |zone| zone.check_not_shared())?;
+        list.relist(name, |zone| zone.bucket = bucket).await
     };
     let relisted = relisted.await;
     root.close_after(relisted).await

@@ -89,7 +89,8 @@ struct Other {
 
 fn not_eventual() -> Error {
     Error::unavailable(
-        "the site is not synchronising the zone, as while it joins, stops or changes the mode; wait a moment",
+        "the site is not synchronising the zone, as while it joins, stops or changes the mode; \
+         wait a moment",
     )
 }
 

@@ -30,7 +30,8 @@ use tokio::time::timeout;
 
 use super::{Entered, MemberZones, Patience, Route, refusals};
 use crate::errors::{in_zone, moving, stopping};
-use crate::zones::{HolderCall, Owner, info};
+use crate::site_groups::HolderCall;
+use crate::zones::{Owner, info};
 use crate::{ConsistencyLevel, ServedZone};
 
 /// How long the members have to say whether they have been upgraded.

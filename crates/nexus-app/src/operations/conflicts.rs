@@ -25,7 +25,10 @@ pub(super) fn serve(table: &mut Table) {
     });
     table.serve(|call, request: ResolveConflict| async move {
         let zone = eventual(&call).ok_or_else(|| {
-            Error::not_found("the path has no conflict, because its zone is not in eventual mode; see `nexus conflicts`")
+            Error::not_found(
+                "the path has no conflict, because its zone is not in eventual mode; see `nexus \
+                 conflicts`",
+            )
         })?;
         zone.resolve(&call.files, request).await.map(Into::into)
     });

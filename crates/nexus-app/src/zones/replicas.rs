@@ -24,8 +24,6 @@ use crate::{ConsistencyLevel, ServedZone};
 mod holding;
 mod membership;
 
-pub(crate) use membership::HolderCall;
-
 /// How long a request waits for a leader. This allows for several elections.
 const PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(20);

@@ -66,7 +66,8 @@ impl Uncommitted {
             let is_reached = self.indexes.lock().1 >= awaited;
             if self.is_abandoned() {
                 return Err(Error::unavailable(
-                    "this node stopped leading before a quorum had its latest changes; retry the request",
+                    "this node stopped leading before a quorum had its latest changes; retry the \
+                     request",
                 ));
             }
             if is_reached {

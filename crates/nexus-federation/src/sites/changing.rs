@@ -125,7 +125,8 @@ impl Federation {
         let group = self.sites.group(&zone.name);
         if group.as_ref().is_some_and(|it| !it.has(it.own)) {
             return Err(Error::conflict(
-                "this site was removed from the zone, so a write would reach no other site; run `nexus zones leave` to use the copy as an independent zone",
+                "this site was removed from the zone, so a write would reach no other site; run \
+                 `nexus zones leave` to use the copy as an independent zone",
             ));
         }
         let is_frozen = group.is_some_and(|it| {
@@ -134,7 +135,11 @@ impl Federation {
                 .is_some_and(|it| it.has_done(Step::Freeze))
         });
         guard.filter(|_| !is_frozen).ok_or_else(|| {
-            Error::unavailable("the zone takes no writes while its consistency mode is being changed; try again, or see `nexus zones status`").with(RETRY_AFTER_MS, 500)
+            Error::unavailable(
+                "the zone takes no writes while its consistency mode is being changed; try again, \
+                 or see `nexus zones status`",
+            )
+            .with(RETRY_AFTER_MS, 500)
         })
     }
 }
@@ -322,16 +327,19 @@ impl Roster {
         check_voters(order.sites.len())?;
         if !group.is_voting && self.kept_zones().len() >= KEPT_MAX {
             return Err(Error::conflict(
-                "the site still has three former copies of the zone; see `nexus zones status` there, and destroy one",
+                "the site still has three former copies of the zone; see `nexus zones status` \
+                 there, and destroy one",
             ));
         }
         for (id, member) in group.current() {
             let problem = match member.address {
                 _ if member.is_witness => {
-                    "an eventual zone has no witness; remove it first with `nexus zones remove-site`"
+                    "an eventual zone has no witness; remove it first with `nexus zones \
+                     remove-site`"
                 }
                 None => {
-                    "a site without a public URL cannot vote; have it leave, and join again with --public-url"
+                    "a site without a public URL cannot vote; have it leave, and join again with \
+                     --public-url"
                 }
                 Some(_) => continue,
             };
@@ -339,8 +347,8 @@ impl Roster {
         }
         // Only the root zone's node can hold the zone's writes.
         if self.root.node.has_shared_stores() {
-            let message = "a zone cannot change to or from eventual mode while a cluster or a node on a \
-                 database is one of its sites; have that site leave first";
+            let message = "a zone cannot change to or from eventual mode while a cluster or a \
+                           node on a database is one of its sites; have that site leave first";
             return Err(Error::unsupported(message).with("site", group.name(group.own)));
         }
         self.check_can_share(order.to).await

@@ -27,14 +27,16 @@ impl Site {
             return Ok(());
         }
         Err(Error::denied(
-            "only an administrator of the root zone can manage the sites and modes of zones, and agents never can; use such a key, without --zone",
+            "only an administrator of the root zone can manage the sites and modes of zones, and \
+             agents never can; use such a key, without --zone",
         ))
     }
 
     fn roster_for(&self, who: Context, zone: &str) -> Result<Roster> {
         if zone == ROOT_ZONE {
             return Err(Error::invalid(
-                "the root zone is always strong and stays at one site; create another zone with `nexus zones create` or `nexus zones split`",
+                "the root zone is always strong and stays at one site; create another zone with \
+                 `nexus zones create` or `nexus zones split`",
             ));
         }
         match self.node.zone_names().iter().any(|name| name == zone) {
@@ -62,7 +64,11 @@ impl Site {
         {
             return Ok(zone.clone());
         }
-        Err(Error::invalid("only a whole zone other than the root zone can be replicated; give its mount point or /zone:NAME, or first turn the directory into a zone with `nexus zones split`").with("path", shown(path)))
+        Err(Error::invalid(
+            "only a whole zone other than the root zone can be replicated; give its mount point \
+             or /zone:NAME, or first turn the directory into a zone with `nexus zones split`",
+        )
+        .with("path", shown(path)))
     }
 
     /// Returns the mode and the copies of a zone. The zone's own administrators may ask too.
@@ -112,7 +118,8 @@ impl Site {
         let ticket = Ticket::parse(&request.invitation)?;
         if !ticket.is_for_replica {
             return Err(Error::denied(
-                "this invitation does not allow a replica; join without --replica, or ask for one from `nexus zones share --replica`",
+                "this invitation does not allow a replica; join without --replica, or ask for one \
+                 from `nexus zones share --replica`",
             ));
         }
         if request.witness && request.path.is_some() {
@@ -182,7 +189,8 @@ impl Site {
         };
         match rest.split(['/', '.']).next() == first.as_deref() {
             true => Err(Error::invalid(
-                "the users of a zone's first site are named without the site; write @root/NAME, or @root for all of them",
+                "the users of a zone's first site are named without the site; write @root/NAME, \
+                 or @root for all of them",
             )),
             false => Ok(()),
         }

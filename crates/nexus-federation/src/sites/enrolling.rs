@@ -24,7 +24,8 @@ use crate::site::Site;
 
 fn unknown_invitation() -> Error {
     Error::denied(
-        "the inviting site does not accept this invitation; it has expired or was withdrawn, so ask for a new one",
+        "the inviting site does not accept this invitation; it has expired or was withdrawn, so \
+         ask for a new one",
     )
 }
 
@@ -92,14 +93,25 @@ impl Roster {
         };
         let others = self.group()?.others();
         self.try_update(|group| {
-            group.invitations.retain(|_, it| it.used_by.map_or(it.expires > now.0, |id| others.contains(&id)));
-            let open = group.invitations.values().filter(|it| it.used_by.is_none()).count();
+            group.invitations.retain(|_, it| {
+                it.used_by
+                    .map_or(it.expires > now.0, |id| others.contains(&id))
+            });
+            let open = group
+                .invitations
+                .values()
+                .filter(|it| it.used_by.is_none())
+                .count();
             if 1 + others.len() + open >= SITES_MAX {
-                return Err(Error::limit("a zone has at most 16 sites, including those that are invited; remove one with `nexus zones remove-site`").with("sites_max", SITES_MAX));
+                return Err(Error::limit(
+                    "a zone has at most 16 sites, including those that are invited; remove one \
+                     with `nexus zones remove-site`",
+                )
+                .with("sites_max", SITES_MAX));
             }
             if mode != Consistency::Eventual {
- check_voters(2 + others.len() + open)?;
-}
+                check_voters(2 + others.len() + open)?;
+            }
             group.invitations.insert(ticket.share.clone(), invite);
             Ok(())
         })
@@ -120,7 +132,11 @@ impl Roster {
             self.consensus()?.check(&self.zone).await?;
         }
         match self.ask(ModeCall::HasMounts).await? {
-            true => Err(Error::unsupported("the zone contains mounts, which lead to zones that the other sites must not reach; unmount them first").with("zone", &self.zone)),
+            true => Err(Error::unsupported(
+                "the zone contains mounts, which lead to zones that the other sites must not \
+                 reach; unmount them first",
+            )
+            .with("zone", &self.zone)),
             false => Ok(()),
         }
     }
@@ -162,13 +178,19 @@ impl Roster {
         if own != group.members[&group.own] {
             if group.is_shared() {
                 return Err(Error::invalid(
-                    "the other sites already know this site by another name or address; omit --known-as and --public-url",
+                    "the other sites already know this site by another name or address; omit \
+                     --known-as and --public-url",
                 ));
             }
             self.update(|group| drop(group.members.insert(group.own, own.clone())))
                 .await?;
         }
-        own.address.ok_or_else(|| Error::invalid("this site joined without a public URL, so it cannot invite others; make the invitation at another site"))
+        own.address.ok_or_else(|| {
+            Error::invalid(
+                "this site joined without a public URL, so it cannot invite others; make the \
+                 invitation at another site",
+            )
+        })
     }
 
     #[compile_once]
@@ -266,7 +288,11 @@ impl Roster {
     /// Creates the empty zone, and this site's key for it.
     async fn prepare_join(&self, ticket: &Ticket, request: &JoinReplica) -> Result<()> {
         if self.root.node.zone_names().contains(&self.zone) {
-            return Err(Error::already_exists("a zone has the same name at all of its sites, and this site already has a zone with that name; export and destroy that zone first").with("zone", &self.zone));
+            return Err(Error::already_exists(
+                "a zone has the same name at all of its sites, and this site already has a zone \
+                 with that name; export and destroy that zone first",
+            )
+            .with("zone", &self.zone));
         }
         if let Some(path) = &request.path {
             self.root.check_mount_point(&self.who, path).await?;
@@ -356,14 +382,27 @@ fn check_newcomer(group: &Group, new: &Enrolment, is_voting: bool) -> Result<()>
         return Err(unreadable());
     }
     if group.current().iter().any(|(_, it)| it.name == *name) {
-        return Err(Error::already_exists("the zone already has a site with this name; choose another with --known-as, or have that site removed").with("name", name));
+        return Err(Error::already_exists(
+            "the zone already has a site with this name; choose another with --known-as, or have \
+             that site removed",
+        )
+        .with("name", name));
     }
     if let (true, Some(reason)) = (is_voting, &new.cannot_vote) {
         return Err(Error::unsupported(reason.clone()));
     }
     match is_voting {
-        true if address.is_none() => Err(Error::invalid("the other sites must be able to reach a voter; give its URL with --public-url, or set `public_url`").with("missing", "url")),
-        false if *is_witness => Err(Error::invalid("an eventual zone has no votes, so it needs no witness; join without --witness")),
-        _ => group.clone().merge([(new.id, new.member.clone())].into(), group.is_on_one_machine()),
+        true if address.is_none() => Err(Error::invalid(
+            "the other sites must be able to reach a voter; give its URL with --public-url, or \
+             set `public_url`",
+        )
+        .with("missing", "url")),
+        false if *is_witness => Err(Error::invalid(
+            "an eventual zone has no votes, so it needs no witness; join without --witness",
+        )),
+        _ => group.clone().merge(
+            [(new.id, new.member.clone())].into(),
+            group.is_on_one_machine(),
+        ),
     }
 }

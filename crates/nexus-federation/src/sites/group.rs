@@ -142,7 +142,11 @@ impl Group {
             if let Some(address) = &member.address {
                 address.trust()?;
                 if address.names_this_machine() && !is_nearby {
-                    return Err(Error::invalid("the other sites cannot reach a site at a loopback address; give its public URL with --public-url").with("site", &member.name));
+                    return Err(Error::invalid(
+                        "the other sites cannot reach a site at a loopback address; give its \
+                         public URL with --public-url",
+                    )
+                    .with("site", &member.name));
                 }
             }
             // Sites that are apart can each admit members, so together they may pass the limit.

@@ -142,7 +142,13 @@ impl Roster {
         check_dispensable(&group, site)?;
         if group.is_voting {
             let removed = self.consensus()?.remove(&self.zone, site).await;
-            removed.map_err(|error| error.with("next", "if a majority of the sites is lost for good, continue alone with `nexus zones leave --force`"))?;
+            removed.map_err(|error| {
+                error.with(
+                    "next",
+                    "if a majority of the sites is lost for good, continue alone with `nexus \
+                     zones leave --force`",
+                )
+            })?;
         }
         self.update(|group| group.mark_removed(site)).await?;
         self.announce_sites().await;

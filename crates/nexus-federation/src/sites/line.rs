@@ -38,7 +38,8 @@ pub(super) fn is_down() -> Error {
 
 fn unknown_site() -> Error {
     Error::denied(
-        "the receiving site does not know the sender as a site of this zone; if it has left the zone or lost its disk, remove it with `nexus zones remove-site`",
+        "the receiving site does not know the sender as a site of this zone; if it has left the \
+         zone or lost its disk, remove it with `nexus zones remove-site`",
     )
 }
 

@@ -131,7 +131,8 @@ impl Site {
         let (mechanisms, is_async) = (self.node.mechanisms(), mode == Consistency::Async);
         if is_async && mechanisms.copies.is_none() && self.node.has_shared_stores() {
             return Err(Error::unsupported(
-                "a zone in a database is replicated by that database, so it has no async mode; configure the database's replication instead",
+                "a zone in a database is replicated by that database, so it has no async mode; \
+                 configure the database's replication instead",
             ));
         }
         if mode != Consistency::Eventual && self.state.mode(&mechanisms) == Consistency::Eventual {
@@ -187,7 +188,11 @@ impl Site {
         let latest = self.state.files(&Context::system()).sync().await?;
         let revision = request.revision.map_or(latest, Revision);
         if revision > latest {
-            return Err(Error::invalid("the zone has not reached this revision; give a revision that this site returned for a change in this zone").with("revision", revision));
+            return Err(Error::invalid(
+                "the zone has not reached this revision; give a revision that this site returned \
+                 for a change in this zone",
+            )
+            .with("revision", revision));
         }
         if request.revision.is_none() {
             self.check_nothing_lost(latest).await?;
@@ -213,8 +218,8 @@ impl Site {
         };
         let mut error = Error::conflict(
             "a failover may have lost some of the changes; repeat those that `nexus zones status` \
-             lists as lost, then wait with --since and the revision of the first one that you repeated, \
-             or for a given revision",
+             lists as lost, then wait with --since and the revision of the first one that you \
+             repeated, or for a given revision",
         )
         .with("revision", latest)
         .with("first_lost", lost.first);
@@ -243,7 +248,8 @@ impl Site {
                 (_, Some(copies)) => copies.progress(revision).await?,
                 (_, None) if self.node.has_shared_stores() => {
                     return Err(Error::unsupported(
-                        "the copies of a cluster's root zone, and of a zone in a database, are not counted; such a zone is always strong, so there is no need to wait",
+                        "the copies of a cluster's root zone, and of a zone in a database, are \
+                         not counted; such a zone is always strong, so there is no need to wait",
                     ));
                 }
                 (_, None) => Progress {
@@ -255,11 +261,14 @@ impl Site {
                 return Ok(progress);
             }
             if begun.elapsed() >= Duration::from_millis(wait_ms) {
-                return Err(Error::unavailable("the changes have not reached enough copies yet; wait again, or see `nexus zones status`")
-                    .with("revision", revision)
-                    .with("mode", self.state.mode(&mechanisms).as_str())
-                    .with("reached", progress.reached)
-                    .with("copies", progress.copies));
+                return Err(Error::unavailable(
+                    "the changes have not reached enough copies yet; wait again, or see `nexus \
+                     zones status`",
+                )
+                .with("revision", revision)
+                .with("mode", self.state.mode(&mechanisms).as_str())
+                .with("reached", progress.reached)
+                .with("copies", progress.copies));
             }
             sleep((begun.elapsed() / 8).clamp(PAUSE_MAX / 20, PAUSE_MAX)).await;
         }

@@ -41,8 +41,8 @@ impl Site {
 
 fn cannot_vote() -> Error {
     Error::unsupported(
-        "only a node or cluster with local stores and the feature driver-raft can hold a strong or \
-         async zone together with other sites; use eventual mode, or share without --replica",
+        "only a node or cluster with local stores and the feature driver-raft can hold a strong \
+         or async zone together with other sites; use eventual mode, or share without --replica",
     )
 }
 
@@ -76,7 +76,11 @@ impl Roster {
     }
 
     pub(super) fn is_busy(&self) -> Error {
-        Error::conflict("the sites or the mode of the zone are being changed; see `nexus zones status`, and try again afterwards").with("zone", &self.zone)
+        Error::conflict(
+            "the sites or the mode of the zone are being changed; see `nexus zones status`, and \
+             try again afterwards",
+        )
+        .with("zone", &self.zone)
     }
 
     /// Fails unless this site is a full member, and no change of mode is in progress.
@@ -92,7 +96,8 @@ impl Roster {
 
     pub(super) fn was_removed(&self) -> Error {
         Error::denied(format!(
-            "this site was removed from the zone, and no longer exchanges changes; run `nexus zones leave {}` to keep the copy as an independent zone",
+            "this site was removed from the zone, and no longer exchanges changes; run `nexus \
+             zones leave {}` to keep the copy as an independent zone",
             self.zone
         ))
     }

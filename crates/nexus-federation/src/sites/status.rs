@@ -14,19 +14,36 @@ use crate::state::Federation;
 pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> {
     let mut notes = Vec::new();
     if sites > 1 {
-        notes.push("Every site holds all of the zone's bytes, whatever the roles say, and must be trusted with them.".to_owned());
+        notes.push(
+            "Every site holds all of the zone's bytes, whatever the roles say, and must be \
+             trusted with them."
+                .to_owned(),
+        );
     }
     notes.extend(match (mode, sites) {
         (Consistency::Strong, 2) => Some(format!(
             "With two sites, both are needed for a write. To keep writing when one is down, add a \
-             witness with `nexus zones join --replica --witness`, or run `nexus zones consistency {zone} eventual`."
+             witness with `nexus zones join --replica --witness`, or run `nexus zones consistency \
+             {zone} eventual`."
         )),
         (Consistency::Strong, _) => None,
-        (Consistency::Async, _) => Some("A failover loses the acknowledged writes that no other copy has; `nexus zones wait` waits for more copies.".to_owned()),
-        (Consistency::Eventual, _) => Some("Revisions, locks and compare-and-set do not span sites; `nexus conflicts` lists concurrent writes.".to_owned()),
+        (Consistency::Async, _) => Some(
+            "A failover loses the acknowledged writes that no other copy has; `nexus zones wait` \
+             waits for more copies."
+                .to_owned(),
+        ),
+        (Consistency::Eventual, _) => Some(
+            "Revisions, locks and compare-and-set do not span sites; `nexus conflicts` lists \
+             concurrent writes."
+                .to_owned(),
+        ),
     });
     if sites > 1 && mode == Consistency::Eventual {
-        notes.push("A key of the zone from before eventual mode works at every site, and must be revoked at each.".to_owned());
+        notes.push(
+            "A key of the zone from before eventual mode works at every site, and must be revoked \
+             at each."
+                .to_owned(),
+        );
     }
     notes
 }
@@ -90,8 +107,8 @@ impl Roster {
             .extend(notes(&self.zone, status.mode, self.sites().len()));
         for kept in self.kept_zones() {
             status.notes.push(format!(
-                "The zone {kept} has the files and history that this site had in eventual mode. If the \
-                 change of mode did not finish, it may be the only complete copy here."
+                "The zone {kept} has the files and history that this site had in eventual mode. \
+                 If the change of mode did not finish, it may be the only complete copy here."
             ));
         }
         if let Some(group) = group {
@@ -119,6 +136,12 @@ impl Roster {
                 });
             }
         }
+        self.add_advice(group, status);
+    }
+
+    fn add_advice(&self, group: &Group, status: &mut ZoneStatus) {
+        let sites = &self.root.state.sites;
+        let problem_of = |id| sites.contact(group, id).problem.lock().clone();
         if !group.has(group.own) {
             status
                 .problems
@@ -127,7 +150,8 @@ impl Roster {
         for (id, member) in group.current() {
             if group.name(id) != member.name {
                 status.problems.push(format!(
-                    "two sites joined as {}, so their users have the same roles; remove {}, and let it join under another name",
+                    "two sites joined as {}, so their users have the same roles; remove {}, and \
+                     let it join under another name",
                     member.name,
                     group.name(id)
                 ));
@@ -143,7 +167,11 @@ impl Roster {
             && group.has(group.own)
             && 2 * down >= all.len()
         {
-            status.problems.push("no site can be removed without a majority; if the others are lost for good, continue alone with `nexus zones leave --force`".to_owned());
+            status.problems.push(
+                "no site can be removed without a majority; if the others are lost for good, \
+                 continue alone with `nexus zones leave --force`"
+                    .to_owned(),
+            );
         }
         if group.address(group.own).is_none() {
             status.notes.push(
@@ -152,14 +180,18 @@ impl Roster {
             );
         }
         if group.joining.is_some() {
-            status.problems.push("this site has not finished joining; repeat `nexus zones join` with the same invitation, or give up with `nexus zones leave --force`".to_owned());
+            status.problems.push(
+                "this site has not finished joining; repeat `nexus zones join` with the same \
+                 invitation, or give up with `nexus zones leave --force`"
+                    .to_owned(),
+            );
         }
         if let Some(change) = &group.change {
             status.changing_to = Some(change.to);
             status.problems.push(format!(
-                "writes wait until the site {0} has finished changing the mode, which needs every site; \
-                 remove a lost site with `nexus zones remove-site` at {0}, or if {0} itself is lost \
-                 for good, run `nexus zones leave --force`",
+                "writes wait until the site {0} has finished changing the mode, which needs every \
+                 site; remove a lost site with `nexus zones remove-site` at {0}, or if {0} itself \
+                 is lost for good, run `nexus zones leave --force`",
                 group.name(change.coordinator)
             ));
             status.problems.extend(problem_of(group.own));

@@ -115,7 +115,8 @@ impl Transaction<'_> {
             None => match self.commit().await? {
                 Some(results) => return Ok(results),
                 None => Error::conflict(
-                    "the change was already applied, but one of its zones no longer has the result; read the files",
+                    "the change was already applied, but one of its zones no longer has the \
+                     result; read the files",
                 ),
             },
         };

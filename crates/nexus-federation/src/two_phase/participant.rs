@@ -105,8 +105,8 @@ impl Site {
         }
         Err(Error::unsupported(
             "the paths are in different zones, and a zone that is async, eventual or shared with \
-             other sites cannot be changed atomically with another; send one request for each zone, \
-             or use `nexus mv`",
+             other sites cannot be changed atomically with another; send one request for each \
+             zone, or use `nexus mv`",
         )
         .with(ZONE_MOUNT, true))
     }

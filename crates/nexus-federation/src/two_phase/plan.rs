@@ -78,7 +78,8 @@ impl Plan {
         // The caller has other rights through each mount, and a commit has one author.
         if part.at.route != at.route {
             return Err(refusal(
-                "the paths reach one zone through different mounts; use the same mount for all of them, or `nexus mv`",
+                "the paths reach one zone through different mounts; use the same mount for all of \
+                 them, or `nexus mv`",
             ));
         }
         part.steps.push(step);
@@ -102,7 +103,10 @@ impl Plan {
         }
         let part = self.parts.values_mut().find(|part| part.at.route == route);
         let part = part.ok_or_else(|| {
-            refusal("a lock fences only changes in its own zone; lock a path in a zone that the batch changes")
+            refusal(
+                "a lock fences only changes in its own zone; lock a path in a zone that the batch \
+                 changes",
+            )
         })?;
         part.fences.push(fence.clone());
         Ok(())
@@ -113,7 +117,8 @@ impl Plan {
         if self.moved_bytes <= MOVED_BYTES_MAX {
             return Ok(());
         }
-        let message = "one request can move at most 32 MiB between zones; copy and then remove, as `nexus mv` does";
+        let message = "one request can move at most 32 MiB between zones; copy and then remove, \
+                       as `nexus mv` does";
         Err(Error::limit(message).with(ZONE_MOUNT, true))
     }
 }
@@ -167,8 +172,8 @@ impl Router {
     pub(super) async fn plan_parts(&self, caller: &Caller, steps: &[BatchStep]) -> Result<Plan> {
         if self.space.site().node.has_older_member().await {
             return Err(refusal(
-                "the paths are in different zones, and a member of the cluster cannot change zones \
-                 atomically; upgrade all members, or use `nexus mv`",
+                "the paths are in different zones, and a member of the cluster cannot change \
+                 zones atomically; upgrade all members, or use `nexus mv`",
             ));
         }
         let (who, mut plan) = (&caller.context, Plan::default());
@@ -280,8 +285,8 @@ impl Router {
             )
             .await?;
         if stat.kind != FileKind::File {
-            let message = "the paths are in different zones, and only a regular file moves between \
-                 zones atomically; copy and then remove, as `nexus mv` does";
+            let message = "the paths are in different zones, and only a regular file moves \
+                           between zones atomically; copy and then remove, as `nexus mv` does";
             return Err(refusal(message).with("path", from));
         }
         plan.count(stat.size)?;
@@ -323,7 +328,8 @@ impl Router {
 fn exposure(path: &str) -> String {
     let name = path.rsplit('/').next().unwrap_or(path);
     format!(
-        "the roles that protected {name} stay in its old zone, so more people may be able to read it now; check the roles of the destination"
+        "the roles that protected {name} stay in its old zone, so more people may be able to read \
+         it now; check the roles of the destination"
     )
 }
 
@@ -359,7 +365,8 @@ fn check_transfer(source: &str, options: MoveOptions, earlier: &[BatchStep]) -> 
         BatchStep::Mkdir { .. } => false,
     };
     if earlier.iter().any(changes_source) {
-        let message = "a batch cannot change a file and then move or copy it to another zone; write it at its destination";
+        let message = "a batch cannot change a file and then move or copy it to another zone; \
+                       write it at its destination";
         return Err(refusal(message).with("path", source));
     }
     Ok(())

@@ -15,7 +15,8 @@ const SMALLER: usize = 8;
 
 /// The open stores of the zones that may become replicas, by folder. A store unlocks its folder only
 /// when it is dropped, and a download or a watch may still hold it when its zone is converted.
-static OPEN: Mutex<BTreeMap<PathBuf, Weak<LocalObjectStore>>> = Mutex::new(BTreeMap::new());
+pub(super) static OPEN: Mutex<BTreeMap<PathBuf, Weak<LocalObjectStore>>> =
+    Mutex::new(BTreeMap::new());
 
 pub(super) fn open(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {
     if !from.config.is_one_of_many || from.config.member.sites_address.is_none() {
@@ -29,12 +30,6 @@ pub(super) fn open(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalOb
     open.retain(|_, other| other.strong_count() > 0);
     open.insert(folder, Arc::downgrade(&store));
     Ok(store)
-}
-
-/// Makes sure that the store in a zone's folder, which is being erased, is not used again.
-#[cfg(feature = "driver-raft")]
-pub(super) fn forget(zone_folder: &std::path::Path) {
-    OPEN.lock().remove(&zone_folder.join("objects"));
 }
 
 fn open_new(from: &StoreOpener<'_>, uri: &StoreUri) -> Result<Arc<LocalObjectStore>> {

@@ -211,7 +211,8 @@ impl Disk for MemberDisk {
             );
         }
         let folder = zone_folder(&self.config.data, zone);
-        local::forget(&folder);
+        // A store that is still open must not be used again once its folder is erased.
+        local::OPEN.lock().remove(&folder.join("objects"));
         remove_folder(&folder).await
     }
 

@@ -22,8 +22,9 @@ const WAIT: Duration = Duration::from_secs(20);
 /// to wait meanwhile.
 const UNFINISHED_MAX: Duration = Duration::from_secs(30);
 const PROBLEM_CHARS_MAX: usize = 1_000;
-const RESTORED: &str = "has lost changes that it once had, as after a restore from a backup; they are sent again, but \
-    what was written there and never sent must be written again";
+const RESTORED: &str = "has lost changes that it once had, as after a restore from a backup; they \
+                        are sent again, but what was written there and never sent must be written \
+                        again";
 
 #[nexus_macros::declare_send]
 impl Site {

@@ -60,7 +60,8 @@ impl Remote {
         for Want { remote, local } in wants {
             if Etag::from_bytes(&remote.etag)?.algorithm != self.store.tree.content.algorithm() {
                 return Err(Error::unsupported(
-                    "the sites hash contents with different algorithms; give the nodes the same setting `content.hash`, and join again",
+                    "the sites hash contents with different algorithms; give the nodes the same \
+                     setting `content.hash`, and join again",
                 ));
             }
             if !etags.insert(remote.etag.clone()) {

@@ -21,8 +21,9 @@ use crate::zone::GONE;
 const BEFORE_COMPARING: Duration = Duration::from_secs(2);
 /// A waiting pull is repeated if it has not returned this long after its site is known to have news.
 const OVERDUE: Duration = Duration::from_secs(1);
-const COMPARED: &str = "no longer had all the changes that this site lacked, as after a restore, an erasure or an \
-    absence of 30 days, so all files were compared; check `nexus conflicts`, and undo sessions of that time at that site";
+const COMPARED: &str = "no longer had all the changes that this site lacked, as after a restore, \
+                        an erasure or an absence of 30 days, so all files were compared; check \
+                        `nexus conflicts`, and undo sessions of that time at that site";
 
 #[nexus_macros::declare_send]
 impl Site {

@@ -85,15 +85,20 @@ impl Site {
             status.copies.push(copy);
         }
         status.problems.extend(self.problem.lock().clone());
-        status.problems.extend(self.store.oversized.lock().iter().map(|path| {
-            let path = nexus_tree::path::shown(path);
-            format!("{path} is not sent completely; shorten its custom metadata to 100 KiB, and its path to 4096 bytes")
-        }));
+        status
+            .problems
+            .extend(self.store.oversized.lock().iter().map(|path| {
+                let path = nexus_tree::path::shown(path);
+                format!(
+                    "{path} is not sent completely; shorten its custom metadata to 100 KiB, and \
+                     its path to 4096 bytes"
+                )
+            }));
         for row in self.store.page(SUSPENDED, "", "", 20).await?.entries {
             let path = nexus_tree::path::shown(&String::from_utf8_lossy(&row.value.bytes));
             status.problems.push(format!(
-                "sites created {path} separately and restricted it, so roles on it are suspended; with --zone, move its \
-                 files apart and share it again"
+                "sites created {path} separately and restricted it, so roles on it are suspended; \
+                 with --zone, move its files apart and share it again"
             ));
         }
         Ok(status)
@@ -113,7 +118,10 @@ impl Other {
         let minutes = (self.skew.unsigned_abs() + MINUTE_NANOS / 2) / MINUTE_NANOS;
         let skew = (minutes >= SKEW_MINUTES).then(|| {
             let side = if self.skew > 0 { "ahead of" } else { "behind" };
-            format!("has a clock that is {minutes} minutes {side} this one, so an earlier write can win a conflict; set both clocks")
+            format!(
+                "has a clock that is {minutes} minutes {side} this one, so an earlier write can \
+                 win a conflict; set both clocks"
+            )
         });
         let notice = self
             .notice

@@ -27,8 +27,11 @@ pub(crate) enum Staged {
 }
 
 pub(crate) fn gone(path: &str) -> Error {
-    Error::not_found("a content that is to be sent was erased or is damaged; run `nexus verify` at its site, and write or remove the file there")
-        .with(GONE, nexus_tree::path::shown(path))
+    Error::not_found(
+        "a content that is to be sent was erased or is damaged; run `nexus verify` at its site, \
+         and write or remove the file there",
+    )
+    .with(GONE, nexus_tree::path::shown(path))
 }
 
 #[nexus_macros::declare_send]

@@ -139,7 +139,8 @@ impl ZoneStore {
             }
             _ => {}
         }
-        let message = "another site uses a path at which this site has a mount point, an attached store or a run fork; move that away";
+        let message = "another site uses a path at which this site has a mount point, an attached \
+                       store or a run fork; move that away";
         Err(Error::conflict(message).with("path", path))
     }
 

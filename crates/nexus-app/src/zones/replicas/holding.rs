@@ -11,9 +11,9 @@ use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal};
 use nexus_services::zones::{Holder, ListedZone, Voter};
 
-use super::HolderCall;
 use crate::errors::moving;
 use crate::member::MemberZones;
+use crate::site_groups::HolderCall;
 use crate::{OpenZone, Zones};
 
 /// How a site gets its replica.

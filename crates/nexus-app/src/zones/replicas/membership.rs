@@ -16,13 +16,12 @@ use nexus_proto::Wire;
 use nexus_service_api::{Context, Service};
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, Voter};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::holding::Origin;
 use super::{PATIENCE, RETRY_AFTER, Replicas, no_leader};
 use crate::errors::moving;
-use crate::site_groups::SiteMember;
+use crate::site_groups::{HolderCall, SiteMember};
 use crate::zones::Owner;
 use crate::{ConsistencyLevel, ServedZone, Zones};
 
@@ -47,18 +46,6 @@ const OUTWARD_SERVICES: [&str; 7] = [
     "mounts",
     "peers",
 ];
-
-/// What the leader of a cluster's root zone asks of the member that holds a zone's replica.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum HolderCall {
-    /// The payload is a message from this site.
-    Answer(SiteId),
-    Remove(SiteId),
-    CatchUp,
-    AwaitVote,
-    Status,
-    Return,
-}
 
 enum Conversion {
     Found(SiteId),

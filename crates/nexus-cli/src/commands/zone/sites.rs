@@ -114,7 +114,8 @@ impl Sites {
             Self::Leave { name, force } => {
                 let status = client.call(ask!(RemoveSite { zone: name, force })).await?;
                 note(
-                    "the copy keeps the roles of all sites; if you restore it as a new zone, this site's users get the roles of the first site's users with the same names",
+                    "the copy keeps the roles of all sites; if you restore it as a new zone, this \
+                     site's users get the roles of the first site's users with the same names",
                 );
                 status
             }

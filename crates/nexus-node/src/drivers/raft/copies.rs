@@ -74,7 +74,8 @@ fn describe_copy(copy: CopyLag) -> CopyStatus {
 }
 
 fn describe_loss(loss: Loss) -> LostRevisions {
-    let unknown = "only the former leader knows whether it had acknowledged any of these revisions; start it to find out";
+    let unknown = "only the former leader knows whether it had acknowledged any of these \
+                   revisions; start it to find out";
     LostRevisions {
         first: loss.first,
         last: loss.last,

@@ -240,11 +240,24 @@ impl SiteMember for Member {
                 false => "follower",
             };
             let problem = match it.answers {
-                false => Some(format!("it does not answer at {}; start it, or remove it with `nexus zones remove-site`", it.address)),
-                true if it.id == own && self.is_full() => Some("its disk is nearly full, so it avoids leading; free some space".to_owned()),
+                false => Some(format!(
+                    "it does not answer at {}; start it, or remove it with `nexus zones \
+                     remove-site`",
+                    it.address
+                )),
+                true if it.id == own && self.is_full() => Some(
+                    "its disk is nearly full, so it avoids leading; free some space".to_owned(),
+                ),
                 true => None,
             };
-            let copy = CopyStatus { here: it.id == own, name: it.address, role: role.to_owned(), behind: leader.as_ref().map(|_| it.behind), lag_ms: None, problem };
+            let copy = CopyStatus {
+                here: it.id == own,
+                name: it.address,
+                role: role.to_owned(),
+                behind: leader.as_ref().map(|_| it.behind),
+                lag_ms: None,
+                problem,
+            };
             (it.site, copy)
         })))
     }
