@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::cli::Cli;
 use crate::node::{Home, Node};
+use crate::polling::Polling;
 
 /// Nodes that are named `a`, `b`, `c` and so on. They reach each other through proxies, whose
 /// addresses survive a restart. Clients reach them directly.
@@ -179,9 +180,15 @@ impl Sites {
     #[track_caller]
     pub fn settle(&self, zone: &str) {
         for node in self.nodes.iter().chain(&self.nodes).flatten() {
-            let answer = node
-                .http()
-                .get(&format!("/api/v2/sites/wait?path=/{zone}&wait_ms=55000"));
+            let (polling, target) = (
+                Polling::by_process(),
+                format!("/api/v2/sites/wait?path=/{zone}&wait_ms=55000"),
+            );
+            let mut answer = node.http().get(&target);
+            // An election interrupts the wait.
+            while answer.status == 503 && polling.pause() {
+                answer = node.http().get(&target);
+            }
             assert!(
                 matches!(answer.status, 200 | 404),
                 "{}\n{}",

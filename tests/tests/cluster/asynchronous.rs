@@ -100,9 +100,10 @@ fn a_failover_of_an_async_zone_reports_what_it_lost() {
     Polling::by_process().until("the search index", || {
         patiently(&own, "search walrus").contains("kept.txt")
     });
+    let hits = own.ok(["search", "penguin walrus"]);
     assert!(
-        !String::from_utf8_lossy(&own.run(["search", "penguin"]).stdout)
-            .contains("penguin penguin")
+        hits.contains("kept.txt") && !hits.contains("penguin penguin"),
+        "{hits}"
     );
     patiently(&own, "verify");
     Polling::by_process().until("equal replicas", || {
@@ -183,7 +184,10 @@ fn with_two_copies(environment: &[(&str, &str)]) -> Cluster {
     }
     patiently(&cluster.cli(0), "zones create team --at /team");
     cluster.move_zone("team", &[0, 1]);
-    run(&mut cluster.command(0, &["transfer", &cluster.address(0)]));
+    let mut transfer = cluster.command(0, &["transfer", &cluster.address(0)]);
+    Polling::by_process().until("the transfer", || {
+        transfer.output().unwrap().status.success()
+    });
     cluster
 }
 

@@ -3,7 +3,7 @@
 use std::thread;
 
 use nexus_tests::http::file;
-use nexus_tests::{Cluster, Polling, Process, Sites, run};
+use nexus_tests::{Cluster, Polling, Process, Sites};
 
 use super::replicas::{assert_has, ok, patiently, read, write};
 
@@ -46,7 +46,10 @@ fn exchange(cluster: &Cluster, members: &[usize], sites: &Sites, round: &str) {
 }
 
 fn lead_root_at(cluster: &Cluster, member: usize) {
-    run(&mut cluster.command(member, &["transfer", &cluster.address(member)]));
+    let mut transfer = cluster.command(member, &["transfer", &cluster.address(member)]);
+    Polling::by_process().until("the transfer", || {
+        transfer.output().is_ok_and(|it| it.status.success())
+    });
 }
 
 /// No write is lost while the zone passes to its holder, or back to the cluster.

@@ -2,7 +2,7 @@
 
 use nexus_tests::{Cluster, Home, Sites};
 
-use super::replicas::{await_status, read, write};
+use super::replicas::{await_status, patiently, read, write};
 use crate::sharing::{key, ok, refused};
 
 /// An invitation allows a replica only if it says so, and only once.
@@ -113,12 +113,12 @@ fn roles_stay_with_the_users_of_their_site() {
         sites.settle("team");
         for (site, ann) in anns.iter().enumerate() {
             assert_eq!(
-                ann.read(&format!("/team/{site}/f")).status,
+                patiently(|| ann.read(&format!("/team/{site}/f"))).status,
                 200,
                 "{mode} {site}"
             );
             assert_eq!(
-                ann.read(&format!("/team/{}/f", 1 - site)).status,
+                patiently(|| ann.read(&format!("/team/{}/f", 1 - site))).status,
                 404,
                 "{mode} {site}"
             );

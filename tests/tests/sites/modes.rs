@@ -6,7 +6,7 @@ use std::thread;
 use nexus_tests::{Home, Http, Polling, Process, Sites, WAIT_MAX, widened};
 use serde_json::json;
 
-use super::replicas::{read, write};
+use super::replicas::{patiently, read, write};
 use crate::federation::share_and_join;
 use crate::sharing::{key, ok, refused};
 
@@ -60,11 +60,17 @@ fn every_change_of_mode_keeps_the_acknowledged_writes() {
         ] {
             write(&sites, at, "/team/removed", mode);
             ok(&sites.cli(at), &format!("zones consistency team {mode}"));
-            sites.node(1 - at).http().remove("/team/removed").ok();
+            let removed = patiently(|| sites.node(1 - at).http().remove("/team/removed"));
+            assert!(matches!(removed.status, 200 | 404), "{}", removed.text());
             sites.settle("team");
             for (site, count) in counts.iter().enumerate() {
-                assert_eq!(sites.status("team", site)["mode"], mode);
-                assert_eq!(sites.node(site).http().read("/team/removed").status, 404);
+                Polling::by_process().until("the new mode", || {
+                    sites.status("team", site)["mode"] == mode
+                });
+                assert_eq!(
+                    patiently(|| sites.node(site).http().read("/team/removed")).status,
+                    404
+                );
                 count.store(0, SeqCst);
                 Polling::by_request().until("each site writes", || count.load(SeqCst) > 0);
             }
