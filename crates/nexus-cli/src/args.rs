@@ -132,6 +132,7 @@ commands! {
     /// Show the sources of a file and the files that were derived from it
     Lineage(lineage::Lineage),
     /// List and resolve the conflicts between the sites of eventual zones
+    #[command(alias = "conflict")]
     Conflicts(conflicts::Conflicts),
     /// Make an earlier version of a file the current version
     Rollback(history::Rollback),
