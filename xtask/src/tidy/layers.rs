@@ -176,7 +176,7 @@ fn may_use(package: &str) -> Result<Option<&'static [&'static str]>, Unplaced> {
         "nexus-mcp" => &[KERNEL, API, SERVICE_API, TYPES, FS, DISPATCH, APP],
         DISPATCH => BELOW_DISPATCH,
         FEDERATION => BELOW_FEDERATION,
-        "nexus-jsonrpc" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
+        "nexus-jsonrpc" | "nexus-s3" => &[KERNEL, API, SERVICE_API, TYPES, DISPATCH],
         PLACEMENT => &[KERNEL, API, SERVICE_API, SERVICES],
         "nexus-sync" => BELOW_SYNC,
         APP => BELOW_APP,

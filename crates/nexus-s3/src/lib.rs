@@ -1,0 +1,1 @@
+//! The S3 gateway, which serves directories as buckets. This crate is internal to Nexus.
