@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clap::{Args, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use nexus_client::{Kind, Result, Trust};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -16,6 +16,7 @@ use crate::app::App;
 use crate::format::rfc3339;
 use crate::io::io_error;
 
+mod install;
 mod message;
 mod relay;
 
@@ -35,12 +36,21 @@ An agent's program starts this command itself, and communicates with it over sta
 output. The node and the API key come from the options, the environment or the profile. All of the
 agent's changes are recorded under one session name, so `nexus undo --session NAME` reverts them.
 
-Example:
+Examples:
+  nexus mcp install claude /project
   claude mcp add nexus --env NEXUS_URL=http://127.0.0.1:2026 --env NEXUS_API_KEY=sk-... -- nexus mcp")]
 pub struct Mcp {
     /// The set of tools to serve
-    #[arg(long, value_enum, default_value_t)]
+    #[arg(long, value_enum, default_value_t, global = true)]
     profile: Profile,
+    #[command(subcommand)]
+    action: Option<Action>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Create a key for an agent's program, and add this server to the program's configuration
+    Install(install::Install),
 }
 
 /// The sets of tools. Each name is also the last segment of its URL on the node.
@@ -57,12 +67,15 @@ enum Profile {
 
 impl Mcp {
     pub(crate) async fn run(self, app: &mut App) -> Result<()> {
+        let profile = self.profile.to_possible_value();
+        let profile = profile.expect("no profile is hidden");
+        if let Some(Action::Install(install)) = self.action {
+            return Box::pin(install.run(app, profile.get_name())).await;
+        }
         let now = rfc3339(app.now);
         let second = now.split('.').next().unwrap_or_default();
         let run = format!("mcp-{second}-{}", std::process::id());
         let out = Arc::new(Out::default());
-        let profile = self.profile.to_possible_value();
-        let profile = profile.expect("no profile is hidden");
         // An MCP connection is with one member of a cluster. Use the last URL, which carries the
         // zone.
         let node = app.url().rsplit(',').next().unwrap_or_default().trim();
