@@ -31,8 +31,17 @@ pub(crate) fn mark_damage(error: Error) -> Error {
 
 pub(crate) fn rolled_back() -> Error {
     Error::conflict(
-        "this site's copy of the zone was restored from a backup, so it must not vote; run `nexus \
-         zones remove-site` at another site and `nexus zones leave --force` here, then join again",
+        "this site's copy of the zone was restored from a backup or an old copy of its data \
+         folder, so it must not vote; run `nexus zones remove-site` at another site and `nexus \
+         zones leave --force` here, then join again",
+    )
+}
+
+pub(crate) fn contradicted() -> Error {
+    Error::conflict(
+        "the other sites have lost changes that this site has, because one of them was started \
+         from an old copy of its data folder; run `nexus zones leave --force` at each site, \
+         compare the copies, and share one again",
     )
 }
 

@@ -26,6 +26,7 @@ mod compaction;
 mod early;
 mod entries;
 mod health;
+mod incarnations;
 mod keys;
 mod lag;
 mod leading;
@@ -143,6 +144,7 @@ pub(crate) struct Group {
     rest: non_root::IdleState,
     election: placed::Election,
     early: early::Early,
+    incarnations: Option<incarnations::Incarnations>,
     revisions: VecDeque<lag::Sample>,
     /// Makes the Raft loop stand still for this long, as in a paused process.
     #[cfg(test)]
@@ -182,11 +184,13 @@ impl Group {
             max_inflight_msgs: 64,
             ..Config::default()
         };
+        let incarnations = incarnations::Incarnations::begin(&mut head, tuning.seed)?;
         let raw = RawNode::new(&config, Entries::new(head, entries), &logger::logger());
         let mut group = Self {
             raw: raw.map_err(|why| unreadable("the log").because(why))?,
             early: early::Early::new(Arc::clone(&out.uncommitted)),
             revisions: VecDeque::new(),
+            incarnations,
             out,
             tuning,
             ticks: 0,
@@ -288,6 +292,7 @@ impl Group {
             return;
         }
         self.tick_async();
+        self.store_incarnations();
         match self.out.root {
             None => self.tick_as_root(),
             Some(_) => self.tick_after_root(),
@@ -365,7 +370,10 @@ impl Group {
         if self.members().removed.contains(&message.from) {
             return Err(removed(message.from));
         }
-        if message.to != self.id() || envelope.recovered_at != self.members().recovered_at {
+        if message.to != self.id()
+            || envelope.recovered_at != self.members().recovered_at
+            || !self.compare_incarnations(message.from, &envelope.incarnations)
+        {
             return Ok(());
         }
         if is_from_leader {
@@ -393,6 +401,10 @@ impl Group {
         }
         self.note_for_election(&message);
         match message.get_msg_type() {
+            MessageType::MsgUnreachable => {}
+            MessageType::MsgAppend if self.contradicts_committed(&message) => {
+                self.failure = Some(crate::error::contradicted());
+            }
             MessageType::MsgSnapshot => self.take_offer(message),
             MessageType::MsgAppend if self.raw.store().bytes() > LOG_BYTES_MAX => {}
             MessageType::MsgTimeoutNow if !self.is_fit() || self.declines() => {}
@@ -401,7 +413,7 @@ impl Group {
                 logger::ignored(self.raw.step(message));
             }
             MessageType::MsgHeartbeat if self.was_rolled_back(message.commit) => {
-                self.failure = Some(crate::error::rolled_back());
+                self.stop_as_restored();
             }
             MessageType::MsgHup if message.log_term > 0 => self.campaign_for(&message),
             MessageType::MsgHup => self.campaign_if_safe(),
@@ -439,6 +451,9 @@ impl Group {
     /// Sends the current head and `entries` to the log task to be persisted.
     fn write(&mut self, clears: bool, entries: Vec<Entry>) {
         self.writes += 1;
+        if let Some(incarnations) = &mut self.incarnations {
+            incarnations.has_news = false;
+        }
         let head = self.raw.store().head.clone();
         // Sending fails only if the task has failed, which stops the replica.
         let _ = self.out.log.send(Write {

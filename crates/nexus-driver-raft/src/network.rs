@@ -9,7 +9,7 @@ use futures::stream::BoxStream;
 use nexus_kernel::Result;
 use raft::eraftpb::{Message, MessageType};
 
-use crate::wire::{BlobName, Finding, Listing, LogEnds, Member, SnapshotPart};
+use crate::wire::{BlobName, Finding, Incarnation, Listing, LogEnds, Member, SnapshotPart};
 
 pub(crate) type SnapshotParts = BoxStream<'static, Result<SnapshotPart>>;
 
@@ -23,6 +23,7 @@ pub(crate) struct Envelope {
     pub(crate) kept_by_all: u64,
     pub(crate) epoch: u64,
     pub(crate) recovered_at: u64,
+    pub(crate) incarnations: Vec<Incarnation>,
 }
 
 impl Envelope {

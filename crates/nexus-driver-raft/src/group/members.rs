@@ -26,15 +26,6 @@ impl Group {
         id == self.id() || heard.is_some_and(|heard| self.ticks - heard <= ELECTION_TICKS as u64)
     }
 
-    /// Returns whether this is a site's member that lacks an entry which it has acknowledged.
-    pub(super) fn was_rolled_back(&self, acknowledged: u64) -> bool {
-        acknowledged > self.raw.raft.raft_log.last_index()
-            && self
-                .members()
-                .get(self.id())
-                .is_some_and(|own| own.site != 0)
-    }
-
     pub(super) fn matched(&self, id: u64) -> u64 {
         self.raw
             .raft

@@ -14,6 +14,8 @@ pub(super) struct Unwritten {
     /// The number of log writes that must be durable first.
     writes: u64,
     changes_vote: bool,
+    /// The count that this member's incarnation reaches with these writes.
+    reached: Option<u64>,
     /// Messages that may be sent only after the writes are durable.
     messages: Vec<Message>,
     snapshot: Option<u64>,
@@ -27,6 +29,7 @@ impl Group {
     /// `Corrupt` if an entry cannot be decoded or this member is quarantined.
     pub(crate) fn advance(&mut self) -> Result<()> {
         self.check_quarantine()?;
+        self.check_not_restored()?;
         self.failure.take().map_or(Ok(()), Err)?;
         // This comes first, so that a term ends before entries from another term change its state.
         self.note_role();
@@ -58,7 +61,9 @@ impl Group {
         }
         let changes_vote = vote_before != (log.head.term, log.head.vote);
         log.append(&entries);
+        let mut reached = None;
         if ready.must_sync() {
+            reached = self.count_write();
             self.write(snapshot.is_some(), entries);
         }
         // A sole voter becomes the leader immediately. If it sent entries before its term was
@@ -84,6 +89,7 @@ impl Group {
             number,
             writes,
             changes_vote,
+            reached,
             messages,
             snapshot,
         });
@@ -104,6 +110,9 @@ impl Group {
         let written = self.written;
         while let Some(round) = self.unwritten.pop_front_if(|round| round.writes <= written) {
             self.raw.on_persist_ready(round.number);
+            if let (Some(incarnations), Some(reached)) = (&mut self.incarnations, round.reached) {
+                incarnations.own.reached = reached;
+            }
             self.send(round.messages);
             if let Some(index) = round.snapshot {
                 self.switch(index);
@@ -137,6 +146,7 @@ impl Group {
             kept_by_all: self.least_kept(),
             epoch: self.members().epoch,
             recovered_at: self.members().recovered_at,
+            incarnations: self.known_incarnations(),
         }
     }
 

@@ -165,6 +165,7 @@ impl Network for Links {
                         kept_by_all: envelope.kept_by_all,
                         epoch: envelope.epoch,
                         recovered_at: envelope.recovered_at,
+                        incarnations: envelope.incarnations,
                     },
                     room,
                 ));

@@ -273,6 +273,7 @@ impl ZoneTransportService for Port {
                 kept_by_all: delivery.kept_by_all,
                 epoch: delivery.epoch,
                 recovered_at: delivery.recovered_at,
+                incarnations: delivery.incarnations,
             };
             self.host
                 .receive(envelope, delivery.address)

@@ -157,6 +157,7 @@ async fn an_erased_replica_elects_no_leader_under_the_old_membership() {
         kept_by_all: 0,
         epoch: 4,
         recovered_at: 0,
+        incarnations: Vec::new(),
     };
     world
         .host(2)
