@@ -84,6 +84,9 @@ pub struct RestoreReport {
     pub secrets: bool,
     /// Descriptions of damaged or missing data. Empty if the zone is intact.
     pub problems: Vec<String>,
+    /// The site that made the backup, if it had joined the zone as a replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
 }
 
 /// Back up all zones to a bucket.

@@ -39,6 +39,10 @@ pub struct Header {
     /// The program that wrote the archive.
     #[prost(string, tag = "6")]
     pub program: String,
+    /// The name under which the exporting site had joined the zone. The zone's roles know that site's
+    /// users by it.
+    #[prost(string, optional, tag = "7")]
+    pub site: Option<String>,
 }
 
 impl Header {

@@ -52,6 +52,8 @@ pub struct ZoneBackup {
     pub(crate) hash: i32,
     pub(crate) created_ns: i64,
     pub(crate) program: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) site: Option<String>,
     pub(crate) chunks: Vec<ChunkName>,
 }
 
@@ -98,6 +100,7 @@ impl ZoneBackup {
             created_ns: self.created_ns,
             secrets: true,
             program: self.program.clone(),
+            site: self.site.clone(),
         }
     }
 }

@@ -232,6 +232,7 @@ impl Run<'_> {
             hash: header.hash,
             created_ns: header.created_ns,
             program: header.program,
+            site: header.site,
             chunks,
         })
     }

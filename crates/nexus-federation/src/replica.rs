@@ -23,6 +23,9 @@ impl Federation {
     #[must_use]
     pub fn listed_as(mut self, listed: Option<&ListedZone>, is_writable: bool) -> Self {
         self.joined_as = listed.and_then(|zone| zone.site.clone());
+        if let Some(site) = &self.joined_as {
+            self.zone.set_site(site);
+        }
         self.is_confined = listed.is_some_and(|zone| zone.is_confined);
         self.leads_sites = listed
             .is_some_and(ListedZone::is_shared)

@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     pub quota_locks: QuotaLocks,
     /// Limits the number of concurrent exports.
     pub exports: Arc<Semaphore>,
+    /// The name under which this site joined the zone, which exports record.
+    pub site: OnceLock<String>,
     /// Reports which unreferenced blobs a backup still needs.
     pub retained: OnceLock<Arc<dyn RetainedContents>>,
     /// Held while blobs are being deleted.

@@ -162,6 +162,12 @@ impl Zone {
         })
     }
 
+    /// Sets the name under which this site joined the zone, so that exports record it.
+    #[doc(hidden)]
+    pub fn set_site(&self, name: &str) {
+        self.shared.site.get_or_init(|| name.to_owned());
+    }
+
     /// Raises the format of a root zone, before it lists a zone that has replicas at other sites.
     ///
     /// # Errors
@@ -333,6 +339,7 @@ async fn open_shared(
         file_locks: FileLocks::default(),
         quota_locks: QuotaLocks::default(),
         exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
+        site: std::sync::OnceLock::new(),
         retained: OnceLock::new(),
         deleting: Arc::default(),
         housekeeping: OnceLock::new(),

@@ -40,6 +40,7 @@ pub(crate) async fn import_stream(
         zone: zone.to_owned(),
         revision: imported.header.revision(),
         secrets: imported.header.secrets,
+        site: imported.header.site,
         problems: problem.into_iter().collect(),
     })
 }

@@ -150,7 +150,7 @@ impl Restore {
                 zone: name.clone(),
                 revision: Revision(backup.revision),
                 secrets: true,
-                problems: Vec::new(),
+                ..RestoreReport::default()
             });
         }
         if self.is_in_place && backup.zone.id_in_bucket.is_some() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use nexus_api::{ImportZone, RestoreReport};
 use nexus_kernel::{ByteStream, Error, Kind, Outcome, Result};
 use nexus_service_api::Context;
+use nexus_services::register::check_label;
 use nexus_services::task::run_to_completion;
 use nexus_services::zones::{ListedZone, ZoneList};
 
@@ -41,7 +42,11 @@ impl Zones {
             };
             let filled = filled.await;
             let swapped = match &filled {
-                Ok(_) => self.swap(&who, &staged, &request).await,
+                Ok(report) => {
+                    let mut staged = ListedZone::clone(&staged);
+                    staged.site.clone_from(&report.site);
+                    self.swap(&who, &staged, &request).await
+                }
                 Err(_) if job.may_resume() => return filled,
                 Err(_) => Ok(()),
             };
@@ -144,6 +149,9 @@ impl Zones {
         let _stays_here = present.as_ref().map(|open| open.zone.requests.hold());
         let replaced = present.as_ref().map(|open_zone| &open_zone.zone.app.zone);
         let report = self.host.import(staged, name, archive, replaced).await?;
+        if let Some(site) = &report.site {
+            check_label("site", site)?;
+        }
         if let (Some(problem), Ok(_)) = (report.problems.first(), self.list.find(name)) {
             return Err(Error::corrupt(
                 "the zone was not replaced, because its backup is incomplete; use another backup, \

@@ -118,6 +118,7 @@ impl Session {
             hash: hash.into(),
             created_ns: self.zone.config.clock.now().0,
             secrets: options.secrets,
+            site: self.zone.site.get().cloned(),
             program: concat!("nexus ", env!("CARGO_PKG_VERSION")).into(),
         }
     }

@@ -8,7 +8,7 @@ messages! {
     }
     BackupStatus = BackupStatus { last, every_seconds, error, }
     PrunedBackups = PrunedBackups { removed, kept, objects, }
-    RestoreReport = RestoreReport { zone, revision, secrets, problems, }
+    RestoreReport = RestoreReport { zone, revision, secrets, problems, site, }
 }
 
 requests! {

@@ -69,6 +69,12 @@ impl ZoneList {
                 bucket: staged.bucket.clone(),
                 voter: staged.voter,
                 holder: staged.holder,
+                site: old
+                    .as_deref()
+                    .filter(|it| !it.destroyed)
+                    .unwrap_or(staged)
+                    .site
+                    .clone(),
                 is_confined: staged.is_confined || old.as_ref().is_some_and(|it| it.is_confined),
                 destroyed: false,
                 unfinished: false,
