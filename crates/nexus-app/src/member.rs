@@ -32,6 +32,7 @@ mod orders;
 mod refusals;
 mod root_keys;
 mod routing;
+mod versions;
 
 pub use contracts::{Condition, Link, Replication};
 pub use routing::{Entered, Patience, Route};
@@ -81,7 +82,7 @@ pub struct MemberZones {
     /// When each zone last failed to open, by id.
     failures: Mutex<HashMap<String, Instant>>,
     is_drained: AtomicBool,
-    are_all_upgraded: AtomicBool,
+    versions: versions::Versions,
 }
 
 #[compile_once]
@@ -104,7 +105,7 @@ impl MemberZones {
             root: watch::Sender::default(),
             root_keys: root_keys::RootKeys::default(),
             failures: Mutex::default(),
-            are_all_upgraded: AtomicBool::new(false),
+            versions: versions::Versions::default(),
             is_drained: AtomicBool::new(false),
         }
     }

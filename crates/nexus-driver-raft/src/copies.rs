@@ -93,20 +93,7 @@ impl ZoneCopies {
     /// `Conflict` if a member runs a version without async mode, or cannot be asked.
     pub async fn check_versions(&self) -> Result<()> {
         let members = self.leader.replica.members.borrow().members.clone();
-        for member in &members {
-            let message = match self.acknowledged_by(member).await {
-                Some(Some(_)) => continue,
-                Some(None) => {
-                    "a member runs a version of Nexus without async mode; upgrade it first"
-                }
-                None => {
-                    "a member has not confirmed that its version has async mode; start it or move \
-                     the zone off it, and try again"
-                }
-            };
-            return Err(Error::conflict(message).with("node", &member.address));
-        }
-        Ok(())
+        check_versions(&self.leader, &members).await
     }
 
     /// Changes the mode. After a change to strong mode, a quorum has every acknowledged change.
@@ -286,7 +273,6 @@ impl ZoneCopies {
         let noted = self
             .acknowledged_by(member)
             .await
-            .flatten()
             .filter(|it| it.term <= term)?;
         let last = if noted.term == term {
             noted.revision
@@ -296,19 +282,42 @@ impl ZoneCopies {
         Some(last.max(failover.kept).min(failover.skipped_until))
     }
 
-    /// Returns `None` if the member cannot be asked or has no log of the zone, and `Some(None)` if it
-    /// runs a version without async mode.
-    async fn acknowledged_by(&self, member: &Member) -> Option<Option<Acknowledged>> {
+    /// Returns `None` if the member cannot be asked or has no log of the zone.
+    async fn acknowledged_by(&self, member: &Member) -> Option<Acknowledged> {
         let (replica, zone) = (&self.leader.replica, &*self.leader.replica.zone);
         if member.id == self.id {
             let head = Log::head(&*replica.disk.log(), zone).await.ok()?;
-            return Some(Some(head.acknowledged.unwrap_or_default()));
+            return Some(head.acknowledged.unwrap_or_default());
         }
         let asking = replica.network.logs(member, vec![zone.to_owned()]);
         let logs = timeout(ASK_WITHIN, asking).await.ok()?.ok()?;
-        let noted = logs.acknowledged.get(zone).copied();
-        (noted.is_some() || logs.ends.contains_key(zone)).then_some(noted)
+        logs.acknowledged.get(zone).copied()
     }
+}
+
+/// Checks that these members run a version with async mode. Only such a version reports what it has
+/// acknowledged in the root zone, of which every member has a log.
+pub(crate) async fn check_versions(leader: &Leadership, members: &[Member]) -> Result<()> {
+    let own = leader.replica.ask(|group| Ok(group.id())).await?;
+    for member in members {
+        if member.id == own {
+            continue;
+        }
+        let asking = leader
+            .replica
+            .network
+            .logs(member, vec![crate::ROOT.to_owned()]);
+        let message = match timeout(ASK_WITHIN, asking).await {
+            Ok(Ok(logs)) if !logs.acknowledged.is_empty() => continue,
+            Ok(Ok(_)) => "a member runs a version of Nexus without async mode; upgrade it first",
+            _ => {
+                "a member has not confirmed that its version has async mode; start it or keep \
+                 the zone off it, and try again"
+            }
+        };
+        return Err(Error::conflict(message).with("node", &member.address));
+    }
+    Ok(())
 }
 
 fn former_leader(failover: &Failover) -> Option<(&Member, u64)> {

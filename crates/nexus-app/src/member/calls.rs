@@ -5,16 +5,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join_all;
 use nexus_api::{NewKey, ROOT_ZONE, Refusal, ZoneInfo};
 use nexus_client::{Client, Options, error_from_detail};
 use nexus_federation::SentPrincipal;
 use nexus_federation::mechanisms::{SiteId, SiteInfo, SiteLink};
-use nexus_kernel::{Error, Kind, Outcome, Result};
+use nexus_kernel::{Error, Outcome, Result};
 use nexus_macros::compile_once;
 use nexus_placement::{Closed, Member, NodeId, Nodes, Order, Report, Update, shown};
 use nexus_proto::Wire;
@@ -26,16 +24,12 @@ use nexus_services::zones::ListedZone;
 use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
 
 use super::{Entered, MemberZones, Patience, Route, refusals};
 use crate::errors::{in_zone, moving, stopping};
 use crate::site_groups::HolderCall;
 use crate::zones::{Owner, info};
 use crate::{ConsistencyLevel, ServedZone};
-
-/// How long the members have to say whether they have been upgraded.
-const PROBE_WITHIN: Duration = Duration::from_secs(2);
 
 const SUCCEEDED: u8 = 0;
 const FAILED: u8 = 1;
@@ -385,33 +379,12 @@ Error::unavailable(message).with("node", shown(node)).because(error)
         }
     }
 
-    /// Returns whether a running member lacks transactions across zones. Once none does, the members
-    /// are not asked again.
+    /// Makes a call that only a version with transactions across zones understands.
     #[compile_once]
-    pub(crate) async fn has_older_member(self: &Arc<Self>) -> bool {
-        if self.are_all_upgraded.load(Ordering::Relaxed) {
-            return false;
-        }
-        let mut probes = Vec::new();
-        for member in self
-            .cluster
-            .members()
-            .into_iter()
-            .filter(|it| !it.is_witness)
-        {
-            probes.push(timeout(
-                PROBE_WITHIN,
-                self.send(member.id, Call::HasTransactions, Bytes::new()),
-            ));
-        }
-        let responses = join_all(probes).await;
-        // An older version refuses the connection, or cannot read the call.
-        let mut errors = responses
-            .into_iter()
-            .filter_map(|it| it.ok()?.flatten().err());
-        let has_older = errors.any(|it| matches!(it.kind(), Kind::Unsupported | Kind::Corrupt));
-        self.are_all_upgraded.store(!has_older, Ordering::Relaxed);
-        has_older
+    pub(super) async fn probe(self: &Arc<Self>, node: NodeId) -> Result<()> {
+        self.send(node, Call::HasTransactions, Bytes::new())
+            .await?
+            .map(drop)
     }
 
     /// Makes the leader of a new zone create it.

@@ -8,7 +8,9 @@ use nexus_kernel::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Host, ZoneRequest};
+use crate::async_rows::is_async;
 use crate::config::TICK;
+use crate::copies::check_versions;
 use crate::error::{check_epoch, no_zone_leader, not_assigned, zone_lost};
 use crate::group::Role;
 use crate::leadership::Leadership;
@@ -139,6 +141,7 @@ impl Host {
         let mut led = elect(replica.clone(), epoch, false).await?;
         loop {
             check_epoch(epoch, self.assigned_epoch(zone))?;
+            check_newcomers(&led, &voters).await?;
             let voters = Arc::clone(&voters);
             let moved = replica
                 .ask(move |group| group.move_to(epoch, &voters))
@@ -166,6 +169,16 @@ impl Host {
         });
         self.ask(zone, |reply| ZoneRequest::Recover(alone, reply))
             .await
+    }
+}
+
+/// Keeps an async zone off the members that could not take it over.
+async fn check_newcomers(led: &Leadership, voters: &[Member]) -> Result<()> {
+    let mut new = voters.to_vec();
+    new.retain(|it| led.replica.members.borrow().get(it.id).is_none());
+    match !new.is_empty() && is_async(&*led.term.rows).await? {
+        true => check_versions(led, &new).await,
+        false => Ok(()),
     }
 }
 

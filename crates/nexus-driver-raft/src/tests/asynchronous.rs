@@ -170,3 +170,19 @@ fn only_the_latest_failovers_are_remembered() {
         [false, false, true, true, false]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_async_zone_stays_off_an_older_member() {
+    let world = World::new(SharedRng::without_delays(), 1 << 20, false).await;
+    world.place(&[]).await;
+    world.grow(3, 0).await;
+    world.found_on(ZONE, &[1, 2]).await.unwrap();
+    world.weather.lock().older = Some(3);
+    let (_leader, copies) = open(&world, 1).await;
+    copies.check_versions().await.unwrap();
+    copies.set_async(true).await.unwrap();
+    let refusal = world.move_to(ZONE, &[1, 2, 3]).await.unwrap_err();
+    assert!(refusal.message().contains("upgrade it"), "{refusal}");
+    world.weather.lock().older = None;
+    world.move_to(ZONE, &[1, 2, 3]).await.unwrap();
+}

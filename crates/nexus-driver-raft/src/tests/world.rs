@@ -79,6 +79,8 @@ pub(super) struct NetworkFaults {
     pub(super) cut: BTreeSet<(u64, u64)>,
     /// One in so many messages is lost, and as many come twice.
     pub(super) losses: Option<usize>,
+    /// The member that responds like a version without async mode.
+    pub(super) older: Option<u64>,
 }
 
 pub(super) struct World {
@@ -389,7 +391,15 @@ impl Network for Wire {
     }
 
     async fn logs(&self, from: &Member, zones: Vec<String>) -> Result<LogEnds> {
-        self.call(from).await?.logs(zones).await
+        let mut logs = self.call(from).await?.logs(zones).await?;
+        if self
+            .world
+            .upgrade()
+            .is_some_and(|it| it.weather.lock().older == Some(from.id))
+        {
+            logs.acknowledged.clear();
+        }
+        Ok(logs)
     }
 
     async fn check(&self, leader: &Member, zone: &str) -> Result<Vec<Finding>> {

@@ -1,0 +1,62 @@
+//! Finds out whether all members have transactions across zones and replicas at other sites.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use nexus_kernel::Kind;
+use nexus_placement::NodeId;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::MemberZones;
+
+/// How long the members have to say whether they have been upgraded.
+const PROBE_WITHIN: Duration = Duration::from_secs(2);
+/// A member that did not answer is not asked for this multiple of the time that the attempt took, so
+/// that it delays few requests.
+const PAUSE_FACTOR: u32 = 15;
+
+#[derive(Default)]
+pub(super) struct Versions(Mutex<HashMap<NodeId, Known>>);
+
+enum Known {
+    Upgraded,
+    Unreachable { ask_at: Instant },
+}
+
+impl MemberZones {
+    /// Returns whether a running member has an older version.
+    #[nexus_macros::compile_once]
+    pub(crate) async fn has_older_member(self: &Arc<Self>) -> bool {
+        let mut probes = Vec::new();
+        for member in self.cluster.members() {
+            let is_due = match self.versions.0.lock().get(&member.id) {
+                Some(Known::Upgraded) => false,
+                Some(Known::Unreachable { ask_at }) => *ask_at <= Instant::now(),
+                None => !member.is_witness,
+            };
+            if is_due {
+                probes.push(self.is_older(member.id));
+            }
+        }
+        join_all(probes).await.contains(&true)
+    }
+
+    async fn is_older(self: &Arc<Self>, node: NodeId) -> bool {
+        let begun = Instant::now();
+        let known = match timeout(PROBE_WITHIN, self.probe(node)).await {
+            Ok(Ok(())) => Known::Upgraded,
+            // An older version refuses the connection, or cannot read the call.
+            Ok(Err(error)) if matches!(error.kind(), Kind::Unsupported | Kind::Corrupt) => {
+                return true;
+            }
+            _ => Known::Unreachable {
+                ask_at: begun + begun.elapsed() * PAUSE_FACTOR,
+            },
+        };
+        self.versions.0.lock().insert(node, known);
+        false
+    }
+}
