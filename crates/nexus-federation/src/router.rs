@@ -41,7 +41,20 @@ pub use uploading::upload_state;
 /// During a split, a streamed content of up to this size is kept, so that its write can be repeated.
 const REPEATABLE_BYTES_MAX: usize = 4 << 20;
 
-const SEVERAL_ZONES: &str = "the paths are in different zones, and this operation works in one zone; copy the files to one zone first";
+/// Where the paths of a request lead.
+pub(crate) enum Route {
+    Here,
+    Through(Point),
+    /// To several zones, one of which is beyond this mount point.
+    Apart(Point),
+}
+
+pub(crate) fn several_zones(point: &Point) -> Error {
+    point.across(
+        "the paths are in different zones, and this operation works in one zone; copy the files \
+         to one zone first",
+    )
+}
 
 #[derive(Clone, nexus_macros::SendSync)]
 pub(crate) struct Router {
@@ -123,34 +136,33 @@ impl Router {
             self.check_stays(&caller.context, &mut request).await?;
             return self.space.own().dispatch(caller, request).await;
         };
-        match self.locate(&caller.context, rule, &mut request).await {
-            Ok(Some(point)) => point.dispatch(caller, request).await,
-            Ok(None) => self.space.own().dispatch(caller, request).await,
-            Err(error)
-                if error.message() == SEVERAL_ZONES
-                    && (request.get::<Batch>().is_some() || request.get::<Rename>().is_some()) =>
+        match self.locate(&caller.context, rule, &mut request).await? {
+            Route::Through(point) => point.dispatch(caller, request).await,
+            Route::Here => self.space.own().dispatch(caller, request).await,
+            Route::Apart(_)
+                if request.get::<Batch>().is_some() || request.get::<Rename>().is_some() =>
             {
                 self.across_zones(caller, request).await
             }
-            Err(error) => Err(error),
+            Route::Apart(point) => Err(several_zones(&point)),
         }
     }
 
-    /// Returns the mount point that a request passes through, after making its paths relative to it.
+    /// Finds the route of a request. If that is one mount point, the paths become relative to it.
     pub(crate) async fn locate(
         &self,
         who: &Context,
         rule: &Rule,
         request: &mut AnyRequest,
-    ) -> Result<Option<Point>> {
+    ) -> Result<Route> {
         let is_change = request.row.right != Right::Read;
         let parts = (rule.parts)(request);
         if let Some(resource) = parts.resource {
             let Some((inner, ino)) = split_resource(resource) else {
-                return Ok(None);
+                return Ok(Route::Here);
             };
             resource.truncate(inner.len());
-            return self.space.point(who, ino).await.map(Some);
+            return self.space.point(who, ino).await.map(Route::Through);
         }
         let (mut found, mut stays, mut rests) = (None::<Point>, false, Vec::new());
         for (path, enters) in parts.paths {
@@ -164,11 +176,11 @@ impl Router {
             }
         }
         match found {
-            Some(point) if stays => Err(point.across(SEVERAL_ZONES)),
-            None if is_change => check_fences(who).map(|()| None),
+            Some(point) if stays => Ok(Route::Apart(point)),
+            None if is_change => check_fences(who).map(|()| Route::Here),
             found => {
                 rests.into_iter().for_each(|(path, rest)| *path = rest);
-                Ok(found)
+                Ok(found.map_or(Route::Here, Route::Through))
             }
         }
     }

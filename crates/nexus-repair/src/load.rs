@@ -192,7 +192,7 @@ fn may_return(key: &[u8], origin: Origin) -> bool {
     match key {
         // Leases, and work in progress that would delete or overwrite data if it ran again.
         [b'k' | b'o' | b'q', ..] | keys::COLLECTING => false,
-        _ if key.starts_with(UPLOADS) || key.starts_with(b"sintents/") => false,
+        _ if key.starts_with(UPLOADS) || keys::is_intent(key) => false,
         // API keys from before zone format 6, which no log record can confirm.
         _ if key.starts_with(b"skey/") => false,
         // These rows have no history, and those of different times do not fit together.

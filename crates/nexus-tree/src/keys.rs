@@ -547,6 +547,14 @@ pub fn parse_descendant(key: &[u8]) -> Option<(u64, Revision)> {
     Some((u64::from_be_bytes(*ino), stamp))
 }
 
+/// The prefix of the settings that record the intended changes of attached stores.
+pub const INTENTS: &str = "intents/";
+
+pub fn is_intent(key: &[u8]) -> bool {
+    key.strip_prefix(b"s")
+        .is_some_and(|name| name.starts_with(INTENTS.as_bytes()))
+}
+
 pub fn setting(name: &str) -> Bytes {
     Key::tag(b's', name.len()).text(name).done()
 }

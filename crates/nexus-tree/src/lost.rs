@@ -47,5 +47,8 @@ pub fn needs_quorum(key: &[u8]) -> bool {
     matches!(key.first(), Some(b'r' | b'k'))
         || key == keys::NEXT_INO
         || key == keys::NEXT_PART
+        // No failover undoes the change in an attached store that follows an intent. The zone may
+        // then have the only copy of a file that was moved out of that store.
+        || keys::is_intent(key)
         || crate::prepared::is_transaction_row(key)
 }

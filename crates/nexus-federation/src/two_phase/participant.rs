@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::{BatchPart, Destination, LocateZones, TransactionCall};
 use crate::calls::{Call, encode};
 use crate::records::Target;
-use crate::router::Router;
+use crate::router::{Route, Router, several_zones};
 use crate::rules::rule_of;
 use crate::site::Site;
 
@@ -80,12 +80,13 @@ impl Router {
         let (is_for_here, mut request) = (part.zone == site.state.name, AnyRequest::new(part));
         let rule = rule_of(&request).expect("a part crosses mounts");
         let answer = match self.locate(&caller.context, rule, &mut request).await? {
-            Some(point) => point.dispatch(caller, request).await?,
-            None if is_for_here => {
+            Route::Apart(point) => return Err(several_zones(&point)),
+            Route::Through(point) => point.dispatch(caller, request).await?,
+            Route::Here if is_for_here => {
                 site.check_may_take_part()?;
                 self.space.own().dispatch(caller, request).await?
             }
-            None => {
+            Route::Here => {
                 let error =
                     Error::conflict("a mount changed during the change across zones; try again");
                 return Err(error.with(MAY_RESTART, true));

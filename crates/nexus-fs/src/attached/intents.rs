@@ -18,12 +18,10 @@ use super::listing::Dir;
 use super::registry::{AttachedStore, AttachedStores};
 use crate::etag::Etag;
 use crate::external::NameChange;
-use crate::keys;
+use crate::keys::{self, INTENTS};
 use crate::records::InodeRecord;
 use crate::types::FileKind;
 
-/// The prefix of the zone settings that hold intents.
-const SETTINGS: &str = "intents/";
 /// The number of intents read at a time.
 const PAGE: usize = 1_000;
 
@@ -148,7 +146,7 @@ impl Author {
 
 impl Intent {
     fn row(&self) -> Bytes {
-        keys::setting(&format!("{SETTINGS}{}", self.number))
+        keys::setting(&format!("{INTENTS}{}", self.number))
     }
 
     /// Returns the operation that deletes this intent.
@@ -276,7 +274,7 @@ impl AttachedStores {
         let settings = self.settings()?;
         let mut after = None;
         loop {
-            let page = settings.list(SETTINGS, after.as_deref(), PAGE).await?;
+            let page = settings.list(INTENTS, after.as_deref(), PAGE).await?;
             let Some(last) = page.last() else {
                 return Ok(());
             };

@@ -315,9 +315,7 @@ impl ZoneDisk for ZoneFiles {
     }
 
     fn needs_quorum(&self, key: &[u8]) -> bool {
-        // An intent precedes a change in an attached store, which no failover undoes. The zone may
-        // then have the only copy of a file that was moved out of that store.
-        nexus_fs::needs_quorum(key) || key.starts_with(b"sintents/")
+        nexus_fs::needs_quorum(key)
     }
 
     async fn close_state(&self, generation: u64) -> Result<()> {

@@ -296,9 +296,10 @@ impl SharedZones for Raft {
         let term = self.lead(id).await?;
         led(
             term,
-            self.config.lease_reads,
-            self.config.waits_for_all(name),
-            true,
+            Scope::Cluster {
+                by_lease: self.config.lease_reads,
+                on_all: self.config.waits_for_all(name),
+            },
         )
         .await
     }
@@ -327,29 +328,36 @@ impl SharedZones for Raft {
     }
 }
 
+/// What a zone's Raft group spans.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    Cluster {
+        /// Whether reads rely on the leader's lease.
+        by_lease: bool,
+        /// Whether contents must reach all members.
+        on_all: bool,
+    },
+    Sites,
+}
+
 /// Returns the stores of a zone that this node leads, in the zone's consistency mode.
-pub(super) async fn led(
-    term: Leadership,
-    by_lease: bool,
-    on_all: bool,
-    in_cluster: bool,
-) -> Result<SharedZone> {
+pub(super) async fn led(term: Leadership, scope: Scope) -> Result<SharedZone> {
     let copies = Arc::new(RaftCopies {
         zone: ZoneCopies::open(term.clone(), SystemClock.now()).await?,
-        in_cluster,
+        in_cluster: matches!(scope, Scope::Cluster { .. }),
     });
     // Every request passes the read barrier, which confirms the term, so the metastore need not
     // confirm it again.
     let metastore = term.metastore_unconfirmed();
-    let objects = match on_all {
-        true => term.objects_on_all(),
-        false => term.objects(),
+    let objects = match scope {
+        Scope::Cluster { on_all: true, .. } => term.objects_on_all(),
+        _ => term.objects(),
     };
     Ok(SharedZone {
         stores: Stores { metastore, objects },
         barrier: Arc::new(LeaderBarrier {
             term,
-            by_lease,
+            by_lease: matches!(scope, Scope::Cluster { by_lease: true, .. }),
             copies,
         }),
         is_read_only: false,

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::folder::Folder;
 use crate::drivers::clock;
 use crate::drivers::member_disk::MemberDisk;
-use crate::drivers::raft::{followed, led};
+use crate::drivers::raft::{Scope, followed, led};
 
 const PIPE_BYTES: usize = 64 << 10;
 /// The interval at which the leader and the free space are checked.
@@ -136,7 +136,7 @@ impl Member {
             *self.opened.lock() = Some(Opened::Leader {
                 term: term.number(),
             });
-            return Box::pin(led(term, false, false, false)).await;
+            return Box::pin(led(term, Scope::Sites)).await;
         }
         let following = self.cluster.follow_unconfirmed().await?;
         if following.metastore().sync().await? == Revision::ZERO {
