@@ -1,10 +1,7 @@
 //! Applies a zone's consistency mode to its writes: it admits them unless the mode is being changed,
 //! and says in their responses how far they have been replicated.
 
-use nexus_api::{
-    AcquireLock, BatchChanged, Changed, Consistency, Edited, MergedWrite, ReplicationLevel,
-    RevokeKey, Right, Verb,
-};
+use nexus_api::{AcquireLock, Consistency, ReplicationLevel, RevokeKey, Right, Verb};
 use nexus_dispatch::requests::{ExportArchive, Raw};
 use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_kernel::Result;
@@ -66,18 +63,6 @@ impl AdmittedWrite {
         if [self.mode, self.zone.mode()] == [Consistency::Strong; 2] {
             return;
         }
-        let level = Some(ReplicationLevel::Local);
-        if let Some(changed) = answer.get_mut::<Changed>() {
-            changed.replication = level;
-        } else if let Some(written) = answer.get_mut::<MergedWrite>() {
-            written.changed.replication = level;
-        } else if let Some(batch) = answer.get_mut::<BatchChanged>() {
-            batch
-                .changes
-                .iter_mut()
-                .for_each(|it| it.replication = level);
-        } else if let Some(edited) = answer.get_mut::<Edited>() {
-            edited.replication = edited.revision.and(level);
-        }
+        answer.visit_replication(&|level| *level = Some(ReplicationLevel::Local));
     }
 }

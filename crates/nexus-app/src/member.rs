@@ -128,6 +128,7 @@ impl MemberZones {
         tokio::join!(
             self.recheck_root_keys(),
             owner.clone().keep_awake(),
+            owner.clone().measure_lag(),
             owner.close_idle(),
             handles,
             mounts
@@ -223,6 +224,12 @@ impl MemberZones {
             .entries()
             .filter(|it| self.leads(it))
             .count()
+    }
+
+    /// Returns the metrics of lag and loss for the zones that this member leads.
+    #[must_use]
+    pub fn replication_metrics(&self) -> Vec<crate::Sample> {
+        self.open.replication.lock().clone()
     }
 
     /// Returns whether this member may have a replica of a zone that another leads.

@@ -4,6 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use nexus_api::ZoneStatus;
 use tracing::Span;
 
 use crate::handles::Handles;
@@ -94,7 +95,32 @@ impl Gauges for ZoneGauges {
             "zone_quota_used_ratio_max": Gauge(zones.upgrade().map_or(0.0, |zones| zones.fullest_quota())),
                 "The largest share of its quota of files, bytes or storage that an open zone uses";
         };
+        if let Some(zones) = zones.upgrade() {
+            all.extend_from_slice(&zones.open.replication.lock());
+        }
         all.extend(app.gauges.sample());
         all
+    }
+}
+
+/// Sums up the statuses of the zones that a node leads.
+pub(crate) fn replication_samples(zones: &[ZoneStatus]) -> Vec<Sample> {
+    let copies = zones.iter().flat_map(|it| &it.copies);
+    let lag_ms = copies.clone().filter_map(|it| it.lag_ms).max().unwrap_or(0);
+    let behind = copies.filter_map(|it| it.behind).max().unwrap_or(0);
+    let losses = zones.iter().flat_map(|it| &it.lost);
+    let unknown = losses.clone().filter(|it| it.last.is_none()).count();
+    let lost = losses
+        .filter_map(|it| it.last?.saturating_add(1).checked_sub(it.first))
+        .fold(0, u64::saturating_add);
+    samples! {
+        "replication_lag_seconds": Gauge(lag_ms as f64 / 1e3),
+            "Age of the oldest change that a copy lacks, in the open async, eventual and shared zones that this node leads";
+        "replication_lag_changes": Gauge(behind as f64),
+            "The most changes that a copy lacks, in the open async, eventual and shared zones that this node leads";
+        "replication_lost_revisions": Gauge(lost as f64),
+            "Revisions that failovers are known to have lost, in the open async zones that this node leads";
+        "replication_unknown_losses": Gauge(unknown as f64),
+            "Failovers whose former leader has not reported what was lost, in the open async zones that this node leads";
     }
 }

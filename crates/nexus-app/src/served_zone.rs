@@ -143,6 +143,15 @@ impl ServedZone {
                 let waking = Owner::Root(self.clone(), Arc::clone(zones)).keep_awake();
                 tokio::spawn(self.app.closing.clone().run_until_cancelled_owned(waking));
             }
+            if self.services.member.is_none() {
+                let measuring = Owner::Root(self.clone(), Arc::clone(zones)).measure_lag();
+                tokio::spawn(
+                    self.app
+                        .closing
+                        .clone()
+                        .run_until_cancelled_owned(measuring),
+                );
+            }
             self.start_backups();
         }
         self.start_closing_idle_zones();

@@ -20,6 +20,7 @@ use crate::member::MemberZones;
 use crate::read_barrier::ConsistencyLevel;
 use crate::{App, ServedZone, Services};
 
+mod lag;
 mod open_zone;
 mod owner;
 mod registry;
@@ -122,7 +123,7 @@ pub struct Zones {
     list: Arc<ZoneList>,
     host: Arc<dyn ZoneHost>,
     /// In a cluster it provides only the locks, because the members open the zones.
-    open: Registry,
+    pub(crate) open: Registry,
     cluster: Option<(Arc<MemberZones>, Arc<Coordinator>)>,
     /// Present if this node can hold replicas of zones that span sites.
     #[doc(hidden)]

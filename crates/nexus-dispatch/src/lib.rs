@@ -16,6 +16,7 @@ mod etags;
 mod mounts;
 mod namespace;
 mod remote;
+mod replication;
 mod request;
 pub mod requests;
 mod zone_client;
@@ -28,6 +29,7 @@ pub use etags::{expected_etag, unquoted};
 pub use namespace::{Namespace, SYSTEM_DIRECTORY};
 pub use nexus_client::Client;
 pub use remote::Remote;
+pub use replication::ReplicationNote;
 pub use request::{AnyAnswer, AnyRequest, Items, Request};
 pub use zone_client::ZoneClient;
 

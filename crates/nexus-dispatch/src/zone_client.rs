@@ -9,7 +9,9 @@ use nexus_kernel::Result;
 use nexus_proto::Wire;
 use nexus_service_api::Context;
 
-use crate::{Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, Request};
+use crate::{
+    Answering, AnyRequest, Caller, Dispatcher, Idempotency, Items, ReplicationNote, Request,
+};
 
 /// A handle that sends requests to a zone as one caller. It is the only access that a protocol has
 /// to the zone.
@@ -39,6 +41,13 @@ impl ZoneClient {
     pub fn via(mut self, via: Vec<u64>) -> Self {
         self.caller.via = via;
         self
+    }
+
+    /// Begins to note how far the changes of this client are replicated.
+    pub fn note_replication(&mut self) -> Arc<ReplicationNote> {
+        let note = Arc::new(ReplicationNote::new(Arc::clone(&self.dispatcher)));
+        self.dispatcher = note.clone();
+        note
     }
 
     /// Returns the context of the caller.

@@ -107,6 +107,8 @@ pub(crate) struct Written {
     version: u64,
     modified_at: TypedTime,
     size: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replication: Option<&'static str>,
 }
 
 impl From<Stat> for Written {
@@ -116,6 +118,7 @@ impl From<Stat> for Written {
             version: stat.version,
             modified_at: TypedTime(stat.modified),
             size: stat.size,
+            replication: None,
         }
     }
 }
@@ -129,11 +132,14 @@ struct WrittenTwice<'a> {
     bytes_written: &'a Written,
 }
 
-fn written(changed: Changed) -> Written {
-    changed
+pub(crate) fn written(changed: Changed) -> Written {
+    let stat = changed
         .stat
-        .expect("a successful write returns the file's attributes")
-        .into()
+        .expect("a successful write returns the file's attributes");
+    Written {
+        replication: changed.replication.map(|it| it.as_str()),
+        ..stat.into()
+    }
 }
 
 async fn write_file(call: &Call, path: String, content: Bytes, options: WriteOptions) -> Outcome {
@@ -255,7 +261,7 @@ pub(crate) async fn edit(call: &Call, request: Edits) -> Outcome {
     let edited = call.run(edit).await?;
     let applied_count = edited.matches.iter().filter(|found| found.applied).count();
     let stat = Written::from(edited.stat);
-    Reply::of(&json!({
+    let mut result = json!({
         "success": edited.applied,
         "preview": preview,
         "diff": edited.diff,
@@ -266,7 +272,11 @@ pub(crate) async fn edit(call: &Call, request: Edits) -> Outcome {
         "version": stat.version,
         "size": stat.size,
         "modified_at": stat.modified_at,
-    }))
+    });
+    if let Some(level) = edited.replication {
+        result["replication"] = level.as_str().into();
+    }
+    Reply::of(&result)
 }
 
 fn matched(found: &EditMatch) -> Value {

@@ -3,6 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use nexus_api::ReplicationLevel;
 use nexus_kernel::{Error, Outcome};
 use rmcp::model::{CallToolResult, ContentBlock};
 
@@ -28,6 +29,18 @@ impl From<Answer> for CallToolResult {
         };
         Self::success(vec![content])
     }
+}
+
+/// Adds how far a tool's changes have been replicated, unless their zone is strong.
+pub(crate) fn with_replication(
+    mut result: CallToolResult,
+    level: Option<ReplicationLevel>,
+) -> CallToolResult {
+    if let Some(level) = level.map(ReplicationLevel::as_str) {
+        let note = format!("[replication: {level}; other copies may not have this change yet]");
+        result.content.push(ContentBlock::text(note));
+    }
+    result
 }
 
 /// Converts an error into a tool result for the agent to read.

@@ -17,7 +17,7 @@ use rmcp::model::{
 use rmcp::service::{RequestContext, SubscriptionContext};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 
-use crate::answer::refusal;
+use crate::answer::{refusal, with_replication};
 use crate::conversations::Conversations;
 use crate::files::Files;
 use crate::operations::Operations;
@@ -149,7 +149,8 @@ impl ServerHandler for Handler {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let (call, name) = (self.call(&context)?, &request.name);
+        let (mut call, name) = (self.call(&context)?, &request.name);
+        let replication = call.files.0.note_replication();
         let arguments = request.arguments.unwrap_or_default();
         let work = if let Some(run) = self.profile.find(name) {
             run(&call, arguments)
@@ -169,7 +170,7 @@ impl ServerHandler for Handler {
             operations.failed(call.files.context(), name, error);
         }
         let answer = match answer {
-            Ok(answer) => answer,
+            Ok(answer) => with_replication(answer, replication.level()),
             Err(error) => {
                 let paths = std::mem::take(&mut *call.paths.lock());
                 refusal(&lookalike::with_hint(&call.files, &paths, error).await)

@@ -6,6 +6,8 @@ use nexus_kernel::{Error, Kind};
 /// The response header that carries the kind of an error in every protocol. It serves the metrics,
 /// and clients that do not parse the body.
 pub(crate) const ERROR_HEADER: &str = "x-nexus-error";
+/// The header that says how far a change in an async or eventual zone has been replicated.
+pub(crate) const REPLICATION_HEADER: &str = "x-nexus-replication";
 
 /// The path of the MCP endpoint.
 pub(crate) const MCP: &str = "/mcp";

@@ -82,7 +82,7 @@ async fn handle(
         let hash = blake3::hash(request.params.as_bytes());
         name.request.extend(hash.as_bytes());
     }
-    let call = Call {
+    let mut call = Call {
         zone: zone.with_idempotency(idempotency),
         clock: Arc::clone(&shared.app.clock),
         entropy: Arc::clone(&shared.app.entropy),
@@ -91,10 +91,15 @@ async fn handle(
         bearer,
         is_cached,
     };
-    match nexus_jsonrpc::run(&call, &request).await {
+    let replication = call.zone.note_replication();
+    let response = match nexus_jsonrpc::run(&call, &request).await {
         Ok(reply) => answer(request.id, reply),
         Err(error) => refusal(request.id, &error),
-    }
+    };
+    let header = replication
+        .level()
+        .map(|it| [(protocol::REPLICATION_HEADER, it.as_str())]);
+    (header, response).into_response()
 }
 
 fn condition(headers: &HeaderMap) -> Option<IsCached> {

@@ -29,6 +29,8 @@ pub(crate) struct Registry {
     /// The zones that have just come to this node, and may have background work.
     pub(super) arrivals: parking_lot::Mutex<BTreeSet<String>>,
     pub(super) has_arrivals: Notify,
+    /// The latest metrics of replication, if this registry serves changes.
+    pub replication: parking_lot::Mutex<Vec<crate::Sample>>,
 }
 
 /// The time and error of the last failure to open a zone. Requests that waited for that attempt get
@@ -44,6 +46,7 @@ impl Registry {
             locks: parking_lot::Mutex::default(),
             arrivals: parking_lot::Mutex::default(),
             has_arrivals: Notify::new(),
+            replication: parking_lot::Mutex::default(),
         }
     }
 

@@ -61,7 +61,17 @@ impl Gauges for MemberGauges {
             self.environment.storage.drivers.shared_metrics(),
         ];
         let others = others.into_iter().flatten().map(sample);
-        self.machine.sample().into_iter().chain(others).collect()
+        let lag = self
+            .zones
+            .get()
+            .into_iter()
+            .flat_map(|it| it.replication_metrics());
+        self.machine
+            .sample()
+            .into_iter()
+            .chain(others)
+            .chain(lag)
+            .collect()
     }
 }
 

@@ -429,7 +429,7 @@ pub(super) fn state_headers(changed: &Changed) -> HeaderMap {
     headers.insert(REVISION, changed.revision.0.into());
     if let Some(level) = changed.replication {
         headers.insert(
-            "x-nexus-replication",
+            crate::protocol::REPLICATION_HEADER,
             http::HeaderValue::from_static(level.as_str()),
         );
     }

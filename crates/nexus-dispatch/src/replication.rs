@@ -1,0 +1,62 @@
+//! Collects how far the changes of one protocol message have been replicated.
+
+use std::sync::{Arc, OnceLock};
+
+use nexus_api::{BatchChanged, Changed, Edited, MergedWrite, ReplicationLevel, Right};
+
+use crate::{Answering, AnyAnswer, AnyRequest, Caller, Dispatcher};
+
+/// A dispatcher that notes the replication level in the responses that pass through it.
+pub struct ReplicationNote {
+    inner: Arc<dyn Dispatcher>,
+    level: OnceLock<ReplicationLevel>,
+}
+
+impl ReplicationNote {
+    pub(crate) fn new(inner: Arc<dyn Dispatcher>) -> Self {
+        Self {
+            inner,
+            level: OnceLock::new(),
+        }
+    }
+
+    /// Returns `None` unless an async or eventual zone was changed.
+    #[must_use]
+    pub fn level(&self) -> Option<ReplicationLevel> {
+        self.level.get().copied()
+    }
+}
+
+impl Dispatcher for ReplicationNote {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        if request.row.right == Right::Read {
+            return self.inner.dispatch(caller, request);
+        }
+        Box::pin(async move {
+            let mut answer = self.inner.dispatch(caller, request).await?;
+            answer.visit_replication(&|level| {
+                if let Some(level) = *level {
+                    self.level.get_or_init(|| level);
+                }
+            });
+            Ok(answer)
+        })
+    }
+}
+
+impl AnyAnswer {
+    /// Calls `visit` with the replication level of each change that the response reports.
+    pub fn visit_replication(&mut self, visit: &dyn Fn(&mut Option<ReplicationLevel>)) {
+        if let Some(changed) = self.get_mut::<Changed>() {
+            visit(&mut changed.replication);
+        } else if let Some(written) = self.get_mut::<MergedWrite>() {
+            visit(&mut written.changed.replication);
+        } else if let Some(batch) = self.get_mut::<BatchChanged>() {
+            for changed in &mut batch.changes {
+                visit(&mut changed.replication);
+            }
+        } else if let Some(edited) = self.get_mut::<Edited>().filter(|it| it.revision.is_some()) {
+            visit(&mut edited.replication);
+        }
+    }
+}
