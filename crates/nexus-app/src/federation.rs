@@ -14,11 +14,12 @@ use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::errors::{offered, stopping};
 use crate::local::Local;
 use crate::member::{Entered, MemberZones};
-use crate::{OpenZone, Permit, ServedZone, ServedZones};
+use crate::{ConsistencyLevel, OpenZone, Permit, ServedZone, ServedZones};
 
 /// The interval at which interrupted mounts and unmounts are finished.
 const RECONCILE_EVERY: Duration = Duration::from_secs(30);
@@ -179,11 +180,43 @@ impl Node for Neighbours {
 
     async fn locate(&self, name: &str) -> Result<Located> {
         match &self.zone.services.member {
-            Some(member) => member.locate(name).await,
+            Some(member) => member.locate(name, ConsistencyLevel::now()).await,
             None => Ok(self
                 .site(name)
                 .await?
                 .map_or(Located::Missing, Located::Here)),
+        }
+    }
+
+    async fn locate_unconfirmed(&self, name: &str) -> Result<Located> {
+        let level = ConsistencyLevel::of_change();
+        match &self.zone.services.member {
+            Some(member) => member.locate(name, level).await,
+            None if name == ROOT_ZONE => self.locate(name).await,
+            None => {
+                let (root, zones) = self.zone.root().as_ref().unwrap_or(&self.zone).zones()?;
+                let Some(open) = zones.enter(&root, name, Some(level)).await? else {
+                    return Ok(Located::Missing);
+                };
+                open.zone
+                    .clone()
+                    .site_holding(Some(open), None)
+                    .map(Located::Here)
+            }
+        }
+    }
+
+    async fn call_unconfirmed(&self, zone: &str, message: Bytes) -> Result<Bytes> {
+        match self.replicas_of(zone) {
+            Some(_) => self.call(zone, message).await,
+            None => self.member()?.call_step(zone, message).await,
+        }
+    }
+
+    async fn confirm_since(&self, then: Instant) -> Result<()> {
+        match &self.zone.services.gate {
+            Some(barrier) => barrier.pass_since(then).await,
+            None => Ok(()),
         }
     }
 

@@ -254,7 +254,10 @@ impl Zones {
             }
         }
         self.owner(root)
-            .enter_shared(name, ConsistencyLevel::requested())
+            .enter_shared(
+                name,
+                consistency.unwrap_or_else(ConsistencyLevel::requested),
+            )
             .await
             .map(Some)
     }

@@ -255,7 +255,11 @@ impl Site {
                 self.state.check_not_shared()?;
             }
             let is_change = call.is_change();
-            let replied = match self.node.locate(zone).await.map_err(not_applied)? {
+            let locating = match call.is_fenced_by_commit() {
+                true => self.node.locate_unconfirmed(zone),
+                false => self.node.locate(zone),
+            };
+            let replied = match locating.await.map_err(not_applied)? {
                 Located::Here(site) => site.run_for_this_site(call).await,
                 Located::Elsewhere => self.send_call(zone, call).await,
                 Located::Missing => Ok(None),
@@ -288,7 +292,11 @@ impl Site {
         let message = Bytes::from(encode(&call).to_string());
         let mut tries = 1;
         loop {
-            let error = match self.node.call(zone, message.clone()).await {
+            let calling = match call.is_fenced_by_commit() {
+                true => self.node.call_unconfirmed(zone, message.clone()),
+                false => self.node.call(zone, message.clone()),
+            };
+            let error = match calling.await {
                 Ok(reply) => {
                     let reply = serde_json::from_slice(&reply);
                     return reply.map(Some).map_err(|_| unreadable().outcome_unknown());
@@ -314,9 +322,11 @@ impl Site {
     fn run(self, call: Call) -> Replying<'static> {
         Box::pin(run_to_completion(async move {
             // Replies come from memory, which is out of date on a node that has lost the zone.
-            if !call.is_fenced_by_commit() {
-                self.node.confirm_leadership().await?;
+            if call.is_fenced_by_commit() {
+                let is_plan = matches!(&call, Call::Guest(call) if call.is_plan());
+                return self.confirming(is_plan, self.execute(call)).await;
             }
+            self.node.confirm_leadership().await?;
             self.execute(call).await
         }))
     }

@@ -99,6 +99,10 @@ impl GuestCall {
         )
     }
 
+    pub(crate) fn is_plan(&self) -> bool {
+        matches!(self.request, GuestRequest::LocateZones(_))
+    }
+
     pub(crate) fn is_from_coordinator(&self) -> bool {
         matches!(
             self.request,

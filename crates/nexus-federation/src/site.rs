@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use nexus_api::{NewKey, ROOT_ZONE};
 use nexus_client::Client;
 use nexus_dispatch::Dispatcher;
 use nexus_kernel::{Error, Kind, Result};
 use nexus_macros::compile_once;
 use nexus_service_api::{Context, Principal, PrincipalKind};
+use tokio::time::Instant;
 
 use crate::mechanisms::Mechanisms;
 use crate::state::Federation;
@@ -62,6 +64,17 @@ pub trait Node: Send + Sync + 'static {
             .map_or(Located::Missing, Located::Here))
     }
 
+    /// Like [`locate`](Self::locate), but a leader does not confirm that it still leads. A commit or
+    /// [`confirm_since`](Self::confirm_since) must do so before the caller responds.
+    async fn locate_unconfirmed(&self, name: &str) -> Result<Located> {
+        self.locate(name).await
+    }
+
+    /// Like [`call`](Self::call), but the zone is [not confirmed](Self::locate_unconfirmed).
+    async fn call_unconfirmed(&self, zone: &str, message: Bytes) -> Result<Bytes> {
+        self.call(zone, message).await
+    }
+
     /// Delivers a message at most once to [`Site::answer`], on the node that serves `zone`. If the
     /// response is lost, the error is `Unavailable` and its outcome is unknown.
     async fn call(&self, zone: &str, _message: Bytes) -> Result<Bytes> {
@@ -77,6 +90,12 @@ pub trait Node: Send + Sync + 'static {
     /// Checks that no other node has taken over the zone that this value was created for. This is the
     /// barrier of a linearizable read.
     async fn confirm_leadership(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Completes [`locate_unconfirmed`](Self::locate_unconfirmed). It sends no message if a commit has
+    /// begun and ended since `then`.
+    async fn confirm_since(&self, _then: Instant) -> Result<()> {
         Ok(())
     }
 
@@ -166,6 +185,35 @@ impl Site {
 
     pub(crate) async fn has_zone(&self, name: &str) -> Result<bool> {
         Ok(!matches!(self.node.locate(name).await?, Located::Missing))
+    }
+
+    /// Serves a request in a zone that is [not confirmed](Node::locate_unconfirmed). The success of a
+    /// plan needs no confirmation, because the commits that follow check it.
+    pub(crate) async fn confirming<T>(
+        &self,
+        is_plan: bool,
+        work: BoxFuture<'_, Result<T>>,
+    ) -> Result<T> {
+        let begun = Instant::now();
+        // A follower has passed its whole barrier.
+        if self.state.follows() {
+            return work.await;
+        }
+        // A commit beyond a further mount would prove nothing about this zone's roles.
+        if self.state.has_mounts() {
+            self.node.confirm_since(begun).await?;
+            return work.await;
+        }
+        match work.await {
+            Ok(plan) if is_plan => Ok(plan),
+            Err(error) if error.kind() == Kind::Unavailable => Err(error),
+            result => self
+                .node
+                .confirm_since(begun)
+                .await
+                .map_err(Error::outcome_unknown)
+                .and(result),
+        }
     }
 
     /// Returns whether zones may be on different nodes, and may therefore fail separately.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nexus_api::{At, Rights};
+use nexus_api::{At, Retry, Right, Rights};
 use nexus_dispatch::{AnyAnswer, AnyRequest, Caller, Dispatcher};
 use nexus_fs::{At as When, Ino, MountPoint, Session};
 use nexus_kernel::{Error, Result};
@@ -15,6 +15,7 @@ use crate::idempotency;
 use crate::records::{MountRecord, Reference, ReferenceKind, Target};
 use crate::site::{Located, Site};
 use crate::space::{Passage, Point, Space, at_beyond};
+use crate::two_phase::LocateZones;
 
 impl Site {
     /// Returns the reference through which a guest from the zone `home` enters, and counts the request.
@@ -145,7 +146,14 @@ impl Passage for Site {
                 }
                 let claim = Claim::of(&state.shares, &caller.context, point)?;
                 idempotency::shorten(&mut caller);
-                let target = match self.node.locate(name).await? {
+                let is_plan = request.get::<LocateZones>().is_some();
+                let only_commits =
+                    request.policy.retry == Retry::WithKey && request.row.right != Right::Read;
+                let locating = match is_plan || only_commits {
+                    true => self.node.locate_unconfirmed(name),
+                    false => self.node.locate(name),
+                };
+                let target = match locating.await? {
                     Located::Here(target) => target,
                     Located::Elsewhere => {
                         return Box::pin(self.forward_to_member(
@@ -159,11 +167,17 @@ impl Passage for Site {
                     }
                     Located::Missing => return Err(mount_ended()),
                 };
-                let reference = target.admit_through(&state.name, &mount.reference)?;
-                claim
-                    .admit(&target.state, &reference, &mut caller.context)
-                    .await?;
-                target.dispatch(&caller, request).await
+                let serving = async {
+                    let reference = target.admit_through(&state.name, &mount.reference)?;
+                    claim
+                        .admit(&target.state, &reference, &mut caller.context)
+                        .await?;
+                    target.dispatch(&caller, request).await
+                };
+                match is_plan || only_commits {
+                    true => target.confirming(is_plan, Box::pin(serving)).await,
+                    false => serving.await,
+                }
             }
             Target::Peer(name) => {
                 let claim = Claim::of(&state.shares, &caller.context, point)?;

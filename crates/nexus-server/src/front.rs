@@ -84,14 +84,20 @@ async fn enter(
             return Ok(reject_unhandled(protocol, &error));
         }
     }
-    let open = match other {
-        Some((zones, name)) => zones.enter(root, &name, consistency).await?,
-        None => None,
+    let Some((zones, name)) = other else {
+        return Ok(serve_in(root, request, consistency).await);
     };
-    Ok(match open {
-        Some(open) => serve_in_other(&root.common, open, request, consistency).await,
-        None => serve_in(root, request, consistency).await,
-    })
+    // Even a single node has a barrier in a zone that spans sites.
+    let is_change = class.unwrap_or_else(|| RequestClass::of(&request)) == RequestClass::Change;
+    let level = consistency.or_else(|| is_change.then(ConsistencyLevel::of_change));
+    let Some(open) = zones.enter(root, &name, level).await? else {
+        return Ok(serve_in(root, request, consistency).await);
+    };
+    let services = &open.zone.services;
+    if services.gate.is_some() && !services.federation.as_ref().is_some_and(|it| it.follows()) {
+        consistency = level;
+    }
+    Ok(serve_in_other(&root.common, open, request, consistency).await)
 }
 
 /// Serves a request that has passed the zone's read barrier, if the zone has one.

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use nexus_app::Replicas;
+use nexus_app::{ConsistencyLevel, Replicas};
 use nexus_kernel::Error;
 use nexus_macros::compile_once;
 use tokio::task::JoinSet;
@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 use crate::front::serve_in_other;
 use crate::protocol::Protocol;
 use crate::request_body::complete_or_failing;
+use crate::request_class::RequestClass;
 use crate::shared::{Common, FromMember};
 
 /// One connection carries the requests and watches of all clients of a site.
@@ -70,8 +71,11 @@ async fn respond(
         ));
     }
     request.extensions_mut().insert(FromMember);
-    match replicas.enter_as_leader(&zone).await {
-        Ok(open) => serve_in_other(&common, open, request, None).await,
+    let change =
+        (RequestClass::of(&request) == RequestClass::Change).then(ConsistencyLevel::of_change);
+    let level = change.unwrap_or_else(ConsistencyLevel::now);
+    match replicas.enter_as_leader(&zone, level).await {
+        Ok(open) => serve_in_other(&common, open, request, change).await,
         Err(error) => protocol.refuse(error),
     }
 }

@@ -56,6 +56,8 @@ enum Call {
 enum ZoneCall {
     /// The payload is a message from another zone about mounts.
     Site,
+    /// Like `Site`, for a step of a transaction, which confirms the leader by itself.
+    Step,
     Describe,
     /// Returns the holder of a key or token.
     Authenticate(String),
@@ -68,6 +70,15 @@ enum ZoneCall {
     /// Asks the root zone to send the payload to a site of the named zone.
     ToSite(String, SiteId),
     Root(RootCall),
+}
+
+impl ZoneCall {
+    fn level(&self) -> ConsistencyLevel {
+        match self {
+            Self::Step => ConsistencyLevel::of_change(),
+            _ => ConsistencyLevel::now(),
+        }
+    }
 }
 
 /// The calls for the coordinator. All may be repeated. Except where noted, the result is the version
@@ -215,7 +226,7 @@ impl MemberZones {
                 self.is_drained.store(true, Ordering::Relaxed);
                 Ok(Bytes::new())
             }
-            Call::Zone(name, call) => match self.route(&name, ConsistencyLevel::now()).await? {
+            Call::Zone(name, call) => match self.route(&name, call.level()).await? {
                 Route::Here(entered) => self.handle_in(&name, entered, call, payload).await,
                 Route::At(_) => return Err(moving()),
             },
@@ -237,7 +248,7 @@ impl MemberZones {
             );
         }
         match call {
-            ZoneCall::Site => entered.into_site()?.answer(payload).await,
+            ZoneCall::Site | ZoneCall::Step => entered.into_site()?.answer(payload).await,
             ZoneCall::Sites(zone) => {
                 let link = self.site_replicas()?.attached_link(&zone)?;
                 Ok(to_json(&link.sites().await?))
@@ -286,7 +297,7 @@ impl MemberZones {
     ) -> Result<Bytes> {
         let mut patience = Patience::default();
         loop {
-            let attempt = match self.route(name, ConsistencyLevel::now()).await {
+            let attempt = match self.route(name, call.level()).await {
                 Ok(Route::Here(entered)) => Ok(self
                     .handle_in(name, entered, call.clone(), payload.clone())
                     .await),
@@ -301,7 +312,9 @@ impl MemberZones {
                 Err(error) => Err(error),
             };
             match attempt {
-                Ok(Err(error)) if !matches!(call, ZoneCall::Site | ZoneCall::ToSite(..)) => {
+                Ok(Err(error))
+                    if !matches!(call, ZoneCall::Site | ZoneCall::Step | ZoneCall::ToSite(..)) =>
+                {
                     patience.after(self, error).await?;
                 }
                 Ok(result) => return result,
@@ -326,6 +339,10 @@ impl MemberZones {
         self.catch_up(version)
             .await
             .map_err(|it| in_zone(ROOT_ZONE, &it))
+    }
+
+    pub(crate) async fn call_step(self: &Arc<Self>, name: &str, message: Bytes) -> Result<Bytes> {
+        self.call_zone(name, ZoneCall::Step, message).await
     }
 
     pub(crate) async fn call_site(self: &Arc<Self>, name: &str, message: Bytes) -> Result<Bytes> {

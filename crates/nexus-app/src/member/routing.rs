@@ -99,7 +99,7 @@ impl MemberZones {
         let owner = Owner::Member(Arc::clone(self));
         let entering = async {
             match is_shared {
-                true => Box::pin(owner.enter_shared(name, level.through())).await,
+                true => Box::pin(owner.enter_shared(name, level)).await,
                 false => owner.enter(name, Some(level)).await,
             }
         };
@@ -171,11 +171,15 @@ impl MemberZones {
 
     /// Finds the target of a mount.
     #[compile_once]
-    pub(crate) async fn locate(self: &Arc<Self>, name: &str) -> Result<Located> {
+    pub(crate) async fn locate(
+        self: &Arc<Self>,
+        name: &str,
+        level: ConsistencyLevel,
+    ) -> Result<Located> {
         if !self.knows(name) {
             self.call_and_catch_up(RootCall::Version).await?;
         }
-        Ok(match self.route_patiently(name).await? {
+        Ok(match self.route_patiently(name, level).await? {
             Some(Route::Here(entered)) => Located::Here(entered.into_site()?),
             Some(Route::At(_)) => Located::Elsewhere,
             None => Located::Missing,
@@ -187,7 +191,7 @@ impl MemberZones {
     pub(crate) async fn bring(self: &Arc<Self>, name: &str) -> Result<Option<OpenZone>> {
         self.call_and_catch_up(RootCall::Bring(self.id, name.to_owned()))
             .await?;
-        match self.route_patiently(name).await? {
+        match self.route_patiently(name, ConsistencyLevel::now()).await? {
             Some(Route::Here(entered)) => Ok(entered.open),
             Some(Route::At(_)) => Err(Error::unavailable(
                 "the zone did not stay on this node; try again",
@@ -197,8 +201,12 @@ impl MemberZones {
         }
     }
 
-    async fn route_patiently(self: &Arc<Self>, name: &str) -> Result<Option<Route>> {
-        let (mut patience, level) = (Patience::default(), ConsistencyLevel::now());
+    async fn route_patiently(
+        self: &Arc<Self>,
+        name: &str,
+        level: ConsistencyLevel,
+    ) -> Result<Option<Route>> {
+        let mut patience = Patience::default();
         while self.knows(name) {
             match self.route(name, level).await {
                 Ok(Route::Here(entered)) if entered.zone.app.zone_id != name => break,

@@ -109,11 +109,8 @@ impl Replicas {
     }
 
     /// Enters a zone that this site leads, for a request that another site has forwarded.
-    pub async fn enter_as_leader(&self, name: &str) -> Result<OpenZone> {
-        let open = self
-            .owner()?
-            .enter_shared(name, ConsistencyLevel::now())
-            .await?;
+    pub async fn enter_as_leader(&self, name: &str, level: ConsistencyLevel) -> Result<OpenZone> {
+        let open = self.owner()?.enter_shared(name, level).await?;
         match &open.zone.services.federation {
             Some(state) if state.is_shared() && !state.follows() => Ok(open),
             _ => Err(turned_away(

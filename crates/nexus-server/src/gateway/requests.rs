@@ -204,9 +204,9 @@ impl Connection {
         level: ConsistencyLevel,
     ) -> Result<Response> {
         let Entered { zone, open, permit } = entered;
-        // In a zone that spans sites, even a change has passed the whole barrier by now.
+        // At a site that follows another, even a change has passed the whole barrier by now.
         let level = match &zone.services.federation {
-            Some(state) if state.is_shared() => level.through(),
+            Some(state) if state.follows() => level.through(),
             _ => level,
         };
         let (answer, permit) = match open {

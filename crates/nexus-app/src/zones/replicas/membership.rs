@@ -397,14 +397,17 @@ impl Consensus for Replicas {
                 member.invite(site).await.map(Bytes::from)
             }
             Some(&CALL) => {
-                let open = self.enter_as_leader(zone).await?;
+                let open = self.enter_as_leader(zone, ConsistencyLevel::now()).await?;
                 open.zone
                     .site()?
                     .answer_other_site(message.slice(1..))
                     .await
             }
             Some(&STATUS) => {
-                let (open, mut status) = (self.enter_as_leader(zone).await?, ZoneStatus::default());
+                let (open, mut status) = (
+                    self.enter_as_leader(zone, ConsistencyLevel::now()).await?,
+                    ZoneStatus::default(),
+                );
                 if let Some(copies) = &open.zone.services.mechanisms.copies {
                     status = copies.status().await?;
                     if copies.is_async() {
