@@ -7,8 +7,10 @@ use nexus_dispatch::{AnyAnswer, AnyRequest};
 use nexus_kernel::Result;
 use nexus_proto::v1;
 use tokio::sync::OwnedRwLockReadGuard;
+use tokio::time::timeout;
 
 use crate::ServedZone;
+use crate::member::HOLD_MAX;
 
 /// A write in progress.
 pub(crate) struct AdmittedWrite {
@@ -37,20 +39,39 @@ impl ServedZone {
         state.map_or(Consistency::Strong, |it| it.mode(&self.services.mechanisms))
     }
 
+    /// Waits for a limited time until the mode of another zone is no longer being changed.
+    #[doc(hidden)]
+    pub async fn await_mode(&self, zone: &str) {
+        let root = self.root();
+        if let Some(root) = &root.as_ref().unwrap_or(self).services.federation
+            && root.is_changing_mode(zone)
+            && timeout(HOLD_MAX, root.await_mode(zone)).await.is_err()
+        {
+            return;
+        }
+        if let Some(member) = &self.services.member
+            && member.is_frozen(zone)
+        {
+            member.await_mode(zone).await;
+        }
+    }
+
     /// Returns `None` for a request to which the mode does not apply.
     pub(crate) fn admit_write(&self, request: &AnyRequest) -> Result<Option<AdmittedWrite>> {
         if self.is_root() || !is_write(request) {
             return Ok(None);
         }
         let root = self.root();
-        let states = root
-            .as_ref()
-            .and_then(|it| it.services.federation.as_ref())
-            .zip(self.services.federation.as_ref());
+        let root = root.as_ref().and_then(|it| it.services.federation.as_ref());
+        let guard = match (&self.services.federation, root, &self.services.member) {
+            (Some(own), Some(root), _) => Some(root.admit_write(own)?),
+            (Some(own), None, Some(member)) => {
+                Some(own.admit_write_unless(&|| member.is_frozen(&self.app.zone_id))?)
+            }
+            _ => None,
+        };
         Ok(Some(AdmittedWrite {
-            _delays_change: states
-                .map(|(root, own)| root.admit_write(own))
-                .transpose()?,
+            _delays_change: guard,
             zone: self.clone(),
             mode: self.mode(),
         }))

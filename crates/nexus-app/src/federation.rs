@@ -9,7 +9,7 @@ use nexus_api::{CreateZone, DestroyZone, ImportZone, NewKey, ROOT_ZONE, ask};
 use nexus_client::Client;
 use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher};
 use nexus_federation::mechanisms::Mechanisms;
-use nexus_federation::{Federation, Located, Node, Site, WeakSite};
+use nexus_federation::{Located, Node, Site, WeakSite};
 use nexus_kernel::Result;
 use nexus_macros::compile_once;
 use nexus_service_api::Context;
@@ -338,14 +338,15 @@ impl Node for Neighbours {
         self.zone.handles.close_all().await;
     }
 
-    fn root_state(&self) -> Option<Arc<Federation>> {
-        self.zone
-            .root()
-            .as_ref()
-            .unwrap_or(&self.zone)
-            .services
-            .federation
-            .clone()
+    async fn await_mode(&self, zone: &str) {
+        self.zone.await_mode(zone).await;
+    }
+
+    async fn publish_freeze(&self, zone: &str) -> Result<()> {
+        match (&self.zone.services.zones, &self.zone.services.federation) {
+            (Some(zones), Some(root)) => zones.publish_freeze(root, zone).await,
+            _ => Ok(()),
+        }
     }
 
     async fn name_site(&self, zone: &str, site: String) -> Result<()> {

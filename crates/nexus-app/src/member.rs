@@ -18,7 +18,7 @@ use nexus_services::rates::Rates;
 use nexus_services::zones::ListedZone;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::errors::{moving, offered, stopping};
@@ -39,6 +39,9 @@ pub use routing::{Entered, Patience, Route};
 
 /// How long the requests in progress have to finish before a zone is handed over.
 const FINISH_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long a request waits for a change of mode to end.
+pub(crate) const HOLD_MAX: Duration = Duration::from_secs(30);
 
 /// What a [`MemberZones`] is made of.
 pub struct MemberParts {
@@ -250,6 +253,22 @@ impl MemberZones {
             .borrow()
             .find(name)
             .is_some_and(|it| self.leads(it) && !it.zone.unfinished)
+    }
+
+    /// Returns whether the writes of a zone must wait, because its sites are changing its mode.
+    #[must_use]
+    pub fn is_frozen(&self, name: &str) -> bool {
+        self.table
+            .borrow()
+            .find(name)
+            .is_some_and(|it| it.zone.is_frozen)
+    }
+
+    /// Waits for a limited time until a zone is not [frozen](Self::is_frozen).
+    pub async fn await_mode(&self, name: &str) {
+        let mut table = self.table.subscribe();
+        let thawed = table.wait_for(|it| it.find(name).is_none_or(|it| !it.zone.is_frozen));
+        drop(timeout(HOLD_MAX, thawed).await);
     }
 
     fn leads(&self, entry: &Entry) -> bool {

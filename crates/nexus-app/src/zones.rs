@@ -370,6 +370,32 @@ impl Zones {
         Ok(())
     }
 
+    /// See [`Node::publish_freeze`](nexus_federation::Node::publish_freeze).
+    pub(crate) async fn publish_freeze(
+        &self,
+        root: &nexus_federation::Federation,
+        name: &str,
+    ) -> Result<()> {
+        let Some((member, _)) = &self.cluster else {
+            return Ok(());
+        };
+        let _guard = self.open.lock(name).await;
+        let is_frozen = root.is_changing_mode(name);
+        if self.list.find(name)?.is_frozen != is_frozen {
+            self.list
+                .relist(name, |it| it.is_frozen = is_frozen)
+                .await?;
+        }
+        if member.is_frozen(name) != is_frozen {
+            self.publish().await?;
+        }
+        // Any later leader of the zone gets the flag together with its assignment.
+        match is_frozen {
+            true => member.confirm_freeze(name).await,
+            false => Ok(()),
+        }
+    }
+
     pub(crate) async fn destroy(
         self: Arc<Self>,
         who: Context,

@@ -22,6 +22,7 @@ fn header(revision: u64) -> Header {
         created_ns: 1,
         secrets: false,
         program: "test".into(),
+        site: None,
     }
 }
 

@@ -149,9 +149,13 @@ pub trait Node: Send + Sync + 'static {
     /// Saves and closes the files that clients have open in that zone.
     async fn close_files(&self) {}
 
-    /// Returns the state of the root zone, on a node that serves all zones itself.
-    fn root_state(&self) -> Option<Arc<Federation>> {
-        None
+    /// Waits for a limited time until the mode of a zone is no longer being changed.
+    async fn await_mode(&self, _zone: &str) {}
+
+    /// Tells the members of a cluster whether the mode of a zone is being changed. If so, none admits
+    /// a write after this has returned. Only the root zone calls this.
+    async fn publish_freeze(&self, _zone: &str) -> Result<()> {
+        Ok(())
     }
 
     /// Records the name by which a zone knows this site's users, and closes the zone so that the name

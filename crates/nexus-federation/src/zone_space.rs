@@ -136,13 +136,8 @@ impl Passage for Site {
         }
         match &mount.target {
             Target::Zone(name) => {
-                if request.row.right != nexus_api::Right::Read
-                    && let Some(root) = self
-                        .node
-                        .root_state()
-                        .filter(|it| it.is_changing_mode(name))
-                {
-                    root.await_mode(name).await;
+                if request.row.right != Right::Read {
+                    self.node.await_mode(name).await;
                 }
                 let claim = Claim::of(&state.shares, &caller.context, point)?;
                 idempotency::shorten(&mut caller);

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::call::{Call, Outcome, Reply};
-use crate::content::{Contents, Written, part, read_file, with_parents};
+use crate::content::{Contents, part, read_file, with_parents, written};
 use crate::tree::{existing, move_to, with_warnings};
 use crate::value::{Content, Point};
 
@@ -71,8 +71,7 @@ pub(crate) async fn write(call: &Call, request: WriteBatch) -> Outcome {
         });
     }
     let changes = call.run(ask!(Batch { steps })).await?.changes;
-    let stats = changes.into_iter().filter_map(|changed| changed.stat);
-    Reply::of(&stats.map(Written::from).collect::<Vec<_>>())
+    Reply::of(&Vec::from_iter(changes.into_iter().map(written)))
 }
 
 #[derive(Deserialize)]

@@ -224,6 +224,7 @@ impl Coordinator {
                     == (&zone.name, &zone.description, zone.quota, zone.unfinished)
                     && old.storage_quota == zone.storage_quota
                     && old.site == zone.site
+                    && old.is_frozen == zone.is_frozen
                     && (old.holder, old.is_confined) == (zone.holder, zone.is_confined)
             };
             let holder = zone.holder.map(|it| it.node);

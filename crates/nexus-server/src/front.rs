@@ -66,11 +66,9 @@ async fn enter(
     }
     if let (Some((_, name)), Some(state)) = (&other, &root.services.federation)
         && state.is_changing_mode(name)
-        && request.method() != http::Method::GET
-        && RequestClass::of(&request) != RequestClass::Read
-        && !request.uri().path().starts_with("/nexus.v1.Sites/")
+        && waits_for_mode(&request)
     {
-        state.await_mode(name).await;
+        root.await_mode(name).await;
     }
     let mut consistency = None;
     if let Some(barrier) = &root.services.gate
@@ -98,6 +96,13 @@ async fn enter(
         consistency = level;
     }
     Ok(serve_in_other(&root.common, open, request, consistency).await)
+}
+
+/// Returns whether a request must wait while the mode of its zone is being changed.
+pub(crate) fn waits_for_mode(request: &Request) -> bool {
+    request.method() != http::Method::GET
+        && RequestClass::of(request) != RequestClass::Read
+        && !request.uri().path().starts_with("/nexus.v1.Sites/")
 }
 
 /// Serves a request that has passed the zone's read barrier, if the zone has one.

@@ -57,6 +57,9 @@ pub struct ListedZone {
     /// the site's users by it, so it stays when the site leaves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
+    /// In a cluster, whether the members hold the zone's writes, because its sites are changing its mode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_frozen: bool,
 }
 
 /// The member of a cluster that holds the site's replica of a zone.
@@ -235,6 +238,7 @@ impl ZoneList {
             holder: None,
             is_confined: false,
             site: None,
+            is_frozen: false,
         }
     }
 

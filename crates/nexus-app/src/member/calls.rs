@@ -59,6 +59,8 @@ enum ZoneCall {
     /// Like `Site`, for a step of a transaction, which confirms the leader by itself.
     Step,
     Describe,
+    /// Succeeds if the leader's table says that the zone is frozen.
+    CheckFrozen,
     /// Returns the holder of a key or token.
     Authenticate(String),
     /// Returns the holder of a stored credential, if it is still valid.
@@ -258,6 +260,7 @@ impl MemberZones {
                 let link = self.site_replicas()?.attached_link(&zone)?;
                 link.send(site, payload).await
             }
+            ZoneCall::CheckFrozen => self.is_frozen(name).then(Bytes::new).ok_or_else(moving),
             ZoneCall::Describe => {
                 let zone = self.led(name)?.zone;
                 Ok(info(&zone, self.open.used(&zone)).encode())
@@ -372,6 +375,12 @@ Error::unavailable(message).with("node", shown(node)).because(error)
     pub(crate) async fn bearer_in_root(self: &Arc<Self>, of: Voucher) -> Result<Option<Principal>> {
         let answer = self.call_zone(ROOT_ZONE, ZoneCall::Bearer(of), Bytes::new());
         Ok(from_json::<Option<_>>(&answer.await?)?.map(SentPrincipal::into_principal))
+    }
+
+    pub(crate) async fn confirm_freeze(self: &Arc<Self>, name: &str) -> Result<()> {
+        self.call_zone(name, ZoneCall::CheckFrozen, Bytes::new())
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn describe(self: &Arc<Self>, name: &str) -> Result<ZoneInfo> {

@@ -15,7 +15,7 @@ use nexus_macros::compile_once;
 use nexus_service_api::guest::{ADMINS, qualify};
 use nexus_service_api::{Context, Principal, RETRY_AFTER_MS};
 use tokio::sync::OwnedRwLockReadGuard;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::group::{Change, Group, check_voters};
 use super::messages::{CONTROL, Control, ModeCall, Order, to_json, unreadable};
@@ -26,8 +26,6 @@ use crate::records::Reference;
 use crate::sent::SentContext;
 use crate::state::Federation;
 
-/// How long a request waits for a change of mode to end.
-const HOLD_MAX: Duration = Duration::from_secs(30);
 /// The time for the requests that were not held to reach the zone.
 const GRACE: Duration = Duration::from_millis(200);
 /// How many former copies of a zone the other sites can make this one keep.
@@ -103,16 +101,10 @@ impl Federation {
         self.sites.group(zone).is_some_and(|it| it.change.is_some())
     }
 
-    /// Waits for a limited time until the mode of a zone is no longer being changed.
+    /// Waits until the mode of a zone is no longer being changed.
     pub async fn await_mode(&self, zone: &str) {
         let mut changed = self.sites.changed.subscribe();
-        drop(
-            timeout(
-                HOLD_MAX,
-                changed.wait_for(|()| !self.is_changing_mode(zone)),
-            )
-            .await,
-        );
+        drop(changed.wait_for(|()| !self.is_changing_mode(zone)).await);
     }
 
     /// Admits a write to a zone. A change of mode waits until the guard is dropped.
@@ -121,7 +113,7 @@ impl Federation {
     ///
     /// `Unavailable` while the zone's mechanism is being replaced, and `Conflict` at a removed site.
     pub fn admit_write(&self, zone: &Self) -> Result<OwnedRwLockReadGuard<()>> {
-        let guard = Arc::clone(&zone.sites.changes).try_read_owned().ok();
+        let guard = zone.delay_mode_change()?;
         let group = self.sites.group(&zone.name);
         if group.as_ref().is_some_and(|it| !it.has(it.own)) {
             return Err(Error::conflict(
@@ -134,14 +126,41 @@ impl Federation {
                 .as_ref()
                 .is_some_and(|it| it.has_done(Step::Freeze))
         });
-        guard.filter(|_| !is_frozen).ok_or_else(|| {
-            Error::unavailable(
-                "the zone takes no writes while its consistency mode is being changed; try again, \
-                 or see `nexus zones status`",
-            )
-            .with(RETRY_AFTER_MS, 500)
-        })
+        if is_frozen { Err(frozen()) } else { Ok(guard) }
     }
+}
+
+impl Federation {
+    /// Works like [`admit_write`](Self::admit_write) on a cluster member. Call this on the zone itself.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` while the zone's mechanism is being replaced.
+    pub fn admit_write_unless(
+        &self,
+        is_frozen: &dyn Fn() -> bool,
+    ) -> Result<OwnedRwLockReadGuard<()>> {
+        let guard = self.delay_mode_change()?;
+        if is_frozen() {
+            Err(frozen())
+        } else {
+            Ok(guard)
+        }
+    }
+
+    fn delay_mode_change(&self) -> Result<OwnedRwLockReadGuard<()>> {
+        Arc::clone(&self.sites.changes)
+            .try_read_owned()
+            .map_err(|_| frozen())
+    }
+}
+
+fn frozen() -> Error {
+    Error::unavailable(
+        "the zone takes no writes while its consistency mode is being changed; try again, or see \
+         `nexus zones status`",
+    )
+    .with(RETRY_AFTER_MS, 500)
 }
 
 impl Roster {
@@ -241,6 +260,7 @@ impl Roster {
         let mut ended = None;
         self.update(|group| ended = group.change.take_if(|it| it.id == id))
             .await?;
+        self.root.node.publish_freeze(&self.zone).await?;
         match ended.filter(|it| !it.has_done(Step::Commit)) {
             Some(abandoned) => self.discard_kept(&abandoned).await,
             None => Ok(()),
@@ -345,10 +365,8 @@ impl Roster {
             };
             return Err(Error::conflict(problem).with("site", group.name(id)));
         }
-        // Only the root zone's node can hold the zone's writes.
-        if self.root.node.has_shared_stores() {
-            let message = "a zone cannot change to or from eventual mode while a cluster or a \
-                           node on a database is one of its sites; have that site leave first";
+        if self.root.node.has_older_member().await {
+            let message = "a member of the cluster cannot change the mode of a zone; upgrade it";
             return Err(Error::unsupported(message).with("site", group.name(group.own)));
         }
         self.check_can_share(order.to).await
@@ -357,9 +375,11 @@ impl Roster {
     async fn perform(&self, step: Step, change: &mut Change, coordinates: bool) -> Result<()> {
         match step {
             Step::Hold => self.ask(ModeCall::Recall).await,
-            Step::Freeze if coordinates => {
-                sleep(GRACE).await;
-                Ok(())
+            Step::Freeze => {
+                if coordinates {
+                    sleep(GRACE).await;
+                }
+                self.root.node.publish_freeze(&self.zone).await
             }
             Step::Quiesce => self.ask(ModeCall::Quiesce).await,
             Step::Drain => self.ask(ModeCall::Drain { copies: u32::MAX }).await,
@@ -389,7 +409,7 @@ impl Roster {
                 Ok(())
             }
             Step::SetMode if coordinates => self.ask(ModeCall::Set(change.to)).await,
-            Step::Freeze | Step::Keep | Step::Commit | Step::SetMode => Ok(()),
+            Step::Keep | Step::Commit | Step::SetMode => Ok(()),
         }
     }
 

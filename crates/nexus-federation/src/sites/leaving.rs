@@ -64,6 +64,10 @@ impl Roster {
         if let Ok(consensus) = self.consensus() {
             consensus.release(&self.zone).await?;
         }
+        if group.change.is_some() {
+            self.update(|group| group.change = None).await?;
+        }
+        self.root.node.publish_freeze(&self.zone).await?;
         self.forget().await?;
         self.announce_sites().await;
         Ok(())

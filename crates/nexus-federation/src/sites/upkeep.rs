@@ -86,6 +86,9 @@ impl Roster {
             return Ok(());
         };
         let group = self.group()?;
+        if group.change.is_none() {
+            self.root.node.publish_freeze(&self.zone).await?;
+        }
         match &group.change {
             Some(change) if change.coordinator == group.own => {
                 self.coordinate(&change.id, change.to).await

@@ -20,7 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Gateway, Lane, watches};
 use crate::console;
-use crate::front::{holding, serve_in, serve_in_other, take_zone_from_address, zone_of};
+use crate::front::{
+    holding, serve_in, serve_in_other, take_zone_from_address, waits_for_mode, zone_of,
+};
 use crate::health;
 use crate::pausing::{Announcer, CHANNEL, Pause};
 use crate::protocol::Protocol;
@@ -160,6 +162,9 @@ impl Connection {
             .unwrap_or_default();
         if hops > 0 && zone != ROOT_ZONE && !member.serves(zone) {
             Box::pin(member.catch_up(version)).await?;
+        }
+        if self.lane.is_none() && member.is_frozen(zone) && waits_for_mode(&request) {
+            member.await_mode(zone).await;
         }
         let (mut patience, mut may_follow) = (
             Patience::default(),
