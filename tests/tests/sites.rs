@@ -6,3 +6,4 @@ mod eventual;
 mod members;
 mod modes;
 mod replicas;
+mod restored;

@@ -2,7 +2,7 @@
 
 use nexus_tests::{Polling, Sites};
 
-use super::replicas::{await_status, leader, read, write};
+use super::replicas::{await_metric, await_status, leader, read, write};
 
 #[test]
 fn the_other_sites_report_what_an_async_leader_lost() {
@@ -48,4 +48,8 @@ fn the_other_sites_report_what_an_async_leader_lost() {
         assert_eq!(status["mode"], "async");
         assert_eq!(read(&sites, site, "/team/file"), "kept");
     }
+    assert_eq!(
+        await_metric(&sites, 3, "nexus_replication_lost_revisions") as u64,
+        1
+    );
 }

@@ -45,6 +45,14 @@ fn exchange(cluster: &Cluster, members: &[usize], sites: &Sites, round: &str) {
     }
 }
 
+fn assert_cannot_move(cluster: &Cluster, to: usize) {
+    let request = serde_json::json!({"name": "team", "to": [cluster.address(to)]});
+    assert_has(
+        &patiently(|| cluster.http(2).post("/api/v2/cluster/move", &request)).text(),
+        "replicas at other sites",
+    );
+}
+
 fn lead_root_at(cluster: &Cluster, member: usize) {
     let mut transfer = cluster.command(member, &["transfer", &cluster.address(member)]);
     Polling::by_process().until("the transfer", || {
@@ -52,7 +60,7 @@ fn lead_root_at(cluster: &Cluster, member: usize) {
     });
 }
 
-/// No write is lost while the zone passes to its holder, or back to the cluster.
+/// No write is lost while the zone passes to its holder, changes its mode, or returns to the cluster.
 #[test]
 fn a_cluster_shares_a_zone_and_takes_it_back() {
     let (mut cluster, sites) = (Cluster::site_of(3), Sites::start(1));
@@ -83,18 +91,12 @@ fn a_cluster_shares_a_zone_and_takes_it_back() {
         command.join().expect("the command should succeed");
     };
     write_during(&cluster, sites.cli(0), join);
-    assert_eq!(
-        ok(&sites.cli(0), "--zone team versions /old --json"),
-        history
-    );
+    let copied = ok(&sites.cli(0), "--zone team versions /old --json");
+    assert_eq!(copied, history);
     let holder = placed_on(&cluster, 2, 1);
     let other = usize::from(holder == 0);
     exchange(&cluster, &[0, 1, 2], &sites, "shared");
-    let request = serde_json::json!({"name": "team", "to": [cluster.address(other)]});
-    assert_has(
-        &patiently(|| cluster.http(2).post("/api/v2/cluster/move", &request)).text(),
-        "replicas at other sites",
-    );
+    assert_cannot_move(&cluster, other);
 
     lead_root_at(&cluster, other);
     exchange(&cluster, &[0, 1, 2], &sites, "transferred");
@@ -107,10 +109,13 @@ fn a_cluster_shares_a_zone_and_takes_it_back() {
     assert_eq!(placed_on(&cluster, 2, 1), holder);
 
     lead_root_at(&cluster, other);
-    assert_has(
-        &cli.fails("zones consistency team eventual".split(' ')),
-        "leave first",
-    );
+    for (at, mode) in [(cluster.cli(other), "eventual"), (sites.cli(0), "strong")] {
+        write_during(&cluster, at, format!("zones consistency team {mode}"));
+    }
+    exchange(&cluster, &[0, 1, 2], &sites, "changed");
+    let holder = placed_on(&cluster, 2, 1);
+    let other = usize::from(holder == 0);
+    lead_root_at(&cluster, other);
     write_during(&cluster, cluster.cli(other), "zones leave team".into());
     placed_on(&cluster, other, 3);
     cluster.take(holder).kill();

@@ -6,8 +6,9 @@ use std::thread;
 use nexus_tests::{Home, Http, Polling, Process, Sites, WAIT_MAX, widened};
 use serde_json::json;
 
-use super::replicas::{patiently, read, write};
+use super::replicas::{await_metric, patiently, read, write};
 use crate::federation::share_and_join;
+use crate::mcp::Program;
 use crate::sharing::{key, ok, refused};
 
 /// Stops the writers, also when the test fails.
@@ -182,6 +183,28 @@ fn an_uncommitted_change_ends_without_its_coordinator() {
     assert_eq!(sites.status("team", 0)["mode"], "eventual");
 }
 
+/// Checks the replication level that each protocol reports for a write in a directory.
+fn assert_reports(sites: &Sites, directory: &str, level: &str) {
+    let (http, path) = (sites.node(0).http(), format!("{directory}/f"));
+    let call = json!({"name": "write", "arguments": {"path": path, "content": "x"}});
+    let result = Program::start(&sites.cli(0), &[]).ask("tools/call", &call);
+    assert_eq!(
+        result.to_string().contains("[replication: local"),
+        level == "local",
+        "{result}"
+    );
+    let written = http.rpc("write", &json!({"path": path, "content": "y"}));
+    assert_eq!(
+        written["result"]["replication"].as_str().unwrap_or(""),
+        level,
+        "{written}"
+    );
+    let call = json!({"jsonrpc": "2.0", "id": 1, "method": "delete", "params": {"path": path}});
+    for answer in [http.post("/api/nfs/delete", &call), http.write(&path, "x")] {
+        assert_eq!(answer.ok().header("x-nexus-replication"), level);
+    }
+}
+
 /// Each response says how far the change has come in the zone that it reached, and a caller can wait
 /// for more.
 #[test]
@@ -206,12 +229,7 @@ fn a_tree_mixes_modes() {
         ("/books/ingest", "local"),
         ("/notes", "local"),
     ] {
-        assert_eq!(
-            http.write(&format!("{directory}/f"), "x")
-                .ok()
-                .header("x-nexus-replication"),
-            level
-        );
+        assert_reports(&sites, directory, level);
     }
     let edit = json!({"path": "/notes/f", "edits": [{"old": "x", "new": "y"}]});
     let edited = http.post("/api/v2/edit", &edit).ok().json();
@@ -234,6 +252,8 @@ fn a_tree_mixes_modes() {
             .text()
             .contains("nexus_sites_unreachable 1")
     );
+    await_metric(&sites, 1, "nexus_replication_lag_seconds");
+    await_metric(&sites, 1, "nexus_replication_lag_changes");
     http.write("/notes/g", "still writable").ok();
     ok(&cli, "mv /f /notes/moved");
     ok(&cli, "ln -s nowhere /link");

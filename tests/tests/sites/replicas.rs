@@ -53,6 +53,23 @@ pub(super) fn await_status(sites: &Sites, site: usize, part: &str) -> Value {
     }
 }
 
+/// Waits until a metric is above zero at one of the first `count` sites, and returns its value.
+#[track_caller]
+pub(super) fn await_metric(sites: &Sites, count: usize, name: &str) -> f64 {
+    let polling = Polling::by_process();
+    loop {
+        let all =
+            String::from_iter((0..count).map(|it| sites.node(it).http().get("/metrics").text()));
+        let mut values = all
+            .lines()
+            .filter_map(|it| it.strip_prefix(name)?.trim().parse::<f64>().ok());
+        if let Some(value) = values.find(|it| *it > 0.0) {
+            return value;
+        }
+        assert!(polling.pause(), "{name} stays at zero");
+    }
+}
+
 pub(super) fn leader(sites: &Sites, asked: usize) -> usize {
     let status = await_status(sites, asked, r#""role":"leader""#);
     let mut copies = status["copies"].as_array().into_iter().flatten();

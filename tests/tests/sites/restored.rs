@@ -1,0 +1,81 @@
+//! Tests of sites that return with old data.
+
+use nexus_tests::{Sites, sh};
+
+use super::replicas::{await_status, leader, ok, patiently, read, write};
+
+/// Copies the data folder of a site, which then acknowledges more writes.
+fn copy_and_continue(sites: &mut Sites, site: usize) {
+    sites.kill(site);
+    sh(&sites.home(site).data(), "cp -a . ../copy");
+    sites.restart(site);
+    for text in ["one", "two", "three", "acknowledged"] {
+        write(sites, site, "/team/f", text);
+    }
+}
+
+/// Stops all sites, and starts only the restored one and one other.
+fn restore(sites: &mut Sites, site: usize, other: usize) {
+    (0..3).for_each(|it| sites.kill(it));
+    sh(&sites.home(site).data(), "rm -r ./*; cp -a ../copy/. .");
+    sites.restart(other);
+    sites.restart(site);
+}
+
+/// A site that starts from an old copy of its data folder is stopped for good, even by a follower.
+#[test]
+fn an_old_data_folder_does_not_vote() {
+    let mut sites = Sites::start(3);
+    sites.share("team", "strong");
+    copy_and_continue(&mut sites, 2);
+    sites.settle("team");
+    let follower = usize::from(leader(&sites, 0) == 0);
+    restore(&mut sites, 2, follower);
+    await_status(&sites, 2, "must not vote");
+    sites.kill(follower);
+    sites.restart(2);
+    await_status(&sites, 2, "must not vote");
+    (0..2).for_each(|site| sites.restart(site));
+    assert_eq!(read(&sites, 0, "/team/f"), "acknowledged");
+    write(&sites, 1, "/team/f", "unharmed");
+    ok(&sites.cli(2), "zones leave team --force");
+    assert_eq!(sites.node(2).http().read("/team/f").status, 404);
+}
+
+/// If no running site can know better, the site that has the forgotten writes keeps and reports them.
+#[test]
+fn writes_that_a_majority_has_forgotten_are_reported() {
+    let mut sites = Sites::start(3);
+    sites.share("team", "strong");
+    sites.kill(1);
+    copy_and_continue(&mut sites, 2);
+    restore(&mut sites, 2, 1);
+    write(&sites, 1, "/team/f", "diverged");
+    sites.restart(0);
+    await_status(&sites, 0, "the other sites have lost changes");
+    ok(&sites.cli(0), "zones leave team --force");
+    assert_eq!(read(&sites, 0, "/team/f"), "acknowledged");
+}
+
+/// In a zone that is restored from a replica, no user has the roles of a namesake at the first site.
+#[test]
+fn a_restored_replica_keeps_the_name_of_its_site() {
+    let sites = Sites::start(2);
+    sites.share("team", "strong");
+    let cli = sites.cli(1);
+    ok(&sites.cli(0), "keys create ann --rights read-write");
+    let keys =
+        ["ann", "bob"].map(|name| ok(&cli, &format!("keys create {name} --rights read-write")));
+    ok(&sites.cli(0), "share /team --with ann --as editor");
+    ok(&cli, "share /team --with bob --as editor");
+    let backup = sites.home(1).folder().join("backup").display().to_string();
+    cli.ok(["backup", &backup]);
+    ok(&cli, "zones leave team");
+    ok(&cli, "zones unmount /team");
+    ok(&cli, "zones destroy team --confirm team");
+    cli.ok(["zones", "restore", "team", "--from", &backup]);
+    ok(&cli, "zones mount team /team");
+    let statuses = keys
+        .map(|key| patiently(|| sites.node(1).http().with_key(&key).write("/team/f", "x")).status);
+    assert_eq!(statuses, [403, 200]);
+}
