@@ -22,6 +22,8 @@ operations! { "keys":
     RevokeKey => Key: "revoke_key", Delete "/api/v2/keys/{key_id}", "Admin/RevokeKey" [Zone];
     Delegate => NewKey: "delegate", Post "/api/v2/delegations", "Admin/Delegate" [Zone];
     ListDelegations => KeyPage: "list_delegations", Get "/api/v2/delegations", "Admin/ListDelegations" [Zone];
+    CreateS3Credential => S3Credential:
+        "create_s3_credential", Post "/api/v2/s3/credentials", "Admin/CreateS3Credential" [Zone];
 }
 
 /// The kind of a principal, which is the identity that a caller acts as.
@@ -326,3 +328,50 @@ pub struct Delegate {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ListDelegations {}
+
+/// The beginning of the name under which an S3 credential is listed among delegated keys.
+pub const S3_CREDENTIAL_NAME: &str = "S3 credential";
+
+/// Create a credential with which S3 clients act as your API key.
+///
+/// The credential ends when your key does. It is listed among your delegations, and can be revoked
+/// like a key.
+#[serde_as]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CreateS3Credential {
+    /// The session under which its changes are logged and can be undone. Defaults to `s3:KEY_ID`.
+    pub session: Option<String>,
+    /// When the credential expires. It ends earlier if your own key does.
+    #[serde_as(as = "Option<Rfc3339>")]
+    #[serde(default)]
+    pub expires: Option<Timestamp>,
+}
+
+/// A new S3 credential. Its access key id and secret are not stored, and are returned only this once.
+#[serde_as]
+#[skip_serializing_none]
+#[derive(Clone, Serialize, JsonSchema)]
+pub struct S3Credential {
+    /// The public id by which the credential is listed and revoked.
+    pub key_id: String,
+    /// The value for `AWS_ACCESS_KEY_ID`.
+    pub access_key_id: String,
+    /// The value for `AWS_SECRET_ACCESS_KEY`.
+    pub secret_access_key: String,
+    /// The session under which its changes are logged.
+    pub session: String,
+    /// When the credential expires.
+    #[serde_as(as = "Option<Rfc3339>")]
+    pub expires: Option<Timestamp>,
+}
+
+impl fmt::Debug for S3Credential {
+    /// Formats the credential without its secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("S3Credential")
+            .field("key_id", &self.key_id)
+            .finish_non_exhaustive()
+    }
+}

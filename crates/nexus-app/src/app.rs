@@ -88,6 +88,9 @@ pub struct Services {
     /// The cluster member that serves the zone, through which it reaches the other zones.
     #[doc(hidden)]
     pub member: Option<Arc<crate::member::MemberZones>>,
+    /// The S3 gateway, if the node has one.
+    #[doc(hidden)]
+    pub s3: Option<nexus_dispatch::s3_gateway::S3Gateway>,
     /// The origins of web pages that may call the node, such as `https://app.example`.
     pub origins: Vec<String>,
     /// The URL at which browsers reach the node, without a trailing slash.

@@ -4,8 +4,10 @@
 
 use futures::{StreamExt, TryStreamExt};
 use nexus_api::*;
+use nexus_dispatch::requests::InBucket;
 use nexus_dispatch::{Answering, AnyRequest};
 use nexus_federation::BatchPart;
+use nexus_fs::objects::{DeleteBucket, DeleteObjects, ListObjects};
 use nexus_kernel::{ByteStream, Result};
 use nexus_resources::cpu::offload;
 use nexus_resources::memory::{self, Growing};
@@ -59,8 +61,15 @@ impl Cost {
             MeasureStorage
         ) {
             Self::Plan(PLAN_BYTES)
+        } else if request
+            .get()
+            .is_some_and(|it: &InBucket<DeleteObjects>| it.request.0.len() > LIGHT_BATCH_STEPS_MAX)
+        {
+            Self::Plan(PLAN_BYTES)
         } else if lists_tree
             || is!(
+                InBucket<ListObjects>,
+                InBucket<DeleteBucket>,
                 MeasureUsage,
                 ReadLog,
                 ListLastChanges,

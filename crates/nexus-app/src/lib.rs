@@ -51,6 +51,7 @@ pub use nexus_federation::{
     is_site_credential, keep_revocations, mechanisms,
 };
 pub use nexus_services::identity::{LOGIN_LINK_SECONDS, LoginStep, csrf_token, zone_of_key};
+pub use nexus_services::identity::{S3Holder, zone_of_access_key};
 pub use observability::{Gauges, Sample, SampleValue, Tracer, Watching};
 pub use paging::page_limit;
 pub use read_barrier::{ConsistencyCheck, ConsistencyLevel};

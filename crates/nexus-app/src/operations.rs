@@ -36,6 +36,7 @@ mod knowledge;
 mod locks;
 mod maintenance;
 mod metadata;
+mod objects;
 mod people;
 mod public;
 mod quotas;
@@ -71,6 +72,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     sharing::serve(&mut table);
     feed::serve(&mut table);
     inodes::serve(&mut table);
+    objects::serve(&mut table);
     uploads::serve(&mut table);
     public::serve(&mut table);
     keys::serve(&mut table);

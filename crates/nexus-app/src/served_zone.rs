@@ -264,6 +264,20 @@ impl ServedZone {
             }
             _ => self.app.keys.authenticate(secret).await,
         }?;
+        self.unless_forged(who)
+    }
+
+    /// Looks up the access key id of an S3 credential of this zone.
+    pub fn s3_holder(&self, access_key: &str) -> Result<crate::S3Holder> {
+        let mut holder = self
+            .services
+            .people()?
+            .s3_holder(access_key, self.services.vault()?)?;
+        holder.principal = self.unless_forged(holder.principal)?;
+        Ok(holder)
+    }
+
+    fn unless_forged(&self, who: Principal) -> Result<Principal> {
         // Such a key cannot be created, but a site that has held a replica could have stored one.
         let is_forged =
             crate::is_root_administrator(&who) || who.kind == nexus_api::PrincipalKind::System;

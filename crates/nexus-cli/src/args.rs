@@ -225,6 +225,8 @@ commands! {
     Group(sharing::Group),
     /// Give an agent some of your rights for a limited time
     Delegate(delegate::Delegate),
+    /// Create credentials for S3 clients, such as aws, rclone and DuckDB
+    S3(crate::commands::s3::S3),
     /// Store and check permissions on an application's own objects
     #[command(alias = "relation")]
     Relations(relations::Relations),

@@ -44,6 +44,7 @@ pub(crate) mod refusals;
 pub(crate) mod relations;
 pub(crate) mod retention;
 pub(crate) mod runs;
+pub(crate) mod s3;
 pub(crate) mod search;
 pub(crate) mod sessions;
 pub(crate) mod sharing;

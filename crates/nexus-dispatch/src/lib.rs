@@ -19,6 +19,7 @@ mod remote;
 mod replication;
 mod request;
 pub mod requests;
+pub mod s3_gateway;
 mod zone_client;
 
 use futures::future::BoxFuture;

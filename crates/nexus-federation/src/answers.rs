@@ -6,6 +6,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use nexus_api::*;
 use nexus_dispatch::requests::{Content, Feed, FileBytes, Raw};
 use nexus_kernel::Result;
+use nexus_types::objects;
 
 use crate::feeds;
 use crate::mapping::{Mapping, Side};
@@ -118,6 +119,12 @@ outward! {
     SearchStatus { part unreadable, part incomplete }
     Unreadable { path path }
     FileText {}
+    () {}
+    objects::Object { name owner }
+    objects::OpenedObject { part object }
+    objects::UploadName {}
+    objects::Multipart {}
+    objects::Part {}
     crate::two_phase::Destination {}
 }
 
@@ -145,6 +152,24 @@ macro_rules! records {
 }
 
 records!(Record, nexus_types::Record);
+
+impl Outward for objects::ObjectPage {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        self.entries
+            .iter_mut()
+            .try_for_each(|entry| entry.1.outward(mapping))
+    }
+}
+
+impl Outward for objects::DeletedObjects {
+    fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {
+        let results = std::mem::take(&mut self.0).into_iter();
+        self.0 = results
+            .map(|it| it.map_err(|error| mapping.error(error)))
+            .collect();
+        Ok(())
+    }
+}
 
 impl Outward for LogPage {
     fn outward(&mut self, mapping: &Arc<Mapping>) -> Result<()> {

@@ -8,11 +8,12 @@ use std::sync::{Arc, LazyLock};
 
 use nexus_api::*;
 use nexus_dispatch::requests::{
-    Body, ListVersionSources, OpenFile, Raw, ReadFile, RemoveDirectory, Watch, WriteFile,
+    Body, InBucket, ListVersionSources, OpenFile, Raw, ReadFile, RemoveDirectory, Watch, WriteFile,
 };
 use nexus_dispatch::{AnyAnswer, AnyRequest, Items, Request};
 use nexus_kernel::{Durability, Result};
 use nexus_proto::v1;
+use nexus_types::objects;
 
 use crate::answers::Outward;
 use crate::mapping::Mapping;
@@ -131,7 +132,7 @@ pub(crate) struct Rule {
 pub(crate) fn rule_of(request: &AnyRequest) -> Option<&'static Rule> {
     static RULES: LazyLock<Rules> = LazyLock::new(|| {
         let mut rules = Rules::new();
-        for add in [reads, changes, history, locks_and_roles, inodes] {
+        for add in [reads, changes, history, locks_and_roles, buckets, inodes] {
             add(&mut rules);
         }
         rules
@@ -287,6 +288,26 @@ fn locks_and_roles(rules: &mut Rules) {
         ExplainAccess => p.enters([&mut r.path]).subject(&mut r.subject).names(&mut r.groups);
         Restrict => p.enters([&mut r.path]);
         GetSharing => p.enters([&mut r.path]);
+    }
+}
+
+/// Adds the requests of the S3 gateway. They follow the bucket, and not the keys in it.
+fn buckets(rules: &mut Rules) {
+    macro_rules! in_bucket {
+        ($($request:ident)*) => {
+            rules! { rules, |r, p| $(InBucket<objects::$request>, by never => p.enters([&mut r.bucket]);)* }
+        };
+    }
+    in_bucket! {
+        ReadObject ListObjects TagObject DeleteObjects BeginMultipart GetMultipart ListMultiparts
+        PutPart CompleteMultipart AbortMultipart
+    }
+    rules! { rules, |r, p|
+        InBucket<objects::DeleteBucket>, by never => p.entries([&mut r.bucket]);
+        InBucket<objects::PutObject>, by never => match &mut r.request.content {
+            objects::ObjectContent::Shared(source, ..) => p.enters([&mut r.bucket, source]),
+            _ => p.enters([&mut r.bucket]),
+        };
     }
 }
 

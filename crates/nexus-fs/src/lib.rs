@@ -88,6 +88,8 @@ mod maintenance;
 mod manifests;
 mod meta;
 mod mount_points;
+#[doc(hidden)]
+pub mod objects;
 mod override_access;
 mod parts;
 mod path_locks;

@@ -29,6 +29,7 @@ use crate::types::{Changed, WriteOptions};
 mod listing;
 mod locks;
 pub(crate) mod memory;
+mod numbered;
 mod parts;
 
 pub(crate) use listing::remove_expired;
@@ -47,6 +48,8 @@ const WRITTEN_AGE_MAX: Duration = Duration::from_secs(60 * 60);
 const ABOUT_BYTES_MAX: usize = 16 << 10;
 /// The prefix of the zone settings that hold uploads, which are named by key id and upload number.
 const FOLDER: &str = "uploads/";
+/// The prefix of the settings that hold numbered parts, by upload number and part number.
+const PART_ROWS: &str = "upload-parts/";
 
 /// Exclusive access to a resumable upload. Another request for the same upload interrupts an
 /// [`add`](Self::add) that is in progress.
@@ -77,6 +80,15 @@ struct UploadRecord {
     /// The destination and the actor, which serve only to describe the upload in a list.
     path: Option<String>,
     owner: Option<String>,
+    numbered: Option<Numbered>,
+}
+
+/// The state of an upload with [`numbered`] parts. Its size is that of the parts so far.
+#[derive(Serialize, Deserialize)]
+struct Numbered {
+    begun: i64,
+    /// The ETag and the version of the object that was written.
+    completed: Option<(String, Option<u64>)>,
 }
 
 #[compile_once]
@@ -99,7 +111,7 @@ impl Session {
         self.check_write(path, options).await?;
         check_sizes(size, &about)?;
         self.check_space(path, size).await?;
-        self.create_upload(path, size, about).await
+        self.create_upload(path, size, about, None).await
     }
 
     /// Begins an upload that is only collected here, and is then [relayed](Upload::relay) to
@@ -119,13 +131,19 @@ impl Session {
             meter.check_size(size)?;
         }
         self.zone.quotas.storage.check(size).await?;
-        self.create_upload(path, size, about).await
+        self.create_upload(path, size, about, None).await
     }
 
-    async fn create_upload(&self, path: &str, size: u64, about: String) -> Result<Upload> {
+    async fn create_upload(
+        &self,
+        path: &str,
+        size: u64,
+        about: String,
+        numbered: Option<Numbered>,
+    ) -> Result<Upload> {
         let folder = self.uploads();
         let _alone = self.zone.uploads.locks.take(&folder).await;
-        self.make_room_for_upload(&folder, size).await?;
+        self.make_room_for_upload(size).await?;
         let id = self.zone.inos.next(&*self.zone.metastore).await?;
         let name = format!("{folder}{id}");
         let mut upload = Upload {
@@ -141,6 +159,7 @@ impl Session {
                 about,
                 path: Some(path.to_owned()),
                 owner: Some(self.caller.actor()),
+                numbered,
             },
         };
         upload.save().await?;
@@ -154,7 +173,8 @@ impl Session {
     /// `NotFound` if the upload does not exist or has expired.
     pub async fn upload(&self, id: u64) -> Result<Upload> {
         let found = Upload::open(self, format!("{}{id}", self.uploads())).await?;
-        let found = found.filter(|upload| !upload.kept.is_expired(self.now()));
+        let found = found
+            .filter(|upload| upload.kept.numbered.is_none() && !upload.kept.is_expired(self.now()));
         found.ok_or_else(|| {
             Error::not_found("there is no such upload; start a new one").with("upload", id)
         })
@@ -166,23 +186,18 @@ impl Session {
         format!("{FOLDER}{}/", key.unwrap_or_default())
     }
 
-    async fn make_room_for_upload(&self, folder: &str, size: u64) -> Result<()> {
+    /// Returns the uploads of the caller's key, each with the name of its setting.
+    async fn own_uploads(&self) -> Result<Vec<(UploadRecord, String)>> {
         let settings = ZoneSettings(Arc::clone(&self.zone.tree));
-        let own = settings.list(folder, None, UPLOADS_MAX).await?;
-        let own = own
-            .into_iter()
-            .map(|found| Ok((UploadRecord::read(&found)?, found.name)));
-        let own: Vec<(UploadRecord, String)> = own.collect::<Result<_>>()?;
-        let begun = own.iter().filter(|(kept, _)| !kept.written);
-        let bytes = begun.map(|(kept, _)| kept.size).sum::<u64>() + size;
-        if bytes > UPLOADS_BYTES_MAX {
-            return Err(Error::limit(
-                "the unfinished uploads of this key are too large in total; complete or \
-                 delete some",
-            )
-            .with("bytes", bytes)
-            .with("bytes_max", UPLOADS_BYTES_MAX));
-        }
+        let own = settings.list(&self.uploads(), None, UPLOADS_MAX).await?;
+        own.into_iter()
+            .map(|found| Ok((UploadRecord::read(&found)?, found.name)))
+            .collect()
+    }
+
+    async fn make_room_for_upload(&self, size: u64) -> Result<()> {
+        let own = self.own_uploads().await?;
+        check_total(&own, size)?;
         if own.len() < UPLOADS_MAX {
             return Ok(());
         }
@@ -199,6 +214,21 @@ impl Session {
             None => Ok(()),
         }
     }
+}
+
+/// Checks that the uploads of one key may grow by `size` bytes.
+fn check_total(own: &[(UploadRecord, String)], size: u64) -> Result<()> {
+    let begun = own.iter().filter(|(kept, _)| !kept.written);
+    let bytes = begun.map(|(kept, _)| kept.size).sum::<u64>() + size;
+    if bytes > UPLOADS_BYTES_MAX {
+        return Err(Error::limit(
+            "the unfinished uploads of this key are too large in total; complete or \
+                 delete some",
+        )
+        .with("bytes", bytes)
+        .with("bytes_max", UPLOADS_BYTES_MAX));
+    }
+    Ok(())
 }
 
 fn check_sizes(size: u64, about: &str) -> Result<()> {
@@ -489,11 +519,16 @@ impl Upload {
         Parts {
             zone: Arc::clone(&self.session.zone),
             id: self.id,
+            attempt: None,
         }
     }
 
     /// Stores the upload's state, and postpones its expiry.
     async fn save(&mut self) -> Result<()> {
+        self.save_with(Vec::new()).await
+    }
+
+    async fn save_with(&mut self, mut ops: Vec<Op>) -> Result<()> {
         let age_max = match self.kept.written {
             true => WRITTEN_AGE_MAX,
             false => *self
@@ -507,7 +542,7 @@ impl Upload {
         self.kept.expires = self.session.now().plus_nanos(nanos(age_max)).0;
         let value = serde_json::to_vec(&self.kept).expect("plain data");
         // Bypass `ZoneSettings::put`, which may use the space reserved for a full disk.
-        let ops = vec![Op::Put(keys::setting(&self.name), value.into())];
+        ops.push(Op::Put(keys::setting(&self.name), value.into()));
         let committed = self.session.zone.commit_rows(vec![], ops, Durability::Sync);
         committed.await.map(drop)
     }
@@ -519,6 +554,17 @@ impl Upload {
     /// Any error from the stores.
     pub async fn remove(self) -> Result<()> {
         self.parts().remove().await?;
+        if self.kept.numbered.is_some() {
+            // The second operation allows this on a full disk.
+            let ops = vec![
+                Op::DeleteRange(self.part_rows()),
+                Op::Delete(Bytes::from_static(keys::ROOM)),
+            ];
+            self.session
+                .zone
+                .commit_rows(vec![], ops, Durability::Relaxed)
+                .await?;
+        }
         let settings = ZoneSettings(Arc::clone(&self.session.zone.tree));
         settings.put(&self.name, None, Expect::Any).await.map(drop)
     }
@@ -527,5 +573,5 @@ impl Upload {
 /// Returns whether a row belongs to an upload. Archives omit these rows, because they omit the
 /// parts.
 pub(crate) fn is_upload_row(key: &[u8]) -> bool {
-    key.starts_with(&keys::setting(FOLDER))
+    key.starts_with(&keys::setting(FOLDER)) || key.starts_with(&keys::setting(PART_ROWS))
 }

@@ -71,7 +71,7 @@ macro_rules! features {
 }
 
 features! {
-    "door-fuse" "driver-azure" "driver-endpoint" "driver-folder" "driver-gcs" "driver-local"
+    "door-fuse" "door-s3" "driver-azure" "driver-endpoint" "driver-folder" "driver-gcs" "driver-local"
     "driver-models" "driver-nats" "driver-oidc" "driver-onnx" "driver-otlp" "driver-postgres" "driver-raft"
     "driver-redb" "driver-redis" "driver-s3" "driver-sqlite" "driver-wasm" "bucket"
 }

@@ -27,6 +27,7 @@ pub(crate) fn environment(config: &Config) -> Result<Environment> {
     let mut automation = drivers::automation::means(config, &entropy)?;
     automation.model.clone_from(&knowledge.model);
     let mut services = Services::default();
+    crate::frontends::add_s3(&mut services);
     services.housekeeper = Some(Housekeeper::new(config.housekeeping)?);
     services.public_url.clone_from(&config.public_url);
     services.origins.clone_from(&config.origins);

@@ -1,7 +1,15 @@
-//! Selects the optional front ends of this build. The only one that is not a network protocol is
-//! the FUSE mount.
+//! Selects the optional front ends of this build: the FUSE mount and the S3 gateway.
 
 #[cfg_attr(not(feature = "door-fuse"), path = "frontends/no_fuse.rs")]
 mod fuse;
 
 pub(crate) use fuse::{Mount, mount};
+
+/// Adds the S3 gateway to the services of all zones.
+#[cfg(feature = "door-s3")]
+pub(crate) fn add_s3(services: &mut nexus_server::Services) {
+    services.s3 = Some(nexus_s3::respond);
+}
+
+#[cfg(not(feature = "door-s3"))]
+pub(crate) fn add_s3(_: &mut nexus_server::Services) {}

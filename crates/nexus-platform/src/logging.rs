@@ -60,7 +60,9 @@ fn subscriber(
     // Force the filters to be evaluated for every event. Otherwise, a filter's rejection that no
     // event followed stays cached on the thread and suppresses the next line:
     // <https://github.com/tokio-rs/tracing/issues/2519>.
-    let afresh = dynamic_filter_fn(|_, _| true).with_max_level_hint(LevelFilter::TRACE);
+    // The S3 library is always silent, because it logs whole requests and their correct signatures.
+    let afresh = dynamic_filter_fn(|what, _| !what.target().starts_with("s3s"))
+        .with_max_level_hint(LevelFilter::TRACE);
     tracing_subscriber::registry()
         .with(spans)
         .with(lines.with_filter(with_moved_code(&config.levels).and(afresh)))

@@ -158,6 +158,16 @@ async fn context(shared: &Shared, parts: &Parts) -> Result<Context> {
         return Box::pin(peer_context(shared, parts, credential)).await;
     }
     let principal = Arc::new(principal(shared, parts).await?);
+    admit(shared, parts, principal).await
+}
+
+/// Applies the rate limits to an authenticated caller, and returns the context of its request.
+pub(crate) async fn admit(
+    shared: &Shared,
+    parts: &Parts,
+    principal: Arc<Principal>,
+) -> Result<Context> {
+    let headers = &parts.headers;
     audit::note_caller(&principal);
     apply_rate_limit(headers, || shared.app.keys.admit(&principal)).await?;
     check_zone(shared, &principal, headers)?;

@@ -23,7 +23,9 @@ async fn serve(request: Request) -> Response {
 
 /// Returns whether a request is for the page or its assets, which a member serves without a quorum.
 pub(crate) fn is_for_page(request: &Request) -> bool {
-    request.method() == Method::GET && request.uri().path().split('/').nth(1) == Some("console")
+    request.method() == Method::GET
+        && request.uri().path().split('/').nth(1) == Some("console")
+        && !crate::s3_request::is_s3(request)
 }
 
 pub(crate) fn respond(request: &Request) -> Response {

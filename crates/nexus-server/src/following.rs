@@ -131,7 +131,7 @@ pub(crate) async fn serve(
                 }
             }
             let (protocol, forwarded) = (
-                Protocol::of(request.uri().path()),
+                Protocol::of_request(&request),
                 leader.forward(request, class).await,
             );
             Ok::<_, Infallible>(

@@ -32,7 +32,7 @@ pub(crate) async fn dispatch(
     request: Request,
     class: Option<RequestClass>,
 ) -> Result<Response, Infallible> {
-    let protocol = Protocol::of(request.uri().path());
+    let protocol = Protocol::of_request(&request);
     let may_be_stale =
         request.headers().contains_key(nexus_api::STALE_HEADER) && root.replicas().is_some();
     let answer = match may_be_stale.then(|| consistency_of(&request, class)) {
@@ -111,7 +111,7 @@ pub(crate) async fn serve_in(
     request: Request,
     consistency: Option<ConsistencyLevel>,
 ) -> Response {
-    let protocol = Protocol::of(request.uri().path());
+    let protocol = Protocol::of_request(&request);
     let answer = route(zone.clone(), request).await;
     match (consistency, &zone.services.gate) {
         (Some(consistency), Some(barrier)) => {
@@ -129,10 +129,7 @@ pub(crate) async fn serve_in_other(
     consistency: Option<ConsistencyLevel>,
 ) -> Response {
     // Keep the zone in use even if the request is cancelled before it has a response.
-    let (_in_use, protocol) = (
-        open.in_use(Duration::ZERO),
-        Protocol::of(request.uri().path()),
-    );
+    let (_in_use, protocol) = (open.in_use(Duration::ZERO), Protocol::of_request(&request));
     let zone = open.attachment(|| common.with(open.zone.clone()));
     let answer = serve_in(zone, request, consistency).await;
     match consistency {
@@ -169,6 +166,11 @@ pub(crate) fn take_zone_from_address(request: &mut Request) -> Result<()> {
     let Some((zone, rest)) = address.and_then(|address| split_zone(address.as_str())) else {
         return Ok(());
     };
+    if crate::s3_request::is_s3(request) {
+        return Err(Error::invalid(
+            "an S3 credential selects its own zone; remove /zone:NAME from the endpoint",
+        ));
+    }
     let wrong =
         || Error::invalid("invalid zone URL; expected, for example, /zone:NAME/api/v2/whoami");
     let zone = zone
@@ -184,6 +186,9 @@ pub(crate) fn take_zone_from_address(request: &mut Request) -> Result<()> {
 }
 
 pub(crate) fn zone_of(request: &Request) -> Option<&str> {
+    if let Some(access_key) = crate::s3_request::access_key(request) {
+        return nexus_app::zone_of_access_key(access_key);
+    }
     let (path, headers) = (request.uri().path(), request.headers());
     let own = match path {
         credential::CALLBACK => credential::zone_of_attempt(headers),

@@ -30,6 +30,7 @@ pub trait MemberHealth: Gauges {
 pub(crate) fn is_probe<B>(request: &Request<B>) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD)
         && matches!(request.uri().path(), "/health" | "/ready" | "/metrics")
+        && !crate::s3_request::is_s3(request)
 }
 
 /// Answers a probe on a cluster member.

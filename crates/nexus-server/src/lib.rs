@@ -41,6 +41,8 @@ mod request_headers;
 mod rest;
 mod router;
 mod rpc;
+mod s3;
+mod s3_request;
 mod serve;
 mod shared;
 mod shared_memory;

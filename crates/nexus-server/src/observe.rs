@@ -36,7 +36,7 @@ pub(crate) async fn observe<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let started = Instant::now();
-    let protocol = Protocol::of(request.uri().path());
+    let protocol = Protocol::of_request(&request);
     let operation = operation(protocol, &request);
     let (id, refusal) = match request_id(shared, &request) {
         Ok(id) => (id, None),
@@ -133,6 +133,14 @@ fn operation(protocol: Protocol, request: &Request) -> Cow<'static, str> {
             None => "unknown".into(),
         },
         Protocol::JsonRpc => rpc::operation(path).into(),
+        Protocol::S3 => {
+            let target = match path.trim_matches('/') {
+                "" => "/",
+                path if path.contains('/') => "/{bucket}/{key}",
+                _ => "/{bucket}",
+            };
+            [known(request.method()), target].join(" ").into()
+        }
         Protocol::Rest | Protocol::Mcp | Protocol::Plain => match route {
             Some(matched) => [known(request.method()), matched.as_str()].join(" ").into(),
             None => "unknown".into(),

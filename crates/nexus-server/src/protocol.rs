@@ -25,6 +25,7 @@ pub(crate) enum Protocol {
     Rest,
     JsonRpc,
     Mcp,
+    S3,
     /// All other HTTP routes, such as health, readiness and metrics.
     Plain,
 }
@@ -36,7 +37,16 @@ impl Protocol {
             Self::Rest => "rest",
             Self::JsonRpc => "jsonrpc",
             Self::Mcp => "mcp",
+            Self::S3 => "s3",
             Self::Plain => "plain",
+        }
+    }
+
+    /// Returns the protocol of a request that has not been routed yet.
+    pub(crate) fn of_request<B>(request: &http::Request<B>) -> Self {
+        match crate::s3_request::is_s3(request) {
+            true => Self::S3,
+            false => Self::of(request.uri().path()),
         }
     }
 

@@ -48,6 +48,16 @@ impl Recheck {
         })
     }
 
+    /// Like [`of`](Self::of), for a read with an S3 credential.
+    pub(crate) fn of_s3(shared: &Shared, access_key: &str, who: Principal) -> Option<Self> {
+        Some(Self {
+            member: Arc::clone(shared.services.member.as_ref()?),
+            secret: access_key.to_owned(),
+            who: Arc::new(who),
+            due: Instant::now() + CHECK_EVERY,
+        })
+    }
+
     /// Returns a body that fails once the credential is no longer valid.
     pub(crate) fn during(self, body: Body) -> Body {
         // Such a body has been read already.
@@ -69,7 +79,13 @@ impl Recheck {
     /// Returns the time until the next check.
     async fn check(&self) -> Result<Duration> {
         let zone = zone_of_key(&self.secret).unwrap_or(&self.who.zone);
-        let asking = Arc::clone(&self.member).authenticate_in(zone, &self.secret);
+        let member = Arc::clone(&self.member);
+        let asking = async {
+            match nexus_app::zone_of_access_key(&self.secret) {
+                Some(zone) => member.s3_holder_in(zone, &self.secret).await,
+                None => member.authenticate_in(zone, &self.secret).await,
+            }
+        };
         match timeout(ANSWER_WITHIN, asking).await {
             Ok(Ok(now)) if now.rights < self.who.rights || now.prefix != self.who.prefix => Err(
                 Error::unauthenticated("the key was changed during the download; start it again"),

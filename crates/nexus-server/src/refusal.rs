@@ -3,10 +3,11 @@
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use nexus_kernel::Error;
+use http::StatusCode;
+use nexus_kernel::{Error, Kind};
 
 use crate::error_table::retry_after;
-use crate::protocol::Protocol;
+use crate::protocol::{self, ERROR_HEADER, Protocol};
 use crate::{grpc, rest, rpc};
 
 impl Protocol {
@@ -15,6 +16,18 @@ impl Protocol {
         match self {
             Self::Grpc => {
                 (retry_after(&error), grpc::status(error).into_http::<Body>()).into_response()
+            }
+            Self::S3 => {
+                protocol::log(&error);
+                let code = match error.kind() {
+                    Kind::InvalidArgument => (StatusCode::BAD_REQUEST, "InvalidRequest"),
+                    Kind::Unauthenticated | Kind::PermissionDenied | Kind::NotFound => {
+                        (StatusCode::FORBIDDEN, "AccessDenied")
+                    }
+                    Kind::Unsupported => (StatusCode::NOT_IMPLEMENTED, "NotImplemented"),
+                    _ => (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable"),
+                };
+                s3_error(code, error.kind().as_str(), error.message())
             }
             _ => rest::Problem(error).into_response(),
         }
@@ -26,7 +39,19 @@ impl Protocol {
         match self {
             Self::Grpc => grpc::internal().into_http(),
             Self::JsonRpc => rpc::internal(),
+            Self::S3 => s3_error(
+                (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
+                protocol::INTERNAL,
+                protocol::INTERNAL_MESSAGE,
+            ),
             Self::Rest | Self::Mcp | Self::Plain => rest::internal(),
         }
     }
+}
+
+fn s3_error((status, code): (StatusCode, &str), kind: &'static str, message: &str) -> Response {
+    let message = message.replace('&', "&amp;").replace('<', "&lt;");
+    let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
+    let headers = [("content-type", "application/xml"), (ERROR_HEADER, kind)];
+    (status, headers, body).into_response()
 }

@@ -123,7 +123,7 @@ pub(crate) async fn refuse(
     let why = Arc::new(why);
     let refuse = tower::service_fn(move |request: http::Request<_>| {
         ok::<_, Infallible>(as_member(reject_unhandled(
-            Protocol::of(request.uri().path()),
+            Protocol::of_request(&request),
             &why,
         )))
     });

@@ -64,7 +64,7 @@ async fn respond(
     zone: String,
     mut request: Request,
 ) -> Response {
-    let protocol = Protocol::of(request.uri().path());
+    let protocol = Protocol::of_request(&request);
     if protocol != Protocol::Grpc {
         return protocol.refuse(Error::unsupported(
             "sites forward only gRPC calls to each other",

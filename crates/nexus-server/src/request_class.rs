@@ -59,6 +59,13 @@ impl RequestClass {
     }
 
     pub(crate) fn of<B>(request: &http::Request<B>) -> Self {
+        if crate::s3_request::is_s3(request) {
+            return if request.method().is_safe() {
+                Self::Read
+            } else {
+                Self::Other
+            };
+        }
         let path = request.uri().path();
         let path = split_zone(path).map_or(path, |(_, rest)| rest);
         match (

@@ -19,7 +19,7 @@ use crate::auth::require_key;
 use crate::observe::observe;
 use crate::rest::Problem;
 use crate::shared::Shared;
-use crate::{App, Services};
+use crate::{App, Services, s3, s3_request};
 use crate::{authzen, browsers, console, cross_origin, grpc, health, mcp, rest, rpc};
 use nexus_app::encoded::catalog;
 
@@ -38,6 +38,9 @@ static ROUTES: LazyLock<Router> = LazyLock::new(routes);
 
 /// Passes a request to its handler in a zone.
 pub(crate) async fn route(zone: Shared, mut request: Request) -> Response {
+    if s3_request::is_s3(&request) {
+        return Box::pin(route_s3(zone, request)).await;
+    }
     static CROSS_ORIGIN: LazyLock<Router> =
         LazyLock::new(|| ROUTES.clone().layer(from_fn(cross_origin::allow)));
     let router = match zone.services.origins.is_empty() {
@@ -47,6 +50,23 @@ pub(crate) async fn route(zone: Shared, mut request: Request) -> Response {
     request.extensions_mut().insert(zone);
     let Ok(response) = router.oneshot(request).await;
     response
+}
+
+async fn route_s3(zone: Shared, mut request: Request) -> Response {
+    if zone.services.origins.is_empty() {
+        return s3::respond(Extension(zone), request).await;
+    }
+    request.extensions_mut().insert(zone);
+    Handler::call(s3::respond.layer(from_fn(cross_origin::allow)), request, ()).await
+}
+
+/// Takes the S3 requests from those that match no route.
+async fn divert_s3(zone: Extension<Shared>, mut request: Request, next: Next) -> Response {
+    if zone.services.s3.is_none() || !s3_request::looks_like_s3(&request) {
+        return next.run(request).await;
+    }
+    request.extensions_mut().insert(s3_request::Unrouted);
+    s3::respond(zone, request).await
 }
 
 fn routes() -> Router {
@@ -70,7 +90,7 @@ fn routes() -> Router {
     compressed
         .merge(uncompressed)
         .merge(public)
-        .fallback(unknown.layer(observed.clone()))
+        .fallback(unknown.layer(observed.clone()).layer(from_fn(divert_s3)))
         .method_not_allowed_fallback(wrong_method.layer(observed))
         // This turns the handlers into services now, instead of for each request.
         .with_state(())

@@ -160,9 +160,7 @@ impl Port {
         };
         let root = self.root.clone();
         let service = tower::service_fn(move |request: http::Request<_>| match is_refused {
-            true => Either::Left(ok(
-                Protocol::of(request.uri().path()).refuse(tls::required())
-            )),
+            true => Either::Left(ok(Protocol::of_request(&request).refuse(tls::required()))),
             false => Either::Right(dispatch(root.clone(), complete_or_failing(request), None)),
         });
         let stream = TokioIo::new(HandshakeTimeout::new(stream, app.limits.silence_max));

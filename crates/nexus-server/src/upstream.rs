@@ -60,7 +60,7 @@ impl Upstream {
         request: Request,
         class: RequestClass,
     ) -> Result<Response, Unsent> {
-        let protocol = Protocol::of(request.uri().path());
+        let protocol = Protocol::of_request(&request);
         let answer = match request.version() {
             Version::HTTP_2 => self.forward_http2(request).await?,
             _ => self.forward_http1(request).await?,

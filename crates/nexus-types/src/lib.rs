@@ -17,6 +17,7 @@ pub mod feed;
 mod files;
 mod log;
 mod mounts;
+pub mod objects;
 pub mod parts;
 
 pub use deferred::{DeferredAction, DeferredChange, EntryName};

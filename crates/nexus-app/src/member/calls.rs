@@ -63,6 +63,7 @@ enum ZoneCall {
     CheckFrozen,
     /// Returns the holder of a key or token.
     Authenticate(String),
+    S3Holder(String),
     /// Returns the holder of a stored credential, if it is still valid.
     Bearer(Voucher),
     BrowserLogin(LoginRequest),
@@ -146,6 +147,13 @@ impl MemberZones {
     /// Asks the present leader of a zone for the holder of one of its keys or tokens.
     pub async fn authenticate_in(self: Arc<Self>, zone: &str, secret: &str) -> Result<Principal> {
         let call = ZoneCall::Authenticate(secret.to_owned());
+        from_json(&self.call_zone(zone, call, Bytes::new()).await?)
+            .map(SentPrincipal::into_principal)
+    }
+
+    /// Asks the present leader of a zone who holds an S3 credential.
+    pub async fn s3_holder_in(self: Arc<Self>, zone: &str, access_key: &str) -> Result<Principal> {
+        let call = ZoneCall::S3Holder(access_key.to_owned());
         from_json(&self.call_zone(zone, call, Bytes::new()).await?)
             .map(SentPrincipal::into_principal)
     }
@@ -267,6 +275,10 @@ impl MemberZones {
             }
             ZoneCall::Authenticate(secret) => {
                 let who = entered.zone.authenticate(&secret).await?;
+                Ok(to_json(&SentPrincipal::from(&who)))
+            }
+            ZoneCall::S3Holder(access_key) => {
+                let who = entered.zone.s3_holder(&access_key)?.principal;
                 Ok(to_json(&SentPrincipal::from(&who)))
             }
             ZoneCall::Bearer(voucher) => {

@@ -1,8 +1,8 @@
 //! Handlers for the operations on API keys and delegations.
 
 use nexus_api::{
-    CreateKey, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations, ListKeys, NewKey,
-    PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
+    CreateKey, CreateS3Credential, Delegate, GetKey, Identity, KeyPage, LimitKey, ListDelegations,
+    ListKeys, NewKey, PrincipalKind, RevokeKey, UpdateKey, Whoami, convert,
 };
 use nexus_dispatch::requests::ChangeKey;
 use nexus_kernel::Error;
@@ -78,6 +78,18 @@ fn delegations(table: &mut Table) {
             .delegate(call.context(), request)
             .await
             .map(to_new_key)
+    });
+    table.serve(|call, request: CreateS3Credential| async move {
+        let services = call.services()?;
+        if services.s3.is_none() {
+            return Err(Error::unsupported(
+                "this node has no S3 gateway; rebuild it with --features door-s3",
+            ));
+        }
+        let (people, vault) = (services.people()?, services.vault()?);
+        people
+            .create_s3_credential(call.context(), request, vault)
+            .await
     });
     table.serve(|call, _: ListDelegations| async move {
         let keys = call.keys()?.delegations(&call.context().principal);

@@ -83,5 +83,10 @@ pub(super) async fn actor_of(client: &Client, key_id: &str) -> Result<String> {
              your delegations",
         )
     })?;
+    if key.name.starts_with(nexus_api::S3_CREDENTIAL_NAME) {
+        return Err(Error::invalid(
+            "an S3 credential acts as its key; undo its changes with --session",
+        ));
+    }
     Ok(format!("{}:{}", key.kind.as_str(), key.id))
 }

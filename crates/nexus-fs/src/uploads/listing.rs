@@ -84,7 +84,7 @@ impl Session {
 
     /// Returns whether the caller began an upload in its folder. Callers without a key share one
     /// folder.
-    fn began(&self, record: &UploadRecord) -> bool {
+    pub(super) fn began(&self, record: &UploadRecord) -> bool {
         self.context().principal.key_id.is_some() || record.owner == Some(self.caller.actor())
     }
 }

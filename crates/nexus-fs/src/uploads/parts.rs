@@ -25,11 +25,16 @@ const PAGE: usize = 500;
 pub(super) struct Parts {
     pub(super) zone: Arc<Shared>,
     pub(super) id: u64,
+    /// Selects the bytes of one attempt to send a numbered part.
+    pub(super) attempt: Option<u64>,
 }
 
 impl Parts {
     fn folder(&self) -> String {
-        format!("u/{}/", self.id)
+        match self.attempt {
+            Some(attempt) => format!("u/{}/{attempt}-", self.id),
+            None => format!("u/{}/", self.id),
+        }
     }
 
     fn key(&self, start: u64) -> ObjectKey {

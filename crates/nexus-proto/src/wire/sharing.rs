@@ -17,6 +17,7 @@ messages! {
     RelationExpansion = RelationExpansion { expression, }
     RelationChanges = RelationChanges { changes, revision, }
     RelationChange = RelationChange { revision, actor, relationship, deleted, }
+    S3Credential = S3Credential { key_id, access_key_id, secret_access_key, session, expires = expires_ns, }
 }
 
 requests! {
@@ -37,4 +38,5 @@ requests! {
     WatchRelations = WatchRelationsRequest { after, }
     Delegate = DelegateRequest { agent, rights, path, until = until_ns, }
     ListDelegations = ListDelegationsRequest { }
+    CreateS3Credential = CreateS3CredentialRequest { session, expires = expires_ns, }
 }

@@ -66,7 +66,7 @@ impl Connection {
     #[compile_once]
     pub(super) async fn respond(self: Arc<Self>, mut request: Request) -> Response {
         let addressed = take_zone_from_address(&mut request);
-        let protocol = Protocol::of(request.uri().path());
+        let protocol = Protocol::of_request(&request);
         let answer = match addressed {
             Err(error) => Err(error),
             Ok(()) if health::is_probe(&request) => Ok(self.probe(request).await),
@@ -168,7 +168,10 @@ impl Connection {
         }
         let (mut patience, mut may_follow) = (
             Patience::default(),
-            class == RequestClass::Read && self.lane.is_none(),
+            // Only the leader has all that an S3 read may need, such as unfinished uploads.
+            class == RequestClass::Read
+                && self.lane.is_none()
+                && !crate::s3_request::is_s3(&request),
         );
         loop {
             let next = match member.route(zone, level).await {

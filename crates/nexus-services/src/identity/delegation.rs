@@ -117,7 +117,7 @@ pub(super) fn narrower(
     };
     let siblings = table
         .values()
-        .filter(|key| !key.record.is_for_browser())
+        .filter(|key| !key.record.is_for_browser() && !key.record.is_for_s3())
         .filter(|key| first(key) == first(own) && bearer(table, key, now).is_some());
     if chain(table, own).count() > DEPTH_MAX || siblings.count() > DELEGATIONS_MAX {
         return Err(Error::limit(

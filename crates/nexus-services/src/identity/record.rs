@@ -73,6 +73,12 @@ impl Record {
         self.is_marked(KEY_LOGIN) || self.is_marked(LOGIN_LINK)
     }
 
+    /// Returns whether this is an S3 credential, which also stands for another key.
+    pub(super) fn is_for_s3(&self) -> bool {
+        self.info.delegated_by.is_some()
+            && self.info.name.starts_with(nexus_api::S3_CREDENTIAL_NAME)
+    }
+
     /// Returns when the key was revoked or expired, if that has happened by `now`.
     pub(super) fn ended(&self, now: Timestamp) -> Option<Timestamp> {
         let expired = self.info.expires.filter(|end| *end <= now);
@@ -82,7 +88,10 @@ impl Record {
     /// Returns whether this is an admin key that is not revoked and never expires.
     pub(super) fn is_lasting_admin(&self) -> bool {
         let info = &self.info;
-        info.rights == Rights::Admin && info.revoked.is_none() && info.expires.is_none()
+        info.rights == Rights::Admin
+            && info.revoked.is_none()
+            && info.expires.is_none()
+            && !self.is_for_s3()
     }
 
     /// Returns the principal that this key authenticates.

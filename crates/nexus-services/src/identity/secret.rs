@@ -24,7 +24,11 @@ impl Secret {
         let (mut id, mut random) = ([0; ID_BYTES], [0; RANDOM_BYTES]);
         entropy.fill(&mut id);
         entropy.fill(&mut random);
-        Self(format!("{MARK}{}-{}", hex::encode(id), hex::encode(random)))
+        Self::from_parts(&hex::encode(id), &random)
+    }
+
+    pub(super) fn from_parts(key_id: &str, random: &[u8; RANDOM_BYTES]) -> Self {
+        Self(format!("{MARK}{key_id}-{}", hex::encode(random)))
     }
 
     pub(super) fn into_text(self, zone: &str) -> String {
@@ -46,6 +50,11 @@ impl<T: AsRef<str>> Secret<T> {
     /// Returns the public id.
     pub(super) fn key_id(&self) -> &str {
         &self.0.as_ref()[MARK.len()..ID_END]
+    }
+
+    /// Returns the random bits, unless they are malformed.
+    pub(super) fn random_bits(&self) -> Option<[u8; RANDOM_BYTES]> {
+        hex::FromHex::from_hex(self.0.as_ref().get(ID_END + 1..)?).ok()
     }
 
     /// Returns the hash that is stored in place of the secret.

@@ -95,7 +95,7 @@ impl KeyStore {
     /// chain and expiry.
     pub(super) fn bearer(&self, table: &Table, key: &Stored) -> Option<Principal> {
         let mut bearer = delegation::bearer(table, key, self.parts.clock.now())?;
-        if key.record.is_for_browser() {
+        if key.record.is_for_browser() || key.record.is_for_s3() {
             let parent = table.get(key.record.info.delegated_by.as_ref()?)?;
             return Some(Principal {
                 expires: bearer.expires,
@@ -451,7 +451,7 @@ pub(super) fn by_secret<'t>(table: &'t Table, secret: &str) -> Option<&'t Arc<St
     // Comparing two BLAKE3 hashes takes constant time.
     table
         .get(secret.key_id())
-        .filter(|key| key.record.hash == secret.hash())
+        .filter(|key| key.record.hash == secret.hash() && !key.record.is_for_s3())
 }
 
 pub(super) async fn read_all(storage: &KeyStorage) -> Result<Table> {

@@ -55,6 +55,14 @@ impl StoredSecret {
 }
 
 impl Vault {
+    /// Derives a key for one purpose from each master key, beginning with the current one.
+    pub(crate) fn derived_keys(&self, purpose: &'static str) -> impl Iterator<Item = [u8; 32]> {
+        self.masters
+            .0
+            .iter()
+            .map(move |master| blake3::derive_key(purpose, master))
+    }
+
     /// Returns whether the node has a master key.
     #[must_use]
     pub fn can_seal(&self) -> bool {

@@ -1,0 +1,153 @@
+//! [`Bucket`], and the translation of its keys into paths.
+
+use nexus_kernel::{Error, Kind, Result};
+use nexus_service_api::Action;
+use nexus_service_api::helpers::none_if;
+
+use crate::records::MOUNT;
+use crate::resolve::{End, Names, ResolvedPath, resolve};
+use crate::session::Session;
+use crate::types::objects::{S3_CODE, VERSIONING_KEY};
+use crate::types::{At, FileKind};
+use crate::view::View;
+use crate::{keys, path};
+
+/// One caller's handle on a bucket, for one request.
+#[derive(Clone, nexus_macros::SendSync)]
+pub struct Bucket {
+    pub(super) files: Session,
+    pub(super) path: String,
+    pub(super) ino: u64,
+    /// The inodes from the root to the bucket.
+    pub(super) chain: Vec<u64>,
+    /// Whether versioning was ever configured. Directories then stay, with their names' history.
+    pub(super) keeps_directories: bool,
+    pub(super) shows_versions: bool,
+}
+
+#[nexus_macros::declare_send]
+impl Bucket {
+    pub(super) async fn open(files: &Session, path: &str) -> Result<Self> {
+        let view = files.view(At::Latest).await?;
+        let place = resolve(&view, path, false).await?;
+        match files.caller.permit_at(Action::Stat, &place).await {
+            Err(hidden) if hidden.kind() == Kind::NotFound => {
+                return Err(no_bucket().because(hidden));
+            }
+            permitted => permitted?,
+        }
+        check_stays_in_zone(&place)?;
+        if place.kind() != Some(FileKind::Directory) {
+            return Err(no_bucket());
+        }
+        let ino = place.found()?.ino;
+        let versioning = view.metadata_value(ino, VERSIONING_KEY).await?;
+        Ok(Self {
+            files: files.clone(),
+            path: place.path.to_string(),
+            ino,
+            chain: place.chain.to_vec(),
+            keeps_directories: versioning.is_some(),
+            shows_versions: versioning.is_some_and(|it| it == "Enabled"),
+        })
+    }
+
+    pub(super) fn view(&self) -> View<'_> {
+        View {
+            tree: &self.files.zone.tree,
+            at: None,
+            fresh: false,
+            overlay: None,
+        }
+    }
+
+    /// Returns the revision at which versioning was last enabled.
+    pub(super) async fn enabled_at(&self) -> Result<u64> {
+        let row = self
+            .view()
+            .get(&keys::metadata(self.ino, VERSIONING_KEY))
+            .await?;
+        Ok(row.map_or(0, |row| row.revision.0))
+    }
+
+    /// Returns the path of a key, or refuses a key that no file can have.
+    pub(super) fn path_of(&self, key: &str) -> Result<String> {
+        let names = key.strip_suffix('/').unwrap_or(key);
+        names
+            .split('/')
+            .try_for_each(path::check_name)
+            .map_err(|error| match error.kind() {
+                Kind::LimitExceeded => error.with(S3_CODE, "KeyTooLongError"),
+                _ => error,
+            })?;
+        Ok(path::join(&self.path, names))
+    }
+}
+
+impl Bucket {
+    /// Resolves the path of a key. A symbolic link blocks it, so that no key leads out of the bucket.
+    pub(super) async fn locate<'p>(
+        &self,
+        names: &impl Names,
+        path: &'p str,
+    ) -> Result<ResolvedPath<'p>> {
+        let mut place = resolve(names, path, false).await?;
+        if let Some(link) = std::mem::take(&mut place.links).into_iter().next() {
+            (place.path, place.chain, place.end) = (path.into(), link.chain, End::Blocked);
+        }
+        if place.chain.starts_with(&self.chain) {
+            Ok(place)
+        } else {
+            Err(no_bucket())
+        }
+    }
+
+    /// Returns whether a path is visible. If it is, the caller must be allowed to perform `action`.
+    pub(super) async fn sees(&self, action: Action, place: &ResolvedPath<'_>) -> Result<bool> {
+        match none_if(
+            Kind::NotFound,
+            self.files.caller.permit_at(action, place).await,
+        )? {
+            Some(()) => check_stays_in_zone(place).map(|()| true),
+            None => Ok(false),
+        }
+    }
+}
+
+/// Returns the inode at `place` if it has the type that `key` stands for.
+pub(super) fn inode_of(key: &str, place: &ResolvedPath<'_>) -> Option<u64> {
+    let kind = if key.ends_with('/') {
+        FileKind::Directory
+    } else {
+        FileKind::File
+    };
+    place
+        .chain
+        .last()
+        .copied()
+        .filter(|_| place.kind() == Some(kind))
+}
+
+pub(super) fn check_stays_in_zone(place: &ResolvedPath<'_>) -> Result<()> {
+    match place.end {
+        End::Mount => Err(mounted(place.resolved_part())),
+        End::Found(entry) if entry.kind == MOUNT => Err(mounted(&place.path)),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn mounted(path: &str) -> Error {
+    Error::unsupported(
+        "another zone is mounted here, and S3 can neither remove a mount nor enter one inside a \
+         bucket; use a credential of that zone",
+    )
+    .with("path", path)
+}
+
+fn no_bucket() -> Error {
+    Error::not_found("the bucket does not exist; create it first").with(S3_CODE, "NoSuchBucket")
+}
+
+pub(super) fn no_key() -> Error {
+    Error::not_found("the bucket has no object with this key")
+}

@@ -1,0 +1,295 @@
+//! Deletes objects, versions, implied directories and buckets.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nexus_kernel::{Durability, Error, Op, Outcome, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Action;
+use nexus_tree::Compiled;
+
+use super::bucket::{Bucket, inode_of, mounted};
+use super::description::{DESCRIPTION_KEY, IMPLIED_KEY, check, guarded_object};
+use super::versions::{History, hidden_rows};
+use super::write::{Put, source};
+use crate::content::Stored;
+use crate::forks::part_of;
+use crate::lineage::SourceKind;
+use crate::path;
+use crate::records::MOUNT;
+use crate::resolve::ResolvedPath;
+use crate::steps::{ATTEMPTS_MAX, CustomStep, Step, TORN_MAX, is_empty, set_metadata_of};
+use crate::tx::Tx;
+use crate::types::objects::{Condition, DeleteObjects, DeletedObjects, ListObjects, ObjectName};
+use crate::types::{FileKind, ListOptions, RemoveOptions};
+use crate::writes::busy;
+
+/// The number of empty directories that one commit removes from a bucket.
+const DIRECTORIES_MAX: usize = 200;
+
+type Deletion = (ObjectName, Condition);
+
+/// What a deletion did to delete markers.
+enum Marker {
+    None,
+    Added,
+    Hidden(u64),
+}
+
+#[compile_once]
+impl Bucket {
+    /// Deletes all objects in one commit. If that is refused, or versions are named, each deletion
+    /// has its own commit and result.
+    pub async fn delete(&self, request: DeleteObjects) -> Result<DeletedObjects> {
+        let all = request.0;
+        if all.len() > 1 && !all.iter().any(|it| self.names_version(&it.0)) {
+            match self.commit_deletions(&all).await {
+                Ok(markers) => return Ok(DeletedObjects(markers.into_iter().map(Ok).collect())),
+                Err(error) if error.outcome() == Outcome::Unknown => return Err(error),
+                Err(_) => {}
+            }
+        }
+        // Older versions go first, so that none is restored only to be deleted again.
+        let mut order: Vec<usize> = (0..all.len()).collect();
+        order.sort_by_key(|at| all[*at].0.version);
+        let mut results: Vec<_> = all.iter().map(|_| Ok(None)).collect();
+        for at in order {
+            self.files.caller.check_may_continue()?;
+            results[at] = self
+                .commit_deletions(&all[at..=at])
+                .await
+                .map(|markers| markers[0]);
+        }
+        Ok(DeletedObjects(results))
+    }
+
+    fn names_version(&self, name: &ObjectName) -> bool {
+        name.version.is_some() && self.uses_history(name)
+    }
+
+    fn commit_deletions<'a>(&'a self, all: &'a [Deletion]) -> Compiled<'a, Vec<Option<u64>>> {
+        Box::pin(async move {
+            for attempt in 0..ATTEMPTS_MAX {
+                let mut tx = Tx::begin(&self.files.caller, attempt);
+                let markers = match self.stage(&mut tx, all).await {
+                    Err(_) if tx.is_torn() && attempt < TORN_MAX => continue,
+                    staged => staged?,
+                };
+                match self.prune(&mut tx, all).await {
+                    // A file may have arrived in a directory that was empty.
+                    Err(_) if attempt < TORN_MAX => continue,
+                    pruned => pruned?,
+                };
+                if let Some(committed) = Box::pin(tx.commit(Durability::Sync)).await? {
+                    // Concurrent deletions of a directory's last files each saw the other's file.
+                    // A directory that still stays is empty, so S3 does not show it.
+                    let mut tx = Tx::begin(&self.files.caller, 0);
+                    if self.prune(&mut tx, all).await.unwrap_or(false) {
+                        _ = Box::pin(tx.commit(Durability::Relaxed)).await;
+                    }
+                    let id = |marker| match marker {
+                        Marker::None => None,
+                        Marker::Added => Some(committed.revision.0),
+                        Marker::Hidden(id) => Some(id),
+                    };
+                    return Ok(markers.into_iter().map(id).collect());
+                }
+                tokio::task::yield_now().await;
+            }
+            Err(busy(&self.path))
+        })
+    }
+
+    async fn stage(&self, tx: &mut Tx<'_>, all: &[Deletion]) -> Result<Vec<Marker>> {
+        tx.depends_on_path();
+        let mut markers = Vec::new();
+        for deletion in all {
+            let path = self.path_of(&deletion.0.key)?;
+            let place = self.locate(&*tx, &path).await?;
+            markers.push(if !self.sees(Action::Delete, &place).await? {
+                Marker::None
+            } else if self.names_version(&deletion.0) {
+                Box::pin(self.hide_version(tx, deletion, &place)).await?
+            } else {
+                self.delete_latest(tx, deletion, &place).await?
+            });
+        }
+        Ok(markers)
+    }
+
+    async fn delete_latest(
+        &self,
+        tx: &mut Tx<'_>,
+        deletion: &Deletion,
+        place: &ResolvedPath<'_>,
+    ) -> Result<Marker> {
+        let (name, condition) = deletion;
+        let Some(ino) = inode_of(&name.key, place) else {
+            return Ok(Marker::None);
+        };
+        let Some(object) = guarded_object(tx, ino).await? else {
+            return Ok(Marker::None);
+        };
+        check(condition, Some(&object))?;
+        if name.key.ends_with('/') {
+            set_metadata_of(tx, place, &[(DESCRIPTION_KEY.to_owned(), None)]).await?;
+            return Ok(Marker::None);
+        }
+        remove(tx, &place.path, false).await?;
+        Ok(if self.shows_versions {
+            Marker::Added
+        } else {
+            Marker::None
+        })
+    }
+
+    async fn hide_version(
+        &self,
+        tx: &mut Tx<'_>,
+        deletion: &Deletion,
+        place: &ResolvedPath<'_>,
+    ) -> Result<Marker> {
+        let (name, condition) = deletion;
+        let history = History::of(self, tx.view(), place).await?;
+        let Some(history) = history.filter(|_| !name.key.ends_with('/')) else {
+            return Ok(Marker::None);
+        };
+        history.guard(tx).await?;
+        let Some((event, is_latest)) = history.find(name.version).await? else {
+            return Ok(Marker::None);
+        };
+        history.permit(Action::Delete, &event).await?;
+        check(condition, Some(&history.object(&event, is_latest).await?))?;
+        let older = history.before(event.id).await?;
+        history.hide(tx, &event, older.as_ref(), is_latest);
+        if is_latest
+            && let Some(older) = &older
+            && let Some(state) = &older.state
+        {
+            history.permit(Action::Read, older).await?;
+            let restore = Put {
+                bucket: self.clone(),
+                key: name.key.clone(),
+                content: Arc::new(Stored::of_the_past(&state.record)?),
+                source: Some(source(
+                    SourceKind::Restore,
+                    older.ino,
+                    state,
+                    place.path.to_string(),
+                )),
+                description: history.object(older, true).await?.description,
+                condition: Condition::default(),
+            };
+            restore.apply(tx).await?;
+        } else if is_latest && inode_of(&name.key, place).is_some() {
+            remove(tx, &place.path, false).await?;
+        }
+        Ok(if event.state.is_none() {
+            Marker::Hidden(event.id)
+        } else {
+            Marker::None
+        })
+    }
+
+    /// Removes the implied directories of these keys that are empty, and returns whether there were
+    /// any. A directory stays if somebody has given it metadata, roles or a quota.
+    async fn prune(&self, tx: &mut Tx<'_>, all: &[Deletion]) -> Result<bool> {
+        let (mut pending, mut pruned) = (BTreeSet::new(), false);
+        if !self.keeps_directories {
+            pending.extend(
+                all.iter()
+                    .filter_map(|it| Some(it.0.key.rsplit_once('/')?.0)),
+            );
+        }
+        while let Some(key) = pending.pop_last() {
+            let (tree, path) = (tx.tree(), path::join(&self.path, key));
+            let place = self.locate(&*tx, &path).await?;
+            if let Some(ino) = inode_of("/", &place)
+                && is_empty(tx, ino).await?
+                && tx.inode(ino).await?.is_some()
+                && tx.metadata_keys(ino).await?.iter().eq([IMPLIED_KEY])
+                && Tx::name_of(&place).is_some_and(|it| part_of(it.0) == part_of(ino))
+                && tree.quotas_of(ino).is_empty()
+                // A link from here to the parent would cross exactly the roles of this directory.
+&& !tree.authorizer.link_crosses_roles(&place.chain, &place.chain[..place.chain.len() - 1], false).await?
+                && tx.permit(Action::Delete, &place).await.is_ok()
+            {
+                remove(tx, &path, true).await?;
+                pending.extend(key.rsplit_once('/').map(|it| it.0));
+                pruned = true;
+            }
+        }
+        Ok(pruned)
+    }
+
+    /// Removes the bucket, with the empty directories in it.
+    pub async fn remove(&self) -> Result<()> {
+        self.files.check_may(Action::Delete, &self.path).await?;
+        let not_empty = || {
+            Error::not_empty(
+                "the bucket is not empty; delete its objects, versions and links first",
+            )
+        };
+        let first = ListObjects {
+            versions: true,
+            limit: 1,
+            ..ListObjects::default()
+        };
+        if !self.list(first).await?.entries.is_empty() {
+            return Err(not_empty());
+        }
+        let mut options = ListOptions {
+            recursive: true,
+            ..ListOptions::default()
+        };
+        // A directory is removed once the listing has left it.
+        let (mut open, mut steps) = (vec![self.path.clone()], Vec::new());
+        let step = |path| Step::Custom(Box::new(RemoveDirectory(path)));
+        loop {
+            let page = self.files.list(&self.path, options.clone()).await?;
+            for entry in page.entries {
+                if entry.kind != FileKind::Directory {
+                    return Err(not_empty());
+                }
+                while let Some(left) = open.pop_if(|it| !path::is_within(&entry.path, it)) {
+                    steps.push(step(left));
+                }
+                open.push(entry.path);
+                if steps.len() >= DIRECTORIES_MAX {
+                    self.files
+                        .run_all(&std::mem::take(&mut steps), Durability::Relaxed)
+                        .await?;
+                }
+            }
+            options.cursor = page.next;
+            if options.cursor.is_none() {
+                steps.extend(open.into_iter().rev().map(step));
+                return self.files.run_all(&steps, Durability::Sync).await.map(drop);
+            }
+        }
+    }
+}
+
+/// The step that removes an empty directory, and forgets which versions in it were hidden.
+struct RemoveDirectory(String);
+
+#[async_trait::async_trait]
+impl CustomStep for RemoveDirectory {
+    async fn apply(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+        let entry = tx.resolve(&self.0, false).await?.found()?;
+        if entry.kind == MOUNT {
+            return Err(mounted(&self.0));
+        }
+        tx.also(Op::DeleteRange(hidden_rows(entry.ino)));
+        remove(tx, &self.0, true).await.map(|()| None)
+    }
+}
+
+async fn remove(tx: &mut Tx<'_>, path: &str, only_directory: bool) -> Result<()> {
+    let step = Step::Remove {
+        path: path.to_owned(),
+        options: RemoveOptions::default(),
+        only_directory,
+    };
+    Box::pin(step.apply(tx)).await.map(drop)
+}

@@ -1,0 +1,147 @@
+//! Lists the objects, versions and common prefixes of a bucket.
+
+use nexus_kernel::{Freshness, Result};
+use nexus_macros::compile_once;
+use nexus_service_api::Action;
+use nexus_service_api::helpers::is_permitted;
+
+use super::bucket::{Bucket, mounted};
+use super::description::{DESCRIPTION_KEY, is_about, object_of, stored_for};
+use super::versions::History;
+use super::walk::KeyWalk;
+use crate::forks::is_forked;
+use crate::records::MOUNT;
+use crate::types::objects::{Description, ListObjects, Object, ObjectPage, VersionId};
+use crate::{keys, path};
+
+/// The number of descriptions that are in memory at a time.
+const DESCRIPTIONS_MAX: usize = 128;
+
+type Entries = Vec<(String, Option<Object>)>;
+
+#[compile_once]
+impl Bucket {
+    /// Lists one page.
+    pub async fn list(&self, request: ListObjects) -> Result<ObjectPage> {
+        let (after, with_history) = (&request.after, request.versions && self.shows_versions);
+        let mut walk = KeyWalk::begin(self, &request.prefix, with_history).await;
+        let mut older_than = None;
+        match (request.common_prefix(&after.key), after.version) {
+            (Some(common), _) => walk.skip(common),
+            (None, Some(VersionId::Revision(id))) if with_history => {
+                older_than = Some(id);
+                walk.seek(after.key.clone());
+            }
+            _ => walk.seek(format!("{}\0", after.key)),
+        }
+        let (mut entries, mut files) = (Entries::new(), Vec::new());
+        // One extra entry shows whether there is another page.
+        while entries.len() <= request.limit
+            && let Some((key, entry)) = walk.next().await?
+        {
+            let (common, mut versions) = (request.common_prefix(&key), Vec::new());
+            let wanted = request.limit + 1 - entries.len() - files.len();
+            let exists = if entry.kind == MOUNT {
+                common.ok_or_else(|| mounted(&path::join(&self.path, &key)))?;
+                true
+            } else if entry.is_dir() {
+                self.view()
+                    .metadata_value(entry.ino, DESCRIPTION_KEY)
+                    .await?
+                    .is_some()
+            } else if with_history {
+                let (before, limit) = (
+                    older_than.filter(|_| key == after.key),
+                    common.map_or(wanted, |_| 1),
+                );
+                versions = Box::pin(self.versions(&key, &walk.chain, before, limit)).await?;
+                !versions.is_empty()
+            } else {
+                true
+            };
+            match common {
+                _ if !exists => continue,
+                Some(common) => {
+                    walk.skip(common);
+                    entries.push((common.to_owned(), None));
+                }
+                None if versions.is_empty() => files.push((key, entry.ino)),
+                None => entries.append(&mut versions),
+            }
+            if files.len() == DESCRIPTIONS_MAX || entries.len() + files.len() > request.limit {
+                self.describe(std::mem::take(&mut files), &mut entries)
+                    .await?;
+            }
+        }
+        self.describe(files, &mut entries).await?;
+        entries.sort_by(|a, b| a.0.cmp(&b.0));
+        let is_truncated = entries.len() > request.limit && request.limit > 0;
+        entries.truncate(request.limit);
+        Ok(ObjectPage {
+            entries,
+            is_truncated,
+        })
+    }
+
+    /// Adds the objects of those inodes that still exist.
+    async fn describe(&self, files: Vec<(String, u64)>, entries: &mut Entries) -> Result<()> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        let (view, inos) = (self.view(), Vec::from_iter(files.iter().map(|it| it.1)));
+        let inodes = view.inodes(&inos).await?;
+        let rows = Vec::from_iter(inos.iter().map(|ino| keys::metadata(*ino, DESCRIPTION_KEY)));
+        let rows = view
+            .tree
+            .metastore
+            .get_many(&rows, Freshness::Linearizable)
+            .await?;
+        for (((key, ino), inode), row) in files.into_iter().zip(inodes).zip(rows) {
+            let Some(inode) = inode else { continue };
+            let is_newer = row.as_ref().is_some_and(|it| it.revision > inode.revision);
+            let mut stored = row.map(|it| it.bytes);
+            if is_forked(ino) || (is_newer && !is_about(&inode.record, stored.as_deref())?) {
+                stored = Box::pin(stored_for(view, ino, &inode)).await?;
+            }
+            entries.push((
+                key,
+                Some(summary(object_of(&inode.record, stored.as_deref())?)),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the versions of a key that the caller may read, newest first.
+    async fn versions(
+        &self,
+        key: &str,
+        chain: &[u64],
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Entries> {
+        let (path, mut versions) = (path::join(&self.path, key), Entries::new());
+        let history = History::open(self, self.view(), &path, chain).await?;
+        let mut next = history.latest().await?;
+        let latest = next.as_ref().map(|it| it.id);
+        if let Some(id) = before.filter(|id| Some(*id) <= latest) {
+            next = history.before(id).await?;
+        }
+        while let Some(event) = next.filter(|_| versions.len() < limit) {
+            if is_permitted(history.permit(Action::Read, &event).await)? {
+                let object = history.object(&event, Some(event.id) == latest).await?;
+                versions.push((key.to_owned(), Some(summary(object))));
+            }
+            next = history.before(event.id).await?;
+        }
+        Ok(versions)
+    }
+}
+
+/// Leaves out the metadata, for which the right to list is not enough.
+fn summary(mut object: Object) -> Object {
+    object.description = Description {
+        etag: object.description.etag,
+        ..Description::default()
+    };
+    object
+}

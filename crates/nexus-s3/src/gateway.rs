@@ -1,0 +1,92 @@
+//! Takes a request from the server to an operation. `s3s` parses the request and verifies its
+//! signature; this module adds the rules and bounds that `s3s` lacks.
+
+use std::sync::{Arc, LazyLock};
+
+use futures::future::BoxFuture;
+use http::header::ORIGIN;
+use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http_body_util::BodyExt;
+use nexus_dispatch::s3_gateway::{Body, S3Call};
+use s3s::config::{S3Config, StaticConfigProvider};
+use s3s::service::S3ServiceBuilder;
+use s3s::{HttpResponse, S3Error, S3Result, s3_error};
+
+use crate::operations::{Operations, cors_headers, finish};
+use access::{Access, FORM_BYTES_MAX, XML_BYTES_MAX, buckets};
+use bodies::Fault;
+
+mod access;
+mod bodies;
+mod signatures;
+
+/// The maximum size of a form's fields, which are read before its signature can be verified.
+const FORM_FIELDS_BYTES_MAX: usize = 64 << 10;
+
+static CONFIG: LazyLock<Arc<StaticConfigProvider>> = LazyLock::new(|| {
+    let mut config = S3Config::default();
+    config.xml_max_body_size = XML_BYTES_MAX as usize;
+    config.post_object_max_file_size = FORM_BYTES_MAX;
+    config.form_max_fields_size = FORM_FIELDS_BYTES_MAX;
+    Arc::new(StaticConfigProvider::new(Arc::new(config)))
+});
+
+/// Serves one S3 request.
+pub fn respond(
+    call: Arc<dyn S3Call>,
+    request: Request<Body>,
+) -> BoxFuture<'static, Response<Body>> {
+    Box::pin(async move {
+        let (head, body) = request.into_parts();
+        let is_preflight = head.method == Method::OPTIONS;
+        let mut cors = Ok(HeaderMap::new());
+        if is_preflight || head.headers.contains_key(ORIGIN) {
+            let bucket = head.uri.path().split('/').nth(1).unwrap_or_default();
+            cors = cors_headers(&buckets(call.system()), bucket, &head.method, &head.headers).await;
+        }
+        let (mut response, cors) = match cors {
+            Ok(cors) if is_preflight => (HttpResponse::default(), cors),
+            Err(error) if is_preflight => (error_response(error), HeaderMap::new()),
+            cors => {
+                let access = Access::new(call, &head);
+                let response = serve(&access, Request::from_parts(head, body)).await;
+                let response = response.unwrap_or_else(error_response);
+                access.report_refusal(&response);
+                (response, cors.unwrap_or_default())
+            }
+        };
+        response.headers_mut().extend(cors);
+        response.map(BodyExt::boxed_unsync)
+    })
+}
+
+async fn serve(access: &Access, request: Request<Body>) -> S3Result<HttpResponse> {
+    let (mut head, body) = request.into_parts();
+    signatures::check(&mut head, access.now())?;
+    let fault = Fault::default();
+    let body = bodies::bounded(&head, body, &fault);
+    // `s3s` passes no request to its hooks, so each request has a service of its own.
+    let mut service = S3ServiceBuilder::new(Operations);
+    service.set_config(Arc::<StaticConfigProvider>::clone(&CONFIG));
+    service.set_auth(access.clone());
+    service.set_route(access.clone());
+    service.set_access(access.clone());
+    let service = service.build();
+    let response = Box::pin(service.call(Request::from_parts(head, body))).await;
+    let mut response =
+        response.map_err(|_| s3_error!(InternalError, "the response could not be encoded"))?;
+    if !response.status().is_success() {
+        fault.check()?;
+        access.check_document(&response)?;
+    }
+    finish(&mut response);
+    Ok(response)
+}
+
+fn error_response(error: S3Error) -> HttpResponse {
+    error.to_http_response().unwrap_or_else(|_| {
+        let mut response = HttpResponse::default();
+        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+        response
+    })
+}

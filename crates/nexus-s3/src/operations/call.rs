@@ -1,0 +1,281 @@
+//! What every operation has at hand: the caller's buckets, the request's headers, and conversions.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use http::header::{CONTENT_RANGE, CONTENT_TYPE};
+use http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
+use nexus_api::{GetMetadata, SetMetadata, Stat, StatPath, ask};
+use nexus_dispatch::requests::InBucket;
+use nexus_dispatch::{Request, ZoneClient};
+use nexus_types::objects::{Condition, Object, ObjectName, VersionId};
+use percent_encoding::percent_decode_str;
+use s3s::dto::{ETag, ETagCondition, Owner, Timestamp};
+use s3s::{Body, HttpResponse, S3Response, S3Result, TrailingHeaders, s3_error};
+
+use super::errors::{of_bucket, to_s3};
+use super::refusals;
+
+/// The most entries in a page, and the most keys in a batch.
+pub(super) const PAGE_MAX: usize = 1_000;
+pub(super) const KEY_BYTES_MAX: usize = 1_024;
+const SETTING_BYTES_MAX: usize = 64 << 10;
+
+/// The buckets of one caller.
+#[derive(Clone)]
+pub(crate) struct Buckets {
+    pub zone: ZoneClient,
+    /// The directory whose subdirectories are the buckets.
+    pub root: Arc<str>,
+    pub region: Arc<str>,
+}
+
+/// One request, without its input.
+pub(super) struct Call {
+    pub buckets: Buckets,
+    pub headers: HeaderMap,
+    /// The `x-amz-` parameters of the query, where presigned URLs put headers.
+    pub parameters: Vec<(String, String)>,
+    pub trailers: Option<TrailingHeaders>,
+    /// Response headers for which the output has no field.
+    pub extra: HeaderMap,
+    /// A response body that takes the place of the serialised output.
+    pub document: Option<Document>,
+}
+
+#[derive(Clone)]
+pub(super) struct Document(pub String);
+
+impl Call {
+    pub(super) fn new(
+        mut extensions: Extensions,
+        headers: HeaderMap,
+        uri: &Uri,
+        trailers: Option<TrailingHeaders>,
+    ) -> S3Result<Self> {
+        let buckets = extensions.remove().ok_or_else(|| s3_error!(AccessDenied))?;
+        let parameters = pairs(uri.query().unwrap_or_default())
+            .map(|(name, value)| (name.to_ascii_lowercase(), value));
+        let parameters = Vec::from_iter(parameters.filter(|it| it.0.starts_with("x-amz-")));
+        headers
+            .iter()
+            .try_for_each(|(name, value)| refusals::check(name.as_str(), value.as_bytes()))?;
+        for (name, value) in &parameters {
+            if name.starts_with("x-amz-copy-source") {
+                return Err(s3_error!(
+                    NotImplemented,
+                    "the source of a copy cannot be in the query; send it as a header"
+                ));
+            }
+            refusals::check(name, value.as_bytes())?;
+        }
+        Ok(Self {
+            buckets,
+            headers,
+            parameters,
+            trailers,
+            extra: HeaderMap::new(),
+            document: None,
+        })
+    }
+
+    pub(super) fn respond<T>(self, output: T) -> S3Response<T> {
+        let mut response = S3Response::with_headers(output, self.extra);
+        if let Some(document) = self.document {
+            response.extensions.insert(document);
+        }
+        response
+    }
+
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.headers
+            .get(name)
+            .map(|it| it.to_str().unwrap_or_default())
+    }
+
+    pub(super) fn actor(&self) -> String {
+        self.buckets.zone.context().principal.actor()
+    }
+
+    /// Returns the condition of a write.
+    pub(super) fn condition(&self) -> S3Result<Condition> {
+        let parse = |name: &str| match self.header(name).map(str::parse) {
+            None => Ok(None),
+            Some(Ok(ETagCondition::Any)) => Ok(Some("*".to_owned())),
+            Some(Ok(ETagCondition::ETag(ETag::Strong(etag)))) if !etag.contains('"') => {
+                Ok(Some(etag))
+            }
+            Some(_) => Err(s3_error!(
+                InvalidArgument,
+                "{name} must be one strong ETag, or *"
+            )),
+        };
+        Ok(Condition {
+            if_match: parse("if-match")?,
+            if_none_match: parse("if-none-match")?,
+        })
+    }
+}
+
+impl Buckets {
+    pub(super) fn path(&self, bucket: &str) -> String {
+        nexus_api::path::join(&self.root, bucket)
+    }
+
+    pub(super) async fn send<R, A>(&self, bucket: &str, request: R) -> S3Result<A>
+    where
+        InBucket<R>: Request<Answer = A>,
+    {
+        self.zone
+            .call(InBucket {
+                bucket: self.path(bucket),
+                request,
+            })
+            .await
+            .map_err(to_s3)
+    }
+
+    pub(super) async fn stat(&self, bucket: &str) -> S3Result<Stat> {
+        let request = ask!(StatPath {
+            path: self.path(bucket),
+            no_follow: true
+        });
+        let stat = self.zone.call(request).await.map_err(of_bucket)?;
+        stat.is_dir().then_some(stat).ok_or_else(|| {
+            s3_error!(
+                NoSuchBucket,
+                "this name belongs to a file or link, and a bucket is a directory"
+            )
+        })
+    }
+
+    /// Reads a setting of a bucket, which is custom metadata of its directory.
+    pub(super) async fn setting(&self, bucket: &str, key: &str) -> S3Result<Option<Bytes>> {
+        self.stat(bucket).await?;
+        let all = self
+            .zone
+            .call(ask!(GetMetadata {
+                path: self.path(bucket)
+            }))
+            .await;
+        Ok(all.map_err(of_bucket)?.metadata.remove(key))
+    }
+
+    pub(super) async fn set(&self, bucket: &str, key: &str, value: Option<String>) -> S3Result {
+        self.stat(bucket).await?;
+        let mut request = ask!(SetMetadata {
+            path: self.path(bucket)
+        });
+        match value {
+            Some(value) if value.len() > SETTING_BYTES_MAX => {
+                return Err(s3_error!(
+                    MaxMessageLengthExceeded,
+                    "a bucket's configuration can have at most 64 KiB"
+                ));
+            }
+            Some(value) => _ = request.set.insert(key.to_owned(), value.into()),
+            None => request.remove.push(key.to_owned()),
+        }
+        self.zone.call(request).await.map(drop).map_err(of_bucket)
+    }
+}
+
+/// Corrects the parts of a response that an operation cannot express through `s3s`.
+pub(crate) fn finish(response: &mut HttpResponse) {
+    if let Some(Document(text)) = response.extensions_mut().remove() {
+        *response.body_mut() = Body::from(text);
+    }
+    match response.status() {
+        StatusCode::NOT_MODIFIED => *response.body_mut() = Body::empty(),
+        StatusCode::OK if response.headers().contains_key(CONTENT_RANGE) => {
+            *response.status_mut() = StatusCode::PARTIAL_CONTENT
+        }
+        status if status.is_client_error() => {
+            response
+                .headers_mut()
+                .entry(CONTENT_TYPE)
+                .or_insert(HeaderValue::from_static("application/xml"));
+        }
+        _ => {}
+    }
+}
+
+/// Splits and decodes a query string.
+pub(super) fn pairs(query: &str) -> impl Iterator<Item = (String, String)> {
+    let decode = |text: &str| {
+        percent_decode_str(&text.replace('+', " "))
+            .decode_utf8_lossy()
+            .into_owned()
+    };
+    let pairs = query
+        .split('&')
+        .filter(|it| !it.is_empty())
+        .map(|it| it.split_once('=').unwrap_or((it, "")));
+    pairs.map(move |(name, value)| (decode(name), decode(value)))
+}
+
+/// Builds headers, and leaves out those whose values are empty or invalid.
+pub(super) fn header_map(pairs: &[(&'static str, &str)]) -> HeaderMap {
+    let given = pairs.iter().filter(|it| !it.1.is_empty());
+    given
+        .filter_map(|it| {
+            Some((
+                HeaderName::from_static(it.0),
+                HeaderValue::from_str(it.1).ok()?,
+            ))
+        })
+        .collect()
+}
+
+pub(super) fn object_name(key: &str, version: Option<&str>) -> S3Result<ObjectName> {
+    if key.len() > KEY_BYTES_MAX {
+        return Err(s3_error!(
+            KeyTooLongError,
+            "a key can have at most 1024 bytes"
+        ));
+    }
+    let invalid = |_| {
+        s3_error!(
+            InvalidArgument,
+            "invalid version id; use one from a listing of versions"
+        )
+    };
+    let version = match version {
+        None => None,
+        Some("null") => Some(VersionId::Null),
+        Some(digits) => Some(VersionId::Revision(digits.parse().map_err(invalid)?)),
+    };
+    Ok(ObjectName {
+        key: key.to_owned(),
+        version,
+    })
+}
+
+pub(super) fn page_size(requested: Option<i32>) -> S3Result<usize> {
+    let size = requested.map_or(Ok(PAGE_MAX), usize::try_from);
+    Ok(size
+        .map_err(|_| s3_error!(InvalidArgument, "the size of a page cannot be negative"))?
+        .min(PAGE_MAX))
+}
+
+pub(super) fn version_of(object: &Object) -> Option<String> {
+    object.version.revision().map(|it| it.to_string())
+}
+
+pub(super) fn etag_of(object: &Object) -> Option<ETag> {
+    Some(ETag::Strong(object.description.etag.clone()))
+}
+
+/// Rounds down to seconds, so that listings, headers and conditions agree.
+pub(super) fn time(time: nexus_kernel::Timestamp) -> Option<Timestamp> {
+    let seconds = u64::try_from(time.0 / 1_000_000_000).unwrap_or(0);
+    Some((UNIX_EPOCH + Duration::from_secs(seconds)).into())
+}
+
+pub(super) fn owner(actor: &str) -> Option<Owner> {
+    Some(Owner {
+        id: Some(actor.to_owned()),
+        display_name: Some(actor.to_owned()),
+    })
+}

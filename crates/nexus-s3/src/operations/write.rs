@@ -1,0 +1,119 @@
+//! `PutObject`, and its counterpart for HTML forms.
+
+use nexus_kernel::ByteStream;
+use nexus_types::objects::{Object, PutObject};
+use s3s::dto::{PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput};
+use s3s::post_policy::PostPolicyCondition;
+use s3s::{S3Result, s3_error};
+
+use super::body::{Announced, incoming};
+use super::call::{Call, etag_of, object_name, version_of};
+use super::checksums::{Checksum, checksum_fields};
+use super::details::{Details, take_details};
+use super::errors::to_s3;
+use super::{refusals, tags};
+
+pub(super) async fn put(call: &mut Call, mut input: PutObjectInput) -> S3Result<PutObjectOutput> {
+    let checksum = checksum_fields!(input).take()?;
+    let md5 = call.header("content-md5");
+    let mut announced = Announced::new(call, input.content_length, md5, checksum)?;
+    announced.details = take_details!(call, input)?;
+    announced.tags = tags::of_header(call, input.tagging.as_deref())?;
+    let object = store(
+        call,
+        &input.bucket,
+        input.key,
+        announced,
+        incoming(input.body),
+    )
+    .await?;
+    let checksum = Details::of(&object.description).checksum;
+    let mut output = PutObjectOutput {
+        e_tag: etag_of(&object),
+        version_id: version_of(&object),
+        checksum_type: checksum.as_ref().map(Checksum::kind),
+        ..Default::default()
+    };
+    checksum_fields!(output).set(checksum);
+    Ok(output)
+}
+
+pub(super) async fn store(
+    call: &Call,
+    bucket: &str,
+    key: String,
+    announced: Announced,
+    body: ByteStream,
+) -> S3Result<Object> {
+    let condition = call.condition()?;
+    let (content, description) = announced.content(body).await.map_err(to_s3)?;
+    call.buckets
+        .send(
+            bucket,
+            PutObject {
+                key,
+                content,
+                description,
+                condition,
+            },
+        )
+        .await
+}
+
+pub(super) async fn post(call: &mut Call, mut form: PostObjectInput) -> S3Result<PostObjectOutput> {
+    check_form(&form)?;
+    // The headers describe the form and not the file in it, and the policy does not cover the query.
+    call.headers.clear();
+    call.parameters.clear();
+    let checksum = checksum_fields!(form).take()?;
+    let mut announced = Announced::new(
+        call,
+        form.content_length,
+        form.content_md5.as_deref(),
+        checksum,
+    )?;
+    announced.details = take_details!(call, form)?;
+    announced.tags = tags::of_header(call, form.tagging.as_deref())?;
+    let object = store(call, &form.bucket, form.key, announced, incoming(form.body)).await?;
+    Ok(PostObjectOutput {
+        e_tag: etag_of(&object),
+        version_id: version_of(&object),
+        ..Default::default()
+    })
+}
+
+/// `s3s` drops some fields of a form, but the policy must name all of them except encryption.
+fn check_form(form: &PostObjectInput) -> S3Result {
+    object_name(&form.key, None)?;
+    if form.key.contains("${filename}") {
+        return Err(s3_error!(
+            NotImplemented,
+            "Nexus does not substitute file names; put the whole key into the form"
+        ));
+    }
+    if form.server_side_encryption.is_some()
+        || form.sse_customer_algorithm.is_some()
+        || form.sse_customer_key.is_some()
+        || form.ssekms_key_id.is_some()
+    {
+        refusals::check("x-amz-server-side-encryption", b"")?;
+    }
+    for condition in form.policy.iter().flat_map(|it| &it.conditions) {
+        let (field, value) = match condition {
+            PostPolicyCondition::Eq { field, value } => (field.as_str(), value.as_str()),
+            PostPolicyCondition::StartsWith { field, .. } => (field.as_str(), "any"),
+            PostPolicyCondition::ContentLengthRange { .. } => continue,
+        };
+        match field {
+            "acl" => refusals::check("x-amz-acl", value.as_bytes())?,
+            "tagging" | "if-match" | "if-none-match" => {
+                return Err(s3_error!(
+                    NotImplemented,
+                    "Nexus does not support {field} in a form; use PutObject"
+                ));
+            }
+            _ => refusals::check(field, value.as_bytes())?,
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,156 @@
+//! Passes S3 requests to the gateway, and gives it the zone's credentials, rate limits, memory budget
+//! and audit trail.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::body::{Body, HttpBody};
+use axum::extract::{Extension, Request};
+use axum::response::Response;
+use futures::{FutureExt, TryFutureExt};
+use http::header::{CONTENT_SECURITY_POLICY, VARY, X_CONTENT_TYPE_OPTIONS};
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode};
+use http_body_util::BodyExt;
+use nexus_dispatch::s3_gateway::S3Call;
+use nexus_dispatch::{Answering, AnyRequest, Caller, Dispatcher, ZoneClient};
+use nexus_kernel::{Error, Kind, Result, Timestamp};
+use nexus_resources::memory::Reservation;
+use nexus_service_api::Context;
+use parking_lot::Mutex;
+
+use crate::observe::observe;
+use crate::protocol::{self, ERROR_HEADER, Protocol};
+use crate::recheck::Recheck;
+use crate::shared::Shared;
+use crate::{auth, s3_request};
+
+/// A shorter download fits into the connection's buffers, so its credential is not checked again.
+const RECHECKED_BYTES_MIN: u64 = 1 << 20;
+
+#[nexus_macros::compile_once]
+pub(crate) async fn respond(zone: Extension<Shared>, request: Request) -> Response {
+    let mut response = observe(&zone.0, request, |request| serve(&zone.0, request)).await;
+    let headers = response.headers_mut();
+    if let Some(id) = headers.get("x-request-id").cloned() {
+        headers.insert("x-amz-request-id", id);
+    }
+    // A stored page must not run with the console's origin, and no cache may take an object for the
+    // console's file at the same path.
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.append(VARY, HeaderValue::from_static("Authorization"));
+    response
+}
+
+async fn serve(shared: &Shared, request: Request) -> Response {
+    let Some(gateway) = shared.services.s3 else {
+        return Protocol::S3.refuse(Error::unsupported(
+            "this node has no S3 gateway; rebuild it with --features door-s3",
+        ));
+    };
+    let named = s3_request::access_key(&request)
+        .and_then(|key| Some((key, shared.s3_holder(key).ok()?.principal)));
+    let tenant = named.as_ref().map(|(_, who)| shared.app.zone.tenant(who));
+    let recheck = named
+        .filter(|_| request.method() == Method::GET)
+        .and_then(|(key, who)| Recheck::of_s3(shared, key, who));
+    let (head, body) = request.into_parts();
+    let call = Arc::new(Call {
+        shared: shared.clone(),
+        head: head.clone(),
+        reserved: Mutex::default(),
+    });
+    let request =
+        http::Request::from_parts(head, body.map_err(axum::Error::into_inner).boxed_unsync());
+    let mut response = tenant
+        .unwrap_or_default()
+        .scope(gateway(call, request))
+        .await;
+    if let Some(kind) = error_kind(response.status()) {
+        response
+            .headers_mut()
+            .entry(ERROR_HEADER)
+            .or_insert(HeaderValue::from_static(kind));
+    }
+    response.map(|body| match recheck {
+        Some(recheck)
+            if body
+                .size_hint()
+                .upper()
+                .is_none_or(|it| it >= RECHECKED_BYTES_MIN) =>
+        {
+            recheck.during(Body::from_stream(body.into_data_stream()))
+        }
+        _ => Body::new(body),
+    })
+}
+
+/// Returns the outcome under which a failed request is counted.
+fn error_kind(status: StatusCode) -> Option<&'static str> {
+    let kind = match status.as_u16() {
+        0..400 => return None,
+        403 => Kind::PermissionDenied,
+        404 => Kind::NotFound,
+        409 | 412 => Kind::Conflict,
+        500 => return Some(protocol::INTERNAL),
+        501 => Kind::Unsupported,
+        503 => Kind::Unavailable,
+        _ => Kind::InvalidArgument,
+    };
+    Some(kind.as_str())
+}
+
+struct Call {
+    shared: Shared,
+    head: Parts,
+    reserved: Mutex<Reservation>,
+}
+
+#[async_trait]
+impl S3Call for Call {
+    fn now(&self) -> Timestamp {
+        self.shared.app.clock.now()
+    }
+
+    fn secret(&self, access_key: &str) -> Result<String> {
+        Ok(self.shared.s3_holder(access_key)?.secret)
+    }
+
+    async fn admit(&self, access_key: &str) -> Result<ZoneClient> {
+        let holder = self.shared.s3_holder(access_key)?;
+        let mut context = auth::admit(&self.shared, &self.head, Arc::new(holder.principal)).await?;
+        context.session.get_or_insert_with(|| holder.session.into());
+        Ok(ZoneClient::new(
+            Arc::new(Reporting(self.shared.clone())),
+            context,
+        ))
+    }
+
+    fn system(&self) -> ZoneClient {
+        self.shared.client(Context::system())
+    }
+
+    async fn reserve(&self, bytes: u64) -> Result<()> {
+        let reserved = self.shared.common.buffers.reserve_incoming(bytes).await?;
+        *self.reserved.lock() = reserved;
+        Ok(())
+    }
+
+    fn report(&self, error: &Error) {
+        protocol::log(error);
+    }
+}
+
+/// Logs and audits errors before the gateway reduces them to the codes of S3.
+struct Reporting(Shared);
+
+impl Dispatcher for Reporting {
+    fn dispatch<'a>(&'a self, caller: &'a Caller, request: AnyRequest) -> Answering<'a> {
+        self.0
+            .dispatcher
+            .dispatch(caller, request)
+            .inspect_err(protocol::log)
+            .boxed()
+    }
+}

@@ -1,0 +1,258 @@
+//! A directory seen as an S3 bucket: objects, their versions, and the requests on them.
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use nexus_kernel::{ByteStream, Timestamp};
+
+use crate::Etag;
+
+/// The fact of an error that holds its S3 error code, where the kind does not determine it.
+pub const S3_CODE: &str = "s3_code";
+/// The metadata key of a bucket whose value is `Enabled` while the bucket shows versions.
+pub const VERSIONING_KEY: &str = "s3.versioning";
+
+/// What the writer of a content has said about it.
+#[derive(Clone, Debug, Default)]
+pub struct Description {
+    /// The S3 ETag, without quotes.
+    pub etag: String,
+    /// Headers and checksums, as one line of text that only the gateway interprets.
+    pub details: String,
+    /// The tags, as one such line.
+    pub tags: String,
+}
+
+/// A description that is set, at the latest, just before its content's stream ends.
+pub type LateDescription = Arc<OnceLock<Description>>;
+
+/// Identifies a version of an object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VersionId {
+    /// The only version in a bucket that does not show versions.
+    #[default]
+    Null,
+    /// The revision that created the version.
+    Revision(u64),
+}
+
+impl VersionId {
+    /// Returns the revision, unless this is the version `null`.
+    #[must_use]
+    pub const fn revision(self) -> Option<u64> {
+        match self {
+            Self::Null => None,
+            Self::Revision(revision) => Some(revision),
+        }
+    }
+}
+
+/// A version of an object, or a delete marker.
+#[derive(Clone, Debug, Default)]
+pub struct Object {
+    /// The id of the version.
+    pub version: VersionId,
+    /// Whether no newer version exists.
+    pub is_latest: bool,
+    /// Whether this stands for the removal of the object.
+    pub is_delete_marker: bool,
+    /// The hash of the content, if the zone holds the content.
+    pub content: Option<Etag>,
+    /// The size in bytes.
+    pub size: u64,
+    /// When the content was written.
+    pub modified: Timestamp,
+    /// The owner, as `kind:id`.
+    pub owner: String,
+    /// The description. In a listing, it has only the ETag.
+    pub description: Description,
+}
+
+/// What the object must be like for a change to apply. `*` matches any ETag.
+#[derive(Clone, Debug, Default)]
+pub struct Condition {
+    /// The object exists with this ETag.
+    pub if_match: Option<String>,
+    /// The object does not exist with this ETag.
+    pub if_none_match: Option<String>,
+}
+
+/// A key, and optionally one of its versions.
+#[derive(Clone, Debug, Default)]
+pub struct ObjectName {
+    /// The key.
+    pub key: String,
+    /// The version. The default is the latest.
+    pub version: Option<VersionId>,
+}
+
+/// Chooses the bytes to read of an object, if any.
+pub type SelectRange = Box<dyn Fn(&Object) -> Option<Range<u64>> + Send + Sync>;
+
+/// Finds an object, and opens a range of it.
+pub struct ReadObject(pub ObjectName, pub SelectRange);
+
+/// An object, and the selected bytes.
+pub struct OpenedObject {
+    /// The object.
+    pub object: Object,
+    /// The number of selected bytes, and their stream.
+    pub body: Option<(u64, ByteStream)>,
+}
+
+/// The content of a [`PutObject`].
+pub enum ObjectContent {
+    /// Bytes in memory.
+    Whole(Bytes),
+    /// A stream, with its length if that is known.
+    Streamed(ByteStream, Option<u64>),
+    /// The content of an object in the bucket at this path, which must still have this hash.
+    Shared(String, ObjectName, Etag),
+}
+
+/// Creates or replaces an object in one commit.
+pub struct PutObject {
+    /// The key. One that ends with a slash names a directory.
+    pub key: String,
+    /// The content.
+    pub content: ObjectContent,
+    /// The description.
+    pub description: LateDescription,
+    /// The condition.
+    pub condition: Condition,
+}
+
+/// Replaces the [tags](Description::tags) of the latest version of an object.
+pub struct TagObject(pub ObjectName, pub String);
+
+/// Deletes objects, or hides versions of them.
+pub struct DeleteObjects(pub Vec<(ObjectName, Condition)>);
+
+/// For each object of a [`DeleteObjects`], the delete marker that was added or hidden, if any.
+pub struct DeletedObjects(pub Vec<nexus_kernel::Result<Option<u64>>>);
+
+/// Removes a bucket that has no objects and shows no versions.
+pub struct DeleteBucket;
+
+/// Lists a page of keys in byte order.
+#[derive(Default)]
+pub struct ListObjects {
+    /// The start that all keys have.
+    pub prefix: String,
+    /// The text up to which keys are rolled up into a common prefix. It may be empty.
+    pub delimiter: String,
+    /// The last entry of the previous page.
+    pub after: ObjectName,
+    /// Whether to list versions and delete markers.
+    pub versions: bool,
+    /// The maximum number of entries.
+    pub limit: usize,
+}
+
+impl ListObjects {
+    /// Returns the common prefix into which a key is rolled up.
+    #[must_use]
+    pub fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
+        let rest = key
+            .strip_prefix(&self.prefix)
+            .filter(|_| !self.delimiter.is_empty())?;
+        Some(&key[..self.prefix.len() + rest.find(&self.delimiter)? + self.delimiter.len()])
+    }
+}
+
+/// A page of a listing.
+pub struct ObjectPage {
+    /// Keys with their objects, and common prefixes without.
+    pub entries: Vec<(String, Option<Object>)>,
+    /// Whether more entries follow.
+    pub is_truncated: bool,
+}
+
+/// Identifies a multipart upload of the caller's API key.
+#[derive(Clone)]
+pub struct UploadName {
+    /// The key of the object.
+    pub key: String,
+    /// The id of the upload.
+    pub id: u64,
+}
+
+/// A multipart upload.
+pub struct Multipart {
+    /// Its key and id.
+    pub name: UploadName,
+    /// When it began.
+    pub begun: Timestamp,
+    /// The text with which it began.
+    pub about: String,
+    /// Whether its object has been written.
+    pub is_complete: bool,
+    /// The requested parts, in order.
+    pub parts: Vec<Part>,
+}
+
+/// A part of a multipart upload.
+#[derive(Clone)]
+pub struct Part {
+    /// The part number.
+    pub number: u32,
+    /// A number that changes when the part is uploaded again.
+    pub attempt: u64,
+    /// The size in bytes.
+    pub size: u64,
+    /// When the part was stored.
+    pub modified: Timestamp,
+    /// The description, without tags.
+    pub description: Description,
+}
+
+/// Begins a multipart upload.
+pub struct BeginMultipart {
+    /// The key of the object.
+    pub key: String,
+    /// A text to keep with the upload.
+    pub about: String,
+}
+
+/// Reads a multipart upload and some of its parts.
+pub struct GetMultipart {
+    /// The upload.
+    pub name: UploadName,
+    /// The part number after which to start.
+    pub after: u32,
+    /// The maximum number of parts.
+    pub limit: usize,
+}
+
+/// Lists the unfinished multipart uploads of the caller's API key, by key and id.
+pub struct ListMultiparts;
+
+/// Stores a part, in place of any part with its number.
+pub struct PutPart {
+    /// The upload.
+    pub name: UploadName,
+    /// The part number.
+    pub number: u32,
+    /// The size in bytes, which the stream must have.
+    pub size: u64,
+    /// The content.
+    pub body: ByteStream,
+    /// The description.
+    pub description: LateDescription,
+}
+
+/// Writes the object of a multipart upload. Repeating this returns the first result.
+pub struct CompleteMultipart {
+    /// The upload.
+    pub name: UploadName,
+    /// The parts to join.
+    pub parts: Vec<Part>,
+    /// The description of the object.
+    pub description: Description,
+    /// The condition.
+    pub condition: Condition,
+}
+
+/// Deletes a multipart upload and its parts.
+pub struct AbortMultipart(pub UploadName);
