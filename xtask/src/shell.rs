@@ -42,6 +42,10 @@ impl Cargo {
 /// The environment variable that sets how many tests nextest runs at once.
 const TEST_THREADS: &str = "NEXTEST_TEST_THREADS";
 
+/// Settings for jemalloc, the compiler's allocator. Huge pages that are kept until the compiler
+/// exits save page faults and TLB misses, which are expensive in a virtual machine.
+const COMPILER_ALLOCATOR: &str = "thp:always,metadata_thp:always,dirty_decay_ms:-1";
+
 /// Runs a program in the root of the checkout. The program inherits standard output and standard
 /// error.
 pub(crate) fn run<A: AsRef<OsStr>>(
@@ -117,10 +121,22 @@ fn command<A: AsRef<OsStr>>(
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         command.env(TEST_THREADS, (2 * cores).to_string());
     }
+    if only_compiles(&command)
+        && std::env::var_os("MALLOC_CONF").is_none()
+        && Path::new("/sys/kernel/mm/transparent_hugepage").exists()
+    {
+        command.env("MALLOC_CONF", COMPILER_ALLOCATOR);
+    }
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line: Vec<_> = words.map(OsStr::to_string_lossy).collect();
     let line = format!("`{}`", line.join(" "));
     (command, line)
+}
+
+/// Returns whether a command runs the compiler, and no server such as Redis that also uses jemalloc.
+fn only_compiles(command: &Command) -> bool {
+    let task = command.get_args().next().unwrap_or_default();
+    command.get_program() == "cargo" && (task == "build" || task == "install")
 }
 
 /// Removes the variables in which `cargo run` describes xtask's own package. Build scripts such as
