@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use nexus_tests::{Home, Mounted, sh};
+use nexus_tests::{Home, Mounted, sh, widened};
 use tempfile::TempDir;
 
 mod builds;
@@ -44,10 +44,11 @@ impl Workplace {
         sh(self.disk.path(), &self.with_places(script))
     }
 
-    /// Scripts call the places by `$MOUNT` and `$DISK`.
+    /// Scripts call the places by `$MOUNT` and `$DISK`. `$FILES` is the size of a sample tree.
     fn with_places(&self, script: &str) -> String {
         let (mount, disk) = (self.mounted.root().display(), self.disk.path().display());
-        format!("MOUNT='{mount}'\nDISK='{disk}'\n{script}")
+        let files = widened(50);
+        format!("MOUNT='{mount}'\nDISK='{disk}'\nFILES={files}\n{script}")
     }
 
     fn disk(&self, name: &str) -> PathBuf {

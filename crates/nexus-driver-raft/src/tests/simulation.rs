@@ -443,7 +443,7 @@ fn simulate(seed: u64, disks_lie: bool) -> [History; 3] {
     reason = "a wide run is asked for by hand, and read"
 )]
 fn nothing_acknowledged_is_lost_whatever_fails() {
-    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..24".into());
+    let seeds = std::env::var("NEXUS_SIM_SEEDS").unwrap_or("0..12".into());
     let (first, end) = seeds.split_once("..").unwrap();
     let (mut commits, mut reads, mut terms, mut snapshots, mut moves) = (0, 0, 0, 0, 0);
     for seed in first.parse().unwrap()..end.parse().unwrap() {

@@ -6,7 +6,7 @@ use super::Workplace;
 const TREE: &str = "
 mkdir -p tree/a/b tree/empty
 cd tree
-for n in $(seq 200); do echo $n > a/b/$n; done
+for n in $(seq $FILES); do echo $n > a/b/$n; done
 head -c 2000000 /dev/urandom > large
 ln -s large link
 ln -s nowhere dangling

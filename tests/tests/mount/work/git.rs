@@ -1,5 +1,5 @@
-//! Clones a git repository of several hundred files onto a mount and runs common git commands in
-//! it. The history must pass `git fsck`, and the working tree must have the expected contents.
+//! Clones a git repository onto a mount and runs common git commands in it. The history
+//! must pass `git fsck`, and the working tree must have the expected contents.
 
 use super::Workplace;
 
@@ -11,7 +11,7 @@ const SOURCE: &str = "
 git init -q -b main source
 cd source
 mkdir -p deep/er
-for n in $(seq 400); do echo \"content $n\" > deep/er/file-$n; done
+for n in $(seq $FILES); do echo \"content $n\" > deep/er/file-$n; done
 head -c 3000000 /dev/urandom > large
 ln -s large link
 git add .

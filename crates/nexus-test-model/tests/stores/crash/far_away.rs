@@ -20,7 +20,7 @@ use super::disks::{Disks, Lie, unless_off};
 use super::machine::runtime;
 
 /// The number of simulated machines, each with its own seed. Raise it for a longer search.
-const MACHINES: u64 = 12;
+const MACHINES: u64 = 6;
 const STOPS: u32 = 8;
 const KEYS: [&str; 6] = ["a", "a/b", "b/00/1", "b/00/2", "b/ff/3", "c"];
 
@@ -340,7 +340,7 @@ fn learn(known: &mut Known, deed: Deed, answer: Answer) -> Option<()> {
 }
 
 fn live(acknowledge: Acknowledge) {
-    for seed in 0..MACHINES {
+    for seed in 0..nexus_testkit::widened(MACHINES) {
         let lived = Machine::new(seed, acknowledge).live();
         lived.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }

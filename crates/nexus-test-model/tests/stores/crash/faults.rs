@@ -20,8 +20,8 @@ use super::disks::{Disks, Lie};
 use super::inspect::Inspection;
 use super::machine::runtime;
 
-/// The number of seeds to test. Raise it for a longer search.
-const RUNS: u64 = 20;
+/// The number of seeds to test, which `cargo xtask wide` multiplies.
+const RUNS: u64 = 8;
 const STEPS: i64 = 120;
 
 #[test]
@@ -40,7 +40,7 @@ fn every_answer_is_true_while_redb_and_the_local_store_fail() {
 /// A caller that treats an unknown outcome as a failure is sometimes wrong.
 #[test]
 fn an_unknown_outcome_is_not_a_failure() {
-    let wrong = (0..RUNS).any(|seed| run(seed, in_memory, Reading::Rash).is_err());
+    let wrong = (0..3 * RUNS).any(|seed| run(seed, in_memory, Reading::Rash).is_err());
     assert!(
         wrong,
         "no commit took effect late, so these tests prove nothing"
@@ -53,7 +53,7 @@ fn in_memory(_: &mut StdRng) -> Stores {
 
 fn check(new_stores: impl Fn(&mut StdRng) -> Stores) {
     let mut injected = 0;
-    for seed in 0..RUNS {
+    for seed in 0..nexus_testkit::widened(RUNS) {
         let ended = run(seed, &new_stores, Reading::Careful);
         injected += ended.unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }

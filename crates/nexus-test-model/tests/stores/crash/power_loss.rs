@@ -65,7 +65,7 @@ fn nothing_promised_is_lost_on_disks_that_fail_late() {
 /// With contents on S3 a power loss takes nothing that was promised, whoever acknowledged it.
 #[test]
 fn nothing_promised_is_lost_beside_a_bucket() {
-    for seed in 0..4 {
+    for seed in 1..=widened(2) {
         let acknowledge = [Acknowledge::Near, Acknowledge::Far][seed as usize / 2 % 2];
         let machine = Machine::new(seed, Lie::None).with_contents_in(Bucket::start(acknowledge));
         live_through(machine).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
