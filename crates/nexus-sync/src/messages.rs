@@ -22,7 +22,7 @@ const SESSION_BYTES_MAX: usize = 1_000;
 pub(crate) struct Request {
     #[prost(uint32, tag = "1")]
     pub format: u32,
-    #[prost(oneof = "Question", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "Question", tags = "2, 3, 4, 5, 6")]
     pub question: Option<Question>,
 }
 
@@ -36,6 +36,9 @@ pub(crate) enum Question {
     Fetch(Fetch),
     #[prost(message, tag = "5")]
     Layout(Source),
+    /// Asks for the updates that a vector does not cover, without acknowledging that vector.
+    #[prost(message, tag = "6")]
+    More(Vector),
 }
 
 /// Acknowledges a durable vector, and asks for the updates that it does not cover.
@@ -94,10 +97,14 @@ pub(crate) struct Response {
     /// The last key of a page of rows, unless it is the last page.
     #[prost(string, optional, tag = "4")]
     pub last: Option<String>,
+    /// A part is empty if its content was erased or is damaged. Such a content may have no layout either.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub parts: Vec<Bytes>,
     #[prost(message, optional, tag = "6")]
     pub layout: Option<Layout>,
+    /// Whether the log goes on after these updates.
+    #[prost(bool, tag = "7")]
+    pub has_more: bool,
 }
 
 /// Returns the error for something that a correct site never sends.
@@ -126,6 +133,10 @@ impl Update {
         let session = self.by.session.as_deref().unwrap_or_default();
         let is_valid = self.heads.len() <= HEADS_MAX
             && self.heads.iter().all(is_well_formed)
+            && self.heads.iter().enumerate().all(|(at, head)| {
+                self.context.covers(head.dot)
+                    && self.heads[..at].iter().all(|it| it.dot != head.dot)
+            })
             && (self.path != "/"
                 || !self.heads.is_empty() && self.heads.iter().all(Version::is_directory))
             && (self.by.actor.is_empty() || check_actor(&self.by.actor).is_ok())
@@ -158,5 +169,5 @@ fn is_well_formed(head: &Version) -> bool {
     fits_kind
         && head.former.iter().all(|it| check_path(it).is_ok())
         && value.mode <= 0o7777
-        && head.clock < i64::MAX - (1 << 40)
+        && head.clock.saturating_abs() < i64::MAX - (1 << 40)
 }

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::{Cursor, Engine};
+use crate::messages::Part;
 use crate::records::FORMAT;
 use crate::vector::Vector;
 use crate::zone::ZoneStore;
@@ -27,6 +28,7 @@ mod answering;
 mod conflicts;
 mod fetching;
 mod pulling;
+mod receiving;
 mod status;
 mod tasks;
 
@@ -75,6 +77,9 @@ struct Other {
     /// That vector, with those of its later responses.
     vector: Option<Vector>,
     cursor: Cursor,
+    /// The cursor of the pages that it requests before it has acknowledged the earlier ones.
+    ahead: Cursor,
+    damage: Option<Damage>,
     /// Why the last pull from it failed.
     failure: Option<String>,
     /// Whether the reason was a full disk or quota.
@@ -85,6 +90,15 @@ struct Other {
     skew: i64,
     /// An event that an administrator should hear of, and its time.
     notice: Option<(&'static str, Instant)>,
+}
+
+/// The result of a comparison that had to skip files. It holds while this site lacks the same changes, and
+/// the other site still cannot read the part.
+#[derive(Clone)]
+struct Damage {
+    lacking: (Vector, u64),
+    part: Part,
+    message: String,
 }
 
 fn not_eventual() -> Error {

@@ -115,7 +115,7 @@ pub(crate) trait Store: Send + Sync {
     /// Returns the entries of a directory by name, including those that stay at this site.
     async fn list(&self, directory: &str, revision: u64) -> Result<Vec<Touched>>;
 
-    /// Reads a staged or stored content, if this site has it.
+    /// Reads a staged or stored content, if this site has an intact copy.
     async fn read(&self, source: &Source) -> Result<Option<Bytes>>;
 
     /// Makes a content available to the next commit, and returns its etag.

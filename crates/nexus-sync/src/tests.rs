@@ -2,7 +2,9 @@
 
 mod bad_input;
 mod behaviour;
+mod damage;
 mod disk;
+mod mutations;
 mod renames;
 mod schedules;
 mod sites;

@@ -24,7 +24,7 @@ mod effects;
 mod reading;
 mod roles;
 
-pub(crate) use contents::{GONE, Staged, gone};
+pub(crate) use contents::{GONE, Staged, gone, if_intact};
 
 const STATE: &str = "state";
 const ROWS: &str = "row/";
@@ -184,7 +184,7 @@ impl Store for ZoneStore {
     }
 
     async fn read(&self, source: &Source) -> Result<Option<Bytes>> {
-        self.bytes_of(source).await
+        if_intact(self.bytes_of(source).await).map(Option::flatten)
     }
 
     fn stage(&self, content: Bytes) -> Bytes {

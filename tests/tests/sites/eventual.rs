@@ -166,6 +166,33 @@ fn a_site_that_is_restored_from_an_old_copy_catches_up_and_brings_nothing_back()
 }
 
 #[test]
+fn a_damaged_file_in_a_sha256_zone_is_named_and_holds_back_no_other() {
+    let mut sites = Sites::start_with(2, &[("NEXUS_CONTENT_HASH", "sha256")]);
+    sites.share("team", "eventual");
+    sites.cut(1);
+    sites
+        .cli(0)
+        .ok_with_input(["write", "/team/damaged"], &vec![1; 2 << 20]);
+    sites.kill(0);
+    run(Command::new("find")
+        .arg(sites.home(0).data().join("zones"))
+        .args("-path */objects/blobs/* -type f -delete".split(' ')));
+    sites.restart(0);
+    let large = "y".repeat(2 << 20);
+    sites
+        .cli(0)
+        .ok_with_input(["write", "/team/later"], large.as_bytes());
+    sites.heal(1);
+    for at in 0..2 {
+        super::replicas::await_status(&sites, at, "site a cannot read /damaged");
+    }
+    assert!(ok(&sites.cli(1), "cat /team/later") == large);
+    write(&sites, 0, "/team/damaged", "mended");
+    sites.settle("team");
+    assert_eq!(ok(&sites.cli(1), "cat /team/damaged"), "mended");
+}
+
+#[test]
 fn conflicts_are_compared_and_resolved_in_the_console() {
     let sites = Sites::start(2);
     sites.share("team", "eventual");

@@ -290,7 +290,8 @@ impl Roster {
         if self.root.node.zone_names().contains(&self.zone) {
             return Err(Error::already_exists(
                 "a zone has the same name at all of its sites, and this site already has a zone \
-                 with that name; export and destroy that zone first",
+                 with that name; export and destroy that zone first, or just destroy it if an \
+                 interrupted join has left it empty",
             )
             .with("zone", &self.zone));
         }

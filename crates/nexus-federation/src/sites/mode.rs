@@ -270,7 +270,7 @@ impl Site {
                 .with("reached", progress.reached)
                 .with("copies", progress.copies));
             }
-            sleep((begun.elapsed() / 8).clamp(PAUSE_MAX / 20, PAUSE_MAX)).await;
+            sleep((begun.elapsed() / 32).clamp(PAUSE_MAX / 20, PAUSE_MAX)).await;
         }
     }
 }

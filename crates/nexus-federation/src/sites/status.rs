@@ -40,8 +40,8 @@ pub(super) fn notes(zone: &str, mode: Consistency, sites: usize) -> Vec<String> 
     });
     if sites > 1 && mode == Consistency::Eventual {
         notes.push(
-            "A key of the zone from before eventual mode works at every site, and must be revoked \
-             at each."
+            "Keys and their revocations do not travel. A key from when the sites shared the zone in \
+             strong or async mode works at each of them, and must be revoked at each."
                 .to_owned(),
         );
     }

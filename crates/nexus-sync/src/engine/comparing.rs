@@ -21,6 +21,8 @@ pub(crate) struct Comparison {
     /// The last key that has been compared.
     pub after: String,
     pub is_done: bool,
+    /// The number of updates that were not applied, because the other site cannot read their contents.
+    pub skipped: usize,
     /// The updates that remove directories, which must wait for those of their entries.
     deferred: Vec<Update>,
 }
@@ -129,8 +131,12 @@ impl Engine {
         Ok(updates)
     }
 
-    /// Records that everything which the other site had at the first page has been applied.
+    /// Records that everything which the other site had at the first page has been applied. If anything was
+    /// skipped, the vector stays behind, as after an interruption.
     pub(crate) async fn finish(&mut self, comparison: Comparison) -> Result<()> {
+        if comparison.skipped > 0 {
+            return Ok(());
+        }
         let mut batch = self.begin().await?;
         batch.state.horizon.add(self.compared.dots());
         batch

@@ -111,6 +111,7 @@ impl Engine {
                 }
             }
         }
+        page.has_more = position < self.state.logged;
         Ok(page)
     }
 

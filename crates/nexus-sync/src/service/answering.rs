@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_federation::mechanisms::SiteId;
-use nexus_kernel::{Error, Kind, Result};
+use nexus_kernel::{Error, Result};
 use nexus_tree::records::{InodeRecord, encode};
 use tokio::time::{Instant, timeout_at};
 
@@ -14,7 +14,7 @@ use crate::messages::{
 };
 use crate::records::{FORMAT, Source};
 use crate::store::Store;
-use crate::zone::gone;
+use crate::zone::if_intact;
 
 /// How long a pull waits for a change.
 const WAIT: Duration = Duration::from_secs(20);
@@ -44,6 +44,12 @@ impl Site {
                 response = self.updates(from, pull).await?;
                 self.flush().await?;
             }
+            Question::More(vector) => {
+                let mut cursor = self.other(from, |it| it.ahead.clone());
+                response = self.engine.lock().await.offer(&vector, &mut cursor).await?;
+                self.other(from, |it| it.ahead = cursor);
+                self.flush().await?;
+            }
             Question::Rows(rows) => {
                 response = self
                     .scan()
@@ -54,8 +60,9 @@ impl Site {
             }
             Question::Fetch(fetch) => response.parts = self.parts(fetch.parts).await?,
             Question::Layout(source) => {
-                let record = self.content(&source).await?;
-                response.layout = Some(self.store.tree.content.layout(&record).await?);
+                if let Some(record) = self.content(&source).await? {
+                    response.layout = if_intact(self.store.tree.content.layout(&record).await)?;
+                }
             }
         }
         Ok(encode(&response))
@@ -91,7 +98,7 @@ impl Site {
                 engine.adopt_unfinished().await?;
             }
             let page = engine.offer(&vector, &mut cursor).await?;
-            self.other(from, |it| it.cursor = cursor);
+            self.other(from, |it| (it.ahead, it.cursor) = (cursor.clone(), cursor));
             drop(engine);
             let has_news = page.horizon.is_some() || !page.updates.is_empty();
             if has_news || !pull.waits || timeout_at(deadline, changes.changed()).await.is_err() {
@@ -112,31 +119,26 @@ impl Site {
             if total > FETCH_BYTES_MAX || offset.saturating_add(length) > source.size {
                 return Err(refused("a request for too many bytes"));
             }
-            let record = self.content(&source).await?;
-            let read = self
-                .store
-                .tree
-                .content
-                .bytes(&record, offset..offset + length)
-                .await;
-            all.push(read.map_err(|error| match error.kind() {
-                Kind::Corrupt | Kind::NotFound => gone(&source.path).because(error),
-                _ => error,
-            })?);
+            let (store, range) = (&self.store.tree.content, offset..offset + length);
+            let read = match self.content(&source).await? {
+                Some(record) => if_intact(store.bytes(&record, range).await)?,
+                None => None,
+            };
+            all.push(read.unwrap_or_default());
         }
         Ok(all)
     }
 
-    async fn content(&self, source: &Source) -> Result<InodeRecord> {
+    async fn content(&self, source: &Source) -> Result<Option<InodeRecord>> {
         check_path(&source.path)?;
         if let Some(record) = self.store.find(source).await? {
-            return Ok(record);
+            return Ok(Some(record));
         }
         // An erasure empties the copies of a file in forks, and logs nothing about them.
         let mut engine = self.engine.lock().await;
         engine.scan().await?;
         let revision = engine.state.scanned;
         engine.rescan(&source.path, revision).await?;
-        Err(gone(&source.path))
+        Ok(None)
     }
 }

@@ -1,24 +1,26 @@
 //! Fetches the parts of contents that this site lacks, and verifies each content against its etag.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use nexus_federation::mechanisms::{SiteInfo, SiteLink};
 use nexus_fs::{ChunkSizes, Etag, WHOLE_BYTES_MAX};
 use nexus_kernel::{Durability, Error, Result};
 use nexus_tree::content::{Change, Layout, Stored, blob_key};
 use nexus_tree::records::{InodeRecord, encode};
+use parking_lot::Mutex;
 
 use crate::engine::Want;
-use crate::messages::{FETCH_BYTES_MAX, Fetch, Part, Question, Request, Response, decode, refused};
-use crate::records::{FORMAT, Source};
-use crate::store::Store;
-use crate::zone::{Staged, ZoneStore};
+use crate::messages::{Fetch, Part, Question, Request, Response, decode, refused};
+use crate::records::{FORMAT, Source, Update};
+use crate::zone::{GONE, Staged, ZoneStore, gone, if_intact};
 
 const CHUNK_BYTES_MAX: u64 = ChunkSizes::DEFAULT.bytes_max as u64;
-const CHUNKS_IN_FLIGHT: usize = 8;
+const REQUESTS_IN_FLIGHT: usize = 8;
+/// A response of this size fits in the flow-control window of its stream, so it takes one round trip.
+const RESPONSE_BYTES: u64 = 1_000_000;
 /// A change in place of up to this size is stored as a delta, without reading the rest of the file.
 const PATCH_BYTES_MAX: u64 = 16 << 20;
 
@@ -28,6 +30,27 @@ pub(super) struct Remote {
     pub link: Arc<dyn SiteLink>,
     pub site: SiteInfo,
     pub store: Arc<ZoneStore>,
+    /// The last part that the site could not read.
+    pub unreadable: Arc<Mutex<Option<Part>>>,
+}
+
+/// The contents of some updates, by etag.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub staged: HashMap<Bytes, Staged>,
+    /// The contents that the other site cannot read.
+    missing: HashSet<Bytes>,
+}
+
+impl Contents {
+    pub(super) fn lacks(&self, update: &Update) -> bool {
+        let mut etags = update.heads.iter().map(|head| &head.value.etag);
+        etags.any(|etag| self.missing.contains(etag) && !self.staged.contains_key(etag))
+    }
+}
+
+pub(super) fn is_large(size: u64) -> bool {
+    size > WHOLE_BYTES_MAX as u64
 }
 
 fn part(source: &Source, offset: u64, length: u64) -> Part {
@@ -55,19 +78,17 @@ impl Remote {
         decode(self.link.send(self.site.id, encode(&request)).await?)
     }
 
-    pub(super) async fn stage(&self, wants: Vec<Want>) -> Result<()> {
+    pub(super) async fn stage(&self, wants: Vec<Want>, contents: &mut Contents) -> Result<()> {
+        let store = &self.store.tree.content;
         let (mut small, mut etags) = (Vec::new(), HashSet::new());
         for Want { remote, local } in wants {
-            if Etag::from_bytes(&remote.etag)?.algorithm != self.store.tree.content.algorithm() {
+            if Etag::from_bytes(&remote.etag)?.algorithm != store.algorithm() {
                 return Err(Error::unsupported(
                     "the sites hash contents with different algorithms; give the nodes the same \
                      setting `content.hash`, and join again",
                 ));
             }
-            if !etags.insert(remote.etag.clone()) {
-                continue;
-            }
-            let is_large = remote.size > WHOLE_BYTES_MAX as u64;
+            let is_large = is_large(remote.size);
             let present = match local.filter(|it| is_large || it.etag == remote.etag) {
                 Some(local) => self.store.find(&local).await?,
                 None => None,
@@ -76,22 +97,34 @@ impl Remote {
                 Some(record) if record.etag == remote.etag => {
                     Some(Staged::Shared(Arc::new(record)))
                 }
-                present if is_large => Some(Staged::Stored(Arc::new(
-                    Box::pin(self.large(&remote, present)).await?,
-                ))),
-                _ if self.store.tree.content.is_inline(remote.size as usize) => None,
+                _ if contents.staged.contains_key(&remote.etag)
+                    || !etags.insert(remote.etag.clone()) =>
+                {
+                    continue;
+                }
+                present if is_large => match Box::pin(self.large(&remote, present)).await {
+                    Err(error) if error.fact(GONE).is_some() => None,
+                    stored => Some(Staged::Stored(Arc::new(stored?))),
+                },
+                _ if store.is_inline(remote.size as usize) => None,
                 _ => self.local_blob(&remote.etag).await.map(Staged::Bytes),
             };
             match staged {
-                Some(staged) => _ = self.store.staged.lock().insert(remote.etag, staged),
+                Some(staged) => _ = contents.staged.insert(remote.etag, staged),
+                None if is_large => _ = contents.missing.insert(remote.etag),
                 None => small.push(part(&remote, 0, remote.size)),
             }
         }
-        let contents = self.fetch(&small).await?;
-        small
-            .iter()
-            .zip(contents)
-            .try_for_each(|(part, bytes)| check_hash(&part.source, &self.store.stage(bytes)))
+        let fetched = self.fetch(&small).await?;
+        for (Part { source, .. }, bytes) in small.into_iter().zip(fetched) {
+            if let Some(bytes) = bytes {
+                check_hash(&source, &Etag::of(store.algorithm(), &bytes).to_bytes())?;
+                contents.staged.insert(source.etag, Staged::Bytes(bytes));
+            } else {
+                contents.missing.insert(source.etag);
+            }
+        }
+        Ok(())
     }
 
     /// Returns a blob if this site has an intact copy, even one that an interrupted transfer left.
@@ -101,28 +134,40 @@ impl Remote {
         store.read_blob(&etag).await.ok()
     }
 
-    async fn fetch(&self, parts: &[Part]) -> Result<Vec<Bytes>> {
-        let mut all = Vec::new();
-        while all.len() < parts.len() {
-            let (mut asked, mut bytes) = (Vec::new(), 0);
-            for part in &parts[all.len()..] {
+    /// Returns `None` for each part that the other site cannot read.
+    pub(super) async fn fetch(&self, mut parts: &[Part]) -> Result<Vec<Option<Bytes>>> {
+        let mut requests = Vec::new();
+        while !parts.is_empty() {
+            let mut bytes = 0;
+            let fitting = parts.iter().take_while(|part| {
                 bytes += part.length;
-                if bytes > FETCH_BYTES_MAX {
-                    break;
-                }
-                asked.push(part.clone());
-            }
-            let lengths: Vec<u64> = asked.iter().map(|part| part.length).collect();
-            let received = self
-                .ask(Question::Fetch(Fetch { parts: asked }))
-                .await?
-                .parts;
-            if !received.iter().map(|it| it.len() as u64).eq(lengths) {
-                return Err(refused("a content with the wrong size"));
-            }
-            all.extend(received);
+                bytes <= RESPONSE_BYTES
+            });
+            let (asked, rest) = parts.split_at(fitting.count().max(1));
+            requests.push(self.clone().request(asked.to_vec()).boxed());
+            parts = rest;
         }
-        Ok(all)
+        let responses = stream::iter(requests)
+            .buffered(REQUESTS_IN_FLIGHT)
+            .try_concat()
+            .boxed();
+        responses.await
+    }
+
+    async fn request(self, parts: Vec<Part>) -> Result<Vec<Option<Bytes>>> {
+        let fetch = Fetch {
+            parts: parts.clone(),
+        };
+        let mut received = self.ask(Question::Fetch(fetch)).await?.parts.into_iter();
+        let checked = parts.into_iter().map(|part| match received.next() {
+            Some(bytes) if bytes.len() as u64 == part.length => Ok(Some(bytes)),
+            Some(bytes) if bytes.is_empty() => {
+                *self.unreadable.lock() = Some(part);
+                Ok(None)
+            }
+            _ => Err(refused("a content with the wrong size")),
+        });
+        checked.collect()
     }
 
     async fn large(&self, source: &Source, present: Option<InodeRecord>) -> Result<Stored> {
@@ -132,7 +177,7 @@ impl Remote {
             .layout
             .unwrap_or_default();
         let patched = match present {
-            Some(present) => self.patch(source, &layout, &present).await?,
+            Some(present) => if_intact(self.patch(source, &layout, &present).await)?.flatten(),
             None => None,
         };
         let stored = match patched {
@@ -175,7 +220,7 @@ impl Remote {
         let (mut change, mut end) = (Change::default(), 0);
         for (part, bytes) in parts.iter().zip(self.fetch(&parts).await?) {
             change.keep(part.offset - end);
-            change.write(bytes);
+            change.write(bytes.ok_or_else(|| gone(&source.path))?);
             end = part.offset + part.length;
         }
         change.keep(source.size - end);
@@ -204,7 +249,7 @@ impl Remote {
                 .chunk(etag, part(&source, offset, length))
                 .boxed()
         });
-        let body = pieces.buffered(CHUNKS_IN_FLIGHT).boxed();
+        let body = pieces.buffered(REQUESTS_IN_FLIGHT).boxed();
         self.store
             .tree
             .content
@@ -219,7 +264,10 @@ impl Remote {
             .filter(|it| it.len() as u64 == part.length)
         {
             Some(bytes) => Ok(bytes),
-            None => Ok(self.fetch(&[part]).await?.pop().unwrap_or_default()),
+            None => {
+                let fetched = self.request(vec![part.clone()]).await?.pop().flatten();
+                fetched.ok_or_else(|| gone(&part.source.path))
+            }
         }
     }
 }

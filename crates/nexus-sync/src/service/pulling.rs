@@ -1,33 +1,34 @@
 //! Receives the changes that another site has, from its log or by a comparison.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{OptionFuture, join};
 use nexus_federation::mechanisms::SiteInfo;
-use nexus_fs::{Reach, WHOLE_BYTES_MAX};
-use nexus_kernel::{Kind, Result};
-use nexus_service_api::Context;
+use nexus_kernel::{Error, Kind, Result};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Site;
 use super::fetching::Remote;
+use super::{Damage, Site};
 use crate::engine::Comparison;
-use crate::messages::{FETCH_BYTES_MAX, Pull, Question, Response, Rows, refused};
-use crate::records::Update;
+use crate::messages::{Pull, Question, Response, Rows};
 use crate::store::Store;
 use crate::vector::Vector;
 use crate::zone::GONE;
 
+/// The status names this many damaged files.
+const DAMAGED_NAMED_MAX: usize = 3;
 /// How long the log of a third site gets to make a comparison unnecessary.
 const BEFORE_COMPARING: Duration = Duration::from_secs(2);
 /// A waiting pull is repeated if it has not returned this long after its site is known to have news.
 const OVERDUE: Duration = Duration::from_secs(1);
 const COMPARED: &str = "no longer had all the changes that this site lacked, as after a restore, \
-                        an erasure or an absence of 30 days, so all files were compared; check \
-                        `nexus conflicts`, and undo sessions of that time at that site";
+                        an erasure, damage or an absence of 30 days, so all files were compared; \
+                        check `nexus conflicts`, and undo sessions of that time at that site";
 
 #[nexus_macros::declare_send]
 impl Site {
-    /// Applies one page of changes, and returns whether there were any.
+    /// Applies a few pages of changes, and returns whether there were any.
     pub(crate) async fn pull(&self, from: &SiteInfo, waits: bool) -> Result<bool> {
         let pulled = self.try_pull(from, waits).await;
         let needs_room = pulled
@@ -54,6 +55,7 @@ impl Site {
             link: self.link()?,
             site: from.clone(),
             store: self.store.clone(),
+            unreadable: Arc::default(),
         };
         let vector = self.scan().await.state.vector.clone();
         self.flush().await?;
@@ -103,16 +105,18 @@ impl Site {
             }
             _ => {}
         }
+        self.check_damage(&remote, &page.vector).await?;
         let mut received = self.receiving.lock().await;
         let must_compare = match &page.horizon {
             Some(horizon) => !self.present_vector().await.covers_all(horizon),
-            None => match self.receive(&remote, &page.updates).await {
+            None => match self.receive(&remote, page.updates, page.has_more).await {
                 Err(error) if error.fact(GONE).is_some() => true,
-                applied => applied.map(|()| false)?,
+                applied => applied.map(|_| false)?,
             },
         };
         if must_compare {
-            self.compare(&remote).await?;
+            *received = None;
+            self.compare(&remote, &page.vector).await?;
             // What an earlier, failed comparison left unfinished is not worth waiting for.
             let theirs = self.other(from.id, |it| it.vector.clone().unwrap_or_default());
             *received = self
@@ -129,80 +133,69 @@ impl Site {
         Ok(true)
     }
 
-    async fn present_vector(&self) -> Vector {
-        self.engine.lock().await.state.vector.clone()
+    /// Identifies the changes of another site's vector that this site lacks.
+    async fn lacking(&self, theirs: &Vector) -> (Vector, u64) {
+        let own = self.present_vector().await;
+        (theirs.beyond(&own), theirs.lead_over(&own))
     }
 
-    /// Asks for updates, and checks them.
-    async fn page(&self, remote: &Remote, question: Question) -> Result<Response> {
-        let is_of_log = matches!(question, Question::Pull(_));
-        let mut page = remote.ask(question).await?;
-        for update in &mut page.updates {
-            update.accept_from(&remote.site.name)?;
-            if update.id.is_some() != is_of_log {
-                return Err(refused("a change with the wrong number"));
-            }
+    /// Fails if another comparison would only skip the same files again.
+    async fn check_damage(&self, remote: &Remote, theirs: &Vector) -> Result<()> {
+        if let Some(damage) = self.other(remote.site.id, |it| it.damage.clone())
+            && damage.lacking == self.lacking(theirs).await
+            && remote.fetch(&[damage.part]).await?.contains(&None)
+        {
+            return Err(Error::corrupt(damage.message));
         }
-        self.engine.lock().await.check_vector(&page.vector)?;
-        self.other(remote.site.id, |it| {
-            it.vector.get_or_insert_default().add(page.vector.dots());
-        });
-        Ok(page)
-    }
-
-    async fn compare(&self, remote: &Remote) -> Result<()> {
-        let mut comparison = Comparison::default();
-        while !comparison.is_done {
-            let rows = Rows {
-                vector: self.present_vector().await,
-                after: comparison.after.clone(),
-            };
-            let page = self.page(remote, Question::Rows(rows)).await?;
-            let updates = self.scan().await.compare(&mut comparison, page).await?;
-            self.receive(remote, &updates).await?;
-        }
-        self.engine.lock().await.finish(comparison).await
+        self.other(remote.site.id, |it| it.damage = None);
+        Ok(())
     }
 
     #[nexus_macros::compile_once]
-    async fn receive(&self, remote: &Remote, mut updates: &[Update]) -> Result<()> {
-        while !updates.is_empty() {
-            let (segment, rest) = updates.split_at(segment_length(updates));
-            let applied = self.receive_segment(remote, segment).await;
-            self.store.staged.lock().clear();
-            applied?;
-            updates = rest;
-        }
-        Ok(())
+    async fn rows(&self, remote: &Remote, after: String) -> Result<Response> {
+        let vector = self.present_vector().await;
+        self.page(remote, Question::Rows(Rows { vector, after }))
+            .await
     }
 
-    async fn receive_segment(&self, remote: &Remote, mut updates: &[Update]) -> Result<()> {
-        let wants = self.engine.lock().await.wanted(updates).await?;
-        remote.stage(wants).await?;
-        let files = self.zone.session(Context::system());
-        if files.may_miss_deferred_changes() {
-            let reach: Vec<_> = updates
-                .iter()
-                .map(|update| Reach::Path(&update.path))
-                .collect();
-            files.recall_subtrees(Some(&reach)).await;
+    /// Applies all that the other site can read, and then fails if that was not everything.
+    async fn compare(&self, remote: &Remote, theirs: &Vector) -> Result<()> {
+        let (mut comparison, mut named) = (Comparison::default(), Vec::new());
+        let mut next = Some(self.rows(remote, String::new()).await?);
+        while let Some(page) = next {
+            let updates = self.scan().await.compare(&mut comparison, page).await?;
+            let more = (!comparison.is_done).then(|| self.rows(remote, comparison.after.clone()));
+            let (page, skipped) = join(
+                OptionFuture::from(more),
+                self.receive(remote, updates, false),
+            )
+            .await;
+            for path in skipped? {
+                comparison.skipped += 1;
+                named.push(nexus_tree::path::shown(&path));
+                named.truncate(DAMAGED_NAMED_MAX);
+            }
+            next = page.transpose()?;
         }
-        while !updates.is_empty() {
-            let count = self.engine.lock().await.apply(updates).await?;
-            updates = &updates[count..];
+        let unnamed = comparison.skipped - named.len();
+        self.engine.lock().await.finish(comparison).await?;
+        if named.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        named.extend((unnamed > 0).then(|| format!("and {unnamed} more")));
+        let message = format!(
+            "site {} cannot read {}, but its other files still arrive; run `nexus verify` there, \
+             and write or remove each damaged file, or dismiss its conflict",
+            remote.site.name,
+            named.join(", ")
+        );
+        let lacking = self.lacking(theirs).await;
+        let damage = remote.unreadable.lock().take().map(|part| Damage {
+            lacking,
+            part,
+            message: message.clone(),
+        });
+        self.other(remote.site.id, |it| it.damage = damage);
+        Err(Error::corrupt(message))
     }
-}
-
-/// Returns the number of updates whose contents are staged together. A large file ends a segment, so
-/// that its next version can build on it.
-fn segment_length(updates: &[Update]) -> usize {
-    let mut bytes = 0;
-    let last = updates.iter().position(|update| {
-        let size: u64 = update.heads.iter().map(|head| head.value.size).sum();
-        bytes += size;
-        size > WHOLE_BYTES_MAX as u64 || bytes > FETCH_BYTES_MAX - WHOLE_BYTES_MAX as u64
-    });
-    last.map_or(updates.len(), |last| last + 1)
 }

@@ -107,10 +107,10 @@ impl Site {
 
 impl Other {
     fn problem(&self) -> Option<String> {
-        let failure = self
-            .failure
-            .as_ref()
-            .map(|it| format!("its changes cannot be received: {it}"));
+        let failure = self.failure.as_ref().map(|it| match &self.damage {
+            Some(damage) if damage.message == *it => it.clone(),
+            _ => format!("its changes cannot be received: {it}"),
+        });
         failure.or_else(|| self.reported.as_ref().map(|it| format!("it reports: {it}")))
     }
 

@@ -6,6 +6,8 @@ use nexus_api::{ResolveConflict, SetQuota, ask};
 use nexus_fs::{At, RetentionLimits};
 use nexus_kernel::{Durability, Kind, Timestamp};
 
+use super::Random;
+use super::mutations::{ROUND_BYTES, check};
 use super::sites::{HOUR, Running, Tamper, settle, sites};
 
 async fn assert_reports(site: &Running, text: &str) {
@@ -252,28 +254,18 @@ async fn a_site_with_a_full_quota_can_make_room() {
 }
 
 #[tokio::test]
-async fn a_damaged_content_does_not_separate_the_healthy_sites() {
-    let [a, b, c] = sites().await;
-    a.write("/z", &"z".repeat(20_000)).await;
-    a.write("/large", &"x".repeat(2 << 20)).await;
-    let etag = a.files.stat("/z", At::Latest).await.unwrap().etag.unwrap();
-    a.site
-        .store
-        .tree
-        .content
-        .objects
-        .delete(&nexus_tree::content::blob_key(&etag))
-        .await
-        .unwrap();
-    for (site, path) in [(&b, "/b"), (&c, "/c")] {
-        site.pull(&a).await.unwrap_err();
-        assert_reports(site, "damaged").await;
-        site.write(path, "text").await;
+async fn mutated_messages_harm_no_site() {
+    let (seeds, rounds, mut failures) = (nexus_testkit::widened(40), 8, 0);
+    for seed in 0..seeds {
+        let mut random = Random(seed);
+        let input = Vec::from_iter((0..rounds * ROUND_BYTES).map(|_| random.below(256) as u8));
+        failures += Box::pin(check(&input)).await;
     }
-    settle(&[&b, &c]).await;
-    a.remove("/z").await.unwrap();
-    settle(&[&a, &b, &c]).await;
-    assert_eq!(c.describe().await.len(), 3);
+    let percent = 100 * failures / (seeds as usize * rounds);
+    assert!(
+        (10..90).contains(&percent),
+        "{percent} % of the pulls failed"
+    );
 }
 
 #[tokio::test]

@@ -246,11 +246,14 @@ async fn many_files_take_few_messages_and_commits_from_the_log_and_by_comparison
         .await
         .unwrap();
     let catches_up = async |site: &Running| {
-        while site.pull(&a).await.unwrap() {}
+        site.pull(&a).await.unwrap();
         assert_eq!(site.read("/6/2099").await.unwrap(), "2099");
         assert!(a.network.calls.swap(0, Relaxed) < 10 && site.parts.zone.stats().commits < 20);
     };
+    let revision = a.files.revision().await.unwrap();
     catches_up(&b).await;
+    // Asking for a further page acknowledges nothing.
+    assert_eq!(a.site.progress(revision).await.unwrap().reached, 1);
     a.site
         .engine
         .lock()

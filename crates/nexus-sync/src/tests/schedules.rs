@@ -1,5 +1,6 @@
 //! Seeded schedules of three to five sites with skewed clocks, whose messages are delayed, reordered,
 //! doubled, cut short and lost. Sites crash at any commit, trim their logs early, and lose their disks.
+//! Comparisons skip files that are damaged for a while.
 //!
 //! Every write adds a line that is unique. The checks follow those lines, and know nothing of the rules.
 
@@ -332,17 +333,24 @@ impl World {
         Ok(())
     }
 
-    fn compare_one_page(&mut self, to: usize) -> Result<()> {
+    fn compare_one_page(&mut self, to: usize, damaged: Option<&str>) -> Result<()> {
         let (from, mut comparison) = self.sites[to].comparison.take().unwrap();
         let vector = self.sites[to].engine.state.vector.clone();
         now(self.sites[from].engine.scan())?;
         let page = now(self.sites[from]
             .engine
             .rows_after(&vector, &comparison.after))?;
-        let updates = now(self.sites[to].engine.compare(&mut comparison, page))?;
+        let mut updates = now(self.sites[to].engine.compare(&mut comparison, page))?;
+        let is_damaged = |it: &mut Update| {
+            Some(&*it.path) == damaged && it.heads.iter().any(|it| !it.is_directory())
+        };
+        comparison.skipped += updates.extract_if(.., is_damaged).count();
         self.apply(from, to, &updates)?;
         if comparison.is_done {
             self.comparisons += 1;
+            if comparison.skipped > 0 && self.random.below(2) == 0 {
+                now(self.sites[to].engine.adopt_unfinished())?;
+            }
             return now(self.sites[to].engine.finish(comparison));
         }
         self.sites[to].comparison = Some((from, comparison));
@@ -355,8 +363,12 @@ impl World {
         let other = (at + 1 + self.random.below(count - 1)) % count;
         match self.random.below(100) {
             0..30 => self.change(at),
-            30..80 if self.sites[at].comparison.is_some() => self.compare_one_page(at)?,
-            30..55 => {
+            30..80 if self.sites[at].comparison.is_some() => {
+                let damaged = self.random.path();
+                self.compare_one_page(at, Some(damaged))?;
+            }
+            30..34 => self.sites[at].comparison = Some((other, Comparison::default())),
+            34..55 => {
                 let page = self.ask(other, at)?;
                 self.deliver(other, at, &page)?;
             }
@@ -400,7 +412,7 @@ impl World {
                     Err(_) => {}
                 }
                 while self.sites[to].comparison.is_some() {
-                    self.compare_one_page(to)?;
+                    self.compare_one_page(to, None)?;
                 }
             }
             if self.sites.iter().all(|it| {

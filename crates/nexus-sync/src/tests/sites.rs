@@ -27,6 +27,7 @@ use crate::service::{Parts, Site};
 pub(super) const HOUR: i64 = 3_600_000_000_000;
 
 pub(super) type Tamper = fn(&mut Response);
+type Rewrite = Box<dyn FnMut(Bytes) -> Bytes + Send>;
 
 /// The clock and the disk of a site.
 #[derive(Clone, Default)]
@@ -63,6 +64,8 @@ pub(super) struct Network {
     pub calls: AtomicUsize,
     pub bytes: AtomicUsize,
     pub tamper: Mutex<Option<Tamper>>,
+    /// Replaces each request and each response.
+    pub rewrite: Mutex<Option<Rewrite>>,
 }
 
 struct Link(Arc<Network>, SiteId);
@@ -94,7 +97,13 @@ impl SiteLink for Link {
 
     async fn send(&self, to: SiteId, message: Bytes) -> Result<Bytes> {
         let site = self.0.sites.lock()[&to].upgrade().unwrap();
-        let mut answer = site.answer(self.1, message).await?;
+        let carry = |bytes| match &mut *self.0.rewrite.lock() {
+            Some(rewrite) => rewrite(bytes),
+            None => bytes,
+        };
+        // The link to a site without a URL carries no facts of an error.
+        let bare = |error: Error| Error::new(error.kind(), error.message().to_owned());
+        let mut answer = carry(site.answer(self.1, carry(message)).await.map_err(bare)?);
         if let Some(tamper) = *self.0.tamper.lock() {
             let mut response = decode(answer)?;
             tamper(&mut response);

@@ -34,6 +34,11 @@ pub(crate) fn gone(path: &str) -> Error {
     .with(GONE, nexus_tree::path::shown(path))
 }
 
+/// Returns `None` if a content could not be used because it was erased or is damaged.
+pub(crate) fn if_intact<T>(result: Result<T>) -> Result<Option<T>> {
+    none_if(Kind::Corrupt, none_if(Kind::NotFound, result)).map(Option::flatten)
+}
+
 #[nexus_macros::declare_send]
 impl ZoneStore {
     /// Returns a state of an inode that has the content.
@@ -123,10 +128,10 @@ impl ZoneStore {
             let mut change = Change::default();
             change.keep(before.size);
             change.write(bytes.slice(start.len()..));
-            if let Some(stored) = store
+            let changed = store
                 .store_change(before, change, Durability::Relaxed)
-                .await?
-            {
+                .await;
+            if let Some(stored) = if_intact(changed)?.flatten() {
                 return Ok(Arc::new(stored));
             }
         }

@@ -1,0 +1,154 @@
+//! Applies updates in segments. While one is applied, the contents of the next are fetched, and so is the
+//! page of the log after that.
+
+use futures::future::{OptionFuture, join};
+use nexus_fs::{Reach, WHOLE_BYTES_MAX};
+use nexus_kernel::Result;
+use nexus_service_api::Context;
+
+use super::Site;
+use super::fetching::{Contents, Remote, is_large};
+use crate::messages::{FETCH_BYTES_MAX, Question, Response, refused};
+use crate::records::Update;
+use crate::vector::Vector;
+use crate::zone::gone;
+
+/// After this many further pages, the site acknowledges them, and the other sites get their turn.
+const PAGES_AHEAD_MAX: usize = 7;
+
+/// The updates that are still to be applied.
+struct Backlog {
+    updates: std::vec::IntoIter<Update>,
+    /// This site's vector, with the updates that have left the backlog.
+    vector: Vector,
+    /// How many more pages may be requested.
+    pages: usize,
+}
+
+/// Updates with their small contents.
+struct Segment {
+    updates: Vec<Update>,
+    contents: Contents,
+}
+
+#[nexus_macros::declare_send]
+impl Site {
+    pub(super) async fn present_vector(&self) -> Vector {
+        self.engine.lock().await.state.vector.clone()
+    }
+
+    /// Asks for updates, and checks them.
+    pub(super) async fn page(&self, remote: &Remote, question: Question) -> Result<Response> {
+        let is_of_log = !matches!(question, Question::Rows(_));
+        let mut page = remote.ask(question).await?;
+        for update in &mut page.updates {
+            update.accept_from(&remote.site.name)?;
+            if update.id.is_some() != is_of_log {
+                return Err(refused("a change with the wrong number"));
+            }
+        }
+        self.engine.lock().await.check_vector(&page.vector)?;
+        self.other(remote.site.id, |it| {
+            it.vector.get_or_insert_default().add(page.vector.dots());
+        });
+        Ok(page)
+    }
+
+    /// Applies updates, and further pages of the log if it has more. A log ends with [`gone`] at the first
+    /// content that its site cannot read. A comparison skips such updates, and their paths are returned.
+    #[nexus_macros::compile_once]
+    pub(super) async fn receive(
+        &self,
+        remote: &Remote,
+        updates: Vec<Update>,
+        has_more: bool,
+    ) -> Result<Vec<String>> {
+        let mut backlog = Backlog {
+            updates: updates.into_iter(),
+            vector: self.present_vector().await,
+            pages: if has_more { PAGES_AHEAD_MAX } else { 0 },
+        };
+        let (mut segment, mut skipped) =
+            (self.next_segment(remote, &mut backlog).await?, Vec::new());
+        while !segment.updates.is_empty() {
+            let (next, applied) = join(
+                self.next_segment(remote, &mut backlog),
+                self.apply_segment(remote, segment),
+            )
+            .await;
+            *self.store.staged.lock() = Default::default();
+            skipped.extend(applied?);
+            segment = next?;
+        }
+        Ok(skipped)
+    }
+
+    #[nexus_macros::compile_once]
+    async fn next_segment(&self, remote: &Remote, backlog: &mut Backlog) -> Result<Segment> {
+        let length = segment_length(backlog.updates.as_slice());
+        let updates: Vec<Update> = backlog.updates.by_ref().take(length).collect();
+        backlog.vector.add(updates.iter().filter_map(|it| it.id));
+        let mut more = None;
+        if backlog.pages > 0 && backlog.updates.as_slice().is_empty() {
+            more = Some(self.page(remote, Question::More(backlog.vector.clone())));
+        }
+        let mut wants = self.engine.lock().await.wanted(&updates).await?;
+        wants.retain(|it| !is_large(it.remote.size));
+        let mut contents = Contents::default();
+        let (page, staged) =
+            join(OptionFuture::from(more), remote.stage(wants, &mut contents)).await;
+        // If this page has failed, the next pull asks for it again and reports the error.
+        if let Some(page) = page.map(Result::unwrap_or_default) {
+            backlog.pages = if page.has_more { backlog.pages - 1 } else { 0 };
+            backlog.updates = page.updates.into_iter();
+        }
+        staged.map(|()| Segment { updates, contents })
+    }
+
+    #[nexus_macros::compile_once]
+    async fn apply_segment(&self, remote: &Remote, segment: Segment) -> Result<Vec<String>> {
+        let Segment {
+            mut updates,
+            mut contents,
+        } = segment;
+        let last = &updates[updates.len() - 1..];
+        let mut wants = self.engine.lock().await.wanted(last).await?;
+        wants.retain(|it| is_large(it.remote.size));
+        remote.stage(wants, &mut contents).await?;
+        let outcome = match updates.iter().position(|it| contents.lacks(it)) {
+            Some(at) if updates[at].id.is_some() => Err(gone(&updates.split_off(at)[0].path)),
+            _ => Ok(updates
+                .extract_if(.., |it| contents.lacks(it))
+                .map(|it| it.path)
+                .collect()),
+        };
+        *self.store.staged.lock() = contents.staged;
+        let files = self.zone.session(Context::system());
+        if files.may_miss_deferred_changes() {
+            let reach: Vec<_> = updates
+                .iter()
+                .map(|update| Reach::Path(&update.path))
+                .collect();
+            files.recall_subtrees(Some(&reach)).await;
+        }
+        let mut done = 0;
+        while done < updates.len() {
+            // A commit in memory never waits, which would hold up the requests for the next segment.
+            tokio::task::yield_now().await;
+            done += self.engine.lock().await.apply(&updates[done..]).await?;
+        }
+        outcome
+    }
+}
+
+/// Returns the number of updates whose contents are staged together. A large file ends a segment, so
+/// that its next version can build on it.
+fn segment_length(updates: &[Update]) -> usize {
+    let mut bytes = 0;
+    let last = updates.iter().position(|update| {
+        let size: u64 = update.heads.iter().map(|head| head.value.size).sum();
+        bytes += size;
+        is_large(size) || bytes > FETCH_BYTES_MAX - WHOLE_BYTES_MAX as u64
+    });
+    last.map_or(updates.len(), |last| last + 1)
+}
