@@ -23,8 +23,8 @@ const SUITES: [&str; 9] = [
 ];
 
 /// The tests of keys, cursors, snapshots, workspaces and maintenance, which belong to one zone,
-/// and the tests that open the zone themselves.
-const NOT_FOR_GUESTS: [&str; 12] = [
+/// and the tests that open the zone themselves or never reach it.
+const NOT_FOR_GUESTS: [&str; 13] = [
     "forwarded::",
     "grpc::a_key_is_changed",
     "grpc::a_watch_is_narrowed_and_begins_at_a_cursor",
@@ -35,6 +35,7 @@ const NOT_FOR_GUESTS: [&str; 12] = [
     "uploads::uploads_of_one_key",
     "json_rpc_files::a_workspace_is_registered",
     "mcp::an_agent_finds_and_calls_any_operation",
+    "mcp::sessions::abandoned_sessions",
     "mcp::watching::",
     "rest::the_zone_is_cared_for",
 ];
