@@ -28,4 +28,4 @@ pub use process::{Process, WAIT_MAX};
 pub use random::{Random, widened};
 pub use shell::{WORK_MAX, run, sh};
 pub use sites::Sites;
-pub use tools::{binary, installed_tools, python_with_client, ripgrep, suite};
+pub use tools::{binary, client_tool, installed_tools, python_with_client, ripgrep, suite};

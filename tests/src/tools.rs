@@ -41,6 +41,21 @@ pub fn python_with_client() -> PathBuf {
     python
 }
 
+/// Returns a command for a program of the Python environment `.tools/clients`. Its only variable is
+/// `PATH`, so it finds none of the developer's credentials or proxies there.
+#[track_caller]
+#[must_use]
+pub fn client_tool(name: &str) -> Command {
+    let program = installed_tools().join("clients/bin").join(name);
+    assert!(
+        program.exists(),
+        "{name} is missing: run `cargo xtask setup` first"
+    );
+    let mut command = Command::new(program);
+    command.env_clear().env("PATH", SYSTEM_PATH);
+    command
+}
+
 /// Returns the path of `rg`, from `.tools` or else from the `PATH`.
 #[track_caller]
 #[must_use]

@@ -37,6 +37,7 @@ mod pages;
 mod people;
 mod protocols;
 mod python;
+mod python_package;
 mod quotas;
 mod rates;
 mod real_tree;

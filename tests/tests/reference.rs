@@ -12,6 +12,8 @@ mod settings;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_tests::{Home, client_tool, run};
+
 const WRITE: &str = "NEXUS_WRITE_REFERENCE";
 const GENERATED: &str = "This page is generated from the code by `cargo xtask docs`. To change it, \
                          change the code and run that command.";
@@ -34,6 +36,17 @@ fn the_page_of_errors_is_current() {
 #[test]
 fn the_page_of_metrics_is_current() {
     check("metrics.md", "Metrics", &metrics::blocks());
+}
+
+/// The generated modules of the Python package have every operation of the node.
+#[test]
+fn the_page_of_python_operations_is_current() {
+    let home = Home::new();
+    let node = home.start();
+    run(client_tool("python")
+        .arg(repository().join("clients/python/tools/generate.py"))
+        .arg(node.url())
+        .args(std::env::var_os(WRITE).is_none().then_some("--check")));
 }
 
 /// Compares a page with its file, or writes the file. The first block is the introduction.

@@ -1,5 +1,5 @@
-//! The `dist` command, which builds the release files: an archive, a Debian package, and a folder
-//! from which to build a container image.
+//! The `dist` command, which builds the release files: an archive, a Debian package, the Python
+//! package, and a folder from which to build a container image.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -55,6 +55,7 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
     let (tree, package) = (out.join("usr"), out.join("package"));
     lay_out(&from, &tree)?;
     let glibc = glibc_needed(&tree.join("bin"))?;
+    python_package(&tree.join("bin"), &glibc, &out)?;
 
     let name = format!("nexus-{VERSION}-{}-linux", std::env::consts::ARCH);
     let script = r#"cd "$0" && tar --owner=0 --group=0 --sort=name --transform "s/^usr/$1/" -czf "$1.tar.gz" usr"#;
@@ -88,6 +89,17 @@ pub(crate) fn make(cargo: Cargo, from: Option<PathBuf>) -> Result<()> {
         out.display()
     );
     Ok(())
+}
+
+/// Builds the source distribution, the pure wheel, and a platform wheel that contains the programs.
+fn python_package(programs: &Path, glibc: &str, out: &Path) -> Result<()> {
+    let (glibc, machine) = (glibc.replace('.', "_"), std::env::consts::ARCH);
+    let platform = format!("manylinux_{glibc}_{machine}");
+    let script = Path::new("clients/python/tools/package.py");
+    run(
+        crate::setup::python_builder()?,
+        [script, out, programs, Path::new(&platform)],
+    )
 }
 
 fn write(file: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {

@@ -14,6 +14,10 @@ const NEXTEST: &str = "cargo-nextest@0.9.143";
 /// The published Python client, which must work unmodified with the JSON-RPC server.
 const PYTHON_CLIENT: &str = "nexus-fs-python==0.1.4";
 
+/// The pinned packages of `.tools/clients`, and their installer, which is much faster than pip.
+const CLIENTS: &str = "clients/requirements.txt";
+const UV: &str = "uv==0.14.0";
+
 const PYTHON_PACKAGE_IS_THERE: &str = "import importlib.metadata as m, sys; \
      name, version = sys.argv[1].split('=='); sys.exit(m.version(name) != version)";
 
@@ -73,6 +77,7 @@ pub(crate) fn install() -> Result<()> {
     nextest()?;
     python_package(&tools.join("python"), PYTHON_CLIENT)
         .with_context(|| format!("{PYTHON_CLIENT} is missing; the JSON-RPC test needs it"))?;
+    clients(&tools).with_context(|| format!("could not install the packages of {CLIENTS}"))?;
     ripgrep(&tools).context("ripgrep is missing; the grep tests compare their results with it")?;
     installed_program("curl")
         .context("curl is missing; the tests of released HTTP routes need it")?;
@@ -143,6 +148,28 @@ pub(crate) fn models() -> Result<()> {
             [python.as_ref(), script.as_path(), model.as_ref(), &folder],
         )
     })
+}
+
+/// Makes the Python environment `.tools/clients` match its requirements.
+fn clients(tools: &Path) -> Result<()> {
+    python_package(&tools.join("python"), UV)?;
+    let uv = |arguments: &str| run(tools.join("python/bin/uv"), arguments.split(' '));
+    if !succeeds(tools.join("clients/bin/python"), ["--version"]) {
+        uv("venv --quiet --clear --python .tools/python .tools/clients")?;
+    }
+    uv(&format!(
+        "pip sync --quiet --python .tools/clients {CLIENTS}"
+    ))
+}
+
+/// Returns a Python interpreter that can build the Python package, without installing the test tools.
+pub(crate) fn python_builder() -> Result<PathBuf> {
+    let pinned = std::fs::read_to_string(root().join(CLIENTS))?;
+    let backend = pinned.lines().find(|line| line.starts_with("flit-core=="));
+    let backend = backend.with_context(|| format!("{CLIENTS} does not list flit-core"))?;
+    let venv = root().join(".tools/python");
+    python_package(&venv, backend)?;
+    Ok(venv.join("bin/python"))
 }
 
 fn python_package(venv: &Path, package: &str) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Generates the OpenAPI entries for the operations of the operation table.
 
 use http::HeaderName;
-use nexus_api::{Asks, Right, Verb};
+use nexus_api::{Asks, Retry, Right, Verb};
 use schemars::Schema;
 use schemars::generate::Contract;
 use serde_json::{Value, json};
@@ -23,6 +23,7 @@ pub(super) fn describe(api: &mut Value, table: &'static [Served]) {
         let mut operation = json!({
             "tags": [served.row.group],
             "operationId": served.row.name,
+            "x-nexus-retry": retry(served.policy.retry),
             "responses": { "default": {
                 "description": "An error.",
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
@@ -73,6 +74,15 @@ fn add_documentation(operation: &mut Value, served: &Served, request: &Schema) {
     let more = [more, admins].join(" ");
     if !more.trim().is_empty() {
         operation["description"] = more.trim().into();
+    }
+}
+
+/// Tells generated clients whether they may resend a request whose response was lost.
+const fn retry(retry: Retry) -> &'static str {
+    match retry {
+        Retry::Always => "always",
+        Retry::WithKey => "with_key",
+        _ => "never",
     }
 }
 

@@ -1,0 +1,343 @@
+"""The client, with the methods that are not generated from the operation table."""
+
+from __future__ import annotations
+
+import copy
+import functools
+import json
+import os
+import uuid
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from contextvars import ContextVar
+from types import EllipsisType
+from typing import Any, ParamSpec, Protocol, Self, TypeVar, cast
+from urllib.parse import quote
+
+from .. import _async_io, _config, errors
+from .._codec import Point, decoder, to_text
+from .._generated.operations import Operations
+from .._operation import AsyncCaller
+from .._pure_path import PathArg
+from .._request import Durability, Request, file_route
+from ..models import Changed, Content, DirEntry, Record, Written
+from .paths import AsyncNexusPath
+from .transport import AsyncBody, AsyncResponse, AsyncTransport
+from .watching import AsyncWatch
+
+
+class _Paged(Protocol):
+    @property
+    def next(self) -> str | None: ...
+
+
+P = ParamSpec("P")
+R = TypeVar("R")
+Page = TypeVar("Page", bound=_Paged)
+
+_sessions: ContextVar[Mapping[object, str]] = ContextVar("nexus_sessions")
+
+
+class AsyncNexus(Operations, AsyncCaller):
+    """A client of a node or cluster. It may be shared by threads and tasks, forked and pickled.
+
+    Args:
+        url: The node's URL, or the URLs of several members of one cluster.
+        key: The API key.
+        zone: The zone to work in, for administrators of the root zone.
+        session: The session under which the log records this client's changes.
+        fingerprint: The fingerprint of the only TLS certificate to accept.
+        ca_file: A PEM file with the authorities to trust instead of the system's.
+        timeout: The seconds for which the node may be silent during a request. None means no limit.
+        retry_for: The seconds after a request's first failure in which it is retried, if that is safe.
+        use_environment: Whether the `NEXUS_*` variables, and then the profile that `nexus profile save`
+            wrote, supply omitted arguments, and whether the proxy variables apply.
+    """
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        key: str | None = None,
+        *,
+        zone: str | None = None,
+        session: str | None = None,
+        fingerprint: str | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        timeout: float | None = 60,
+        retry_for: float = 15,
+        use_environment: bool = True,
+    ) -> None:
+        variables: Mapping[str, str] = os.environ if use_environment else {}
+        self._transport = AsyncTransport(_config.resolve(url, key, zone, fingerprint, ca_file, use_environment))
+        self._session = session or variables.get("NEXUS_SESSION") or None
+        self._fences = variables.get("NEXUS_FENCE", "").splitlines()
+        self._timeout, self._retry_for = timeout, retry_for
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        return self._transport.config.urls
+
+    @property
+    def session_name(self) -> str | None:
+        """The session of the calls that the current thread or task makes."""
+        return _sessions.get({}).get(self, self._session)
+
+    def with_options(
+        self,
+        *,
+        session: str | EllipsisType | None = ...,
+        timeout: float | EllipsisType | None = ...,
+        retry_for: float | None = None,
+        fences: Sequence[str] = (),
+    ) -> Self:
+        """Returns a client with other options, which shares this one's connections.
+
+        A fence is `f"{lease.token} {lease.resource}"`. Changes then fail unless that lease is held.
+        """
+        client = copy.copy(self)
+        client._session = self.session_name if session is ... else session
+        client._timeout = self._timeout if timeout is ... else timeout
+        client._retry_for = self._retry_for if retry_for is None else retry_for
+        client._fences = [*self._fences, *fences]
+        return client
+
+    def path(self, *segments: PathArg) -> AsyncNexusPath:
+        """Returns a path with the methods of `pathlib.Path`."""
+        return AsyncNexusPath(self, *segments)
+
+    @asynccontextmanager
+    async def session(self, name: str | None = None, *, undo_on_error: bool = False) -> AsyncGenerator[Self]:
+        """Records this client's changes in the block under one name, which is random by default.
+
+        The name applies to the current thread or task, and to the tasks that it starts. Other threads
+        can use the client that the block yields.
+
+        With `undo_on_error`, any exception undoes the session, and gets a note that gives the result.
+        The session must have no earlier changes, because those would be undone too.
+        """
+        name = f"python-{uuid.uuid4().hex[:12]}" if name is None else name
+        if undo_on_error and await self._has_changes(name):
+            message = "the session already has changes, which an error would undo too; choose another name"
+            raise errors.AlreadyExistsError(message, {"session": name})
+        token = _sessions.set({**_sessions.get({}), self: name})
+        try:
+            yield self.with_options()
+        except BaseException as error:
+            if undo_on_error and not isinstance(error, GeneratorExit):
+                with _async_io.uncancelled():
+                    error.add_note(f"The Nexus session {name!r} {await self._undo_session(name)}.")
+            raise
+        finally:
+            _sessions.reset(token)
+
+    async def read(
+        self,
+        path: PathArg,
+        *,
+        at: Point | None = None,
+        version: int | None = None,
+        offset: int = 0,
+        length: int | None = None,
+        if_match: str | None = None,
+    ) -> Content:
+        """Reads a file, or up to `length` bytes from an `offset` within it, into memory."""
+        if offset < 0 or (length is not None and length < 1):
+            raise errors.InvalidArgumentError("`offset` must not be negative, and `length` must be positive")
+        wanted = f"bytes={offset}-{offset + length - 1 if length else ''}" if offset or length else None
+        request = Request(
+            "GET", file_route(path), {"at": at, "version": version}, {"range": wanted, "if-match": if_match}
+        )
+        response = await self._send(request)
+        return Content(
+            data=response.content if response.status == 206 else response.content[offset:][:length],
+            etag=response.headers["etag"].strip('"'),
+            version=int(response.headers["x-nexus-version"]),
+            revision=int(response.headers["x-nexus-revision"]),
+        )
+
+    async def write(
+        self,
+        path: PathArg,
+        data: str | bytes | bytearray | memoryview | _async_io.Source,
+        *,
+        if_match: str | None = None,
+        exclusive: bool = False,
+        based_on: str | None = None,
+        parents: bool = False,
+        mode: str | None = None,
+        durability: Durability | None = None,
+    ) -> Written:
+        """Creates or replaces a file in one commit.
+
+        Args:
+            data: Text, bytes, or a binary file or iterable of bytes, which is streamed.
+            if_match: Raise `ConflictError` unless the file still has this etag.
+            exclusive: Raise `FileExistsError` if the file exists.
+            based_on: The etag that was read. Lines that others have changed since are merged in.
+            parents: Create missing parent directories.
+            mode: The permission bits of a new file, such as "0755".
+            durability: "relaxed" returns before the change is on disk.
+        """
+        query = {"based_on": based_on, "parents": parents, "mode": mode, "durability": durability}
+        return await self._call(_change("PUT", path, query, if_match, exclusive), Written, AsyncBody(data))
+
+    async def append(
+        self,
+        path: PathArg,
+        data: str | bytes | bytearray | memoryview | _async_io.Source,
+        *,
+        if_match: str | None = None,
+        exclusive: bool = False,
+        parents: bool = False,
+        durability: Durability | None = None,
+    ) -> Written:
+        """Adds up to 64 MiB to the end of a file, or creates it. The options are those of `write`."""
+        query = {"parents": parents, "durability": durability}
+        return await self._call(_change("POST", path, query, if_match, exclusive), Written, AsyncBody(data))
+
+    async def remove(
+        self,
+        path: PathArg,
+        *,
+        recursive: bool = False,
+        if_match: str | None = None,
+        durability: Durability | None = None,
+    ) -> Changed:
+        """Removes a file, a link or an empty directory, or with `recursive` a whole tree."""
+        query = {"recursive": recursive, "durability": durability}
+        return await self._call(_change("DELETE", path, query, if_match), Changed)
+
+    async def pages(
+        self, method: Callable[P, Awaitable[Page]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncGenerator[Page]:
+        """Yields every page of a method that takes a `cursor`, as in `nx.pages(nx.list_forks, of="/a")`."""
+        while True:
+            page = await method(*args, **kwargs)
+            yield page
+            if page.next is None:
+                return
+            kwargs["cursor"] = page.next
+
+    async def scandir(
+        self, path: PathArg, *, at: Point | None = None, recursive: bool = False, details: bool = False
+    ) -> AsyncGenerator[DirEntry]:
+        """Yields all entries of a directory. With `details`, each has its `stat`."""
+        unreachable = []
+        async for page in self.pages(self.list_directory, path, at=at, recursive=recursive, details=details):
+            unreachable += page.unreachable
+            for entry in page.entries:
+                yield entry
+        if unreachable and recursive:
+            message = "the listing is incomplete, because a mounted zone cannot be reached; try again later"
+            raise errors.UnavailableError(message, {"path": unreachable[0]})
+
+    async def history(
+        self,
+        path: PathArg | None = None,
+        *,
+        session: str | None = None,
+        actor: str | None = None,
+        since: Point | None = None,
+    ) -> AsyncGenerator[Record]:
+        """Yields the commits at or below a path, newest first. `log` has more filters."""
+        pages = self.pages(self.log, path_prefix=path, session=session, actor=actor, since=since, newest_first=True)
+        async for page in pages:
+            for record in page.records:
+                yield record
+
+    async def watch(
+        self,
+        pattern: PathArg | None = None,
+        *,
+        after: int | str | None = None,
+        kinds: Sequence[str] = (),
+        actor: str | None = None,
+        session: str | None = None,
+        timeout: float | None = None,
+    ) -> AsyncWatch:
+        """Returns an iterator over the durable changes after this call. It resumes after an outage.
+
+        Args:
+            pattern: A directory or an absolute glob.
+            after: Start after this revision, or after the `position` of an earlier watch.
+            kinds: The event types, such as "file_write". The default is all of them.
+            actor: Only the changes of this principal, such as "agent:coder".
+            session: Only the changes of this session.
+            timeout: End the iteration after this many seconds without an event.
+        """
+        glob, kind = None if pattern is None else to_text(pattern), to_text(kinds) or None
+        poll = functools.partial(self.events, pattern=glob, kind=kind, actor=actor, session=session, durable=True)
+        if after is None:
+            page = await poll(limit=1)
+            after = page.events[0].revision - 1 if page.events else page.next
+        return AsyncWatch(poll, str(after), timeout)
+
+    async def aclose(self) -> None:
+        """Closes the connections. A later call opens new ones."""
+        await self._transport.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({','.join(self.urls)!r}, session={self.session_name!r})"
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self) | {"_session": self.session_name}
+
+    async def _has_changes(self, session: str) -> bool:
+        try:
+            await self.undo(session=session, dry_run=True, on_conflict="skip")
+        except errors.NotFoundError:
+            return False
+        return True
+
+    async def _undo_session(self, session: str) -> str:
+        try:
+            # If the undo belonged to a session, undoing that session would redo the changes.
+            await self.with_options(session=None).undo(session=session)
+        except errors.NotFoundError:
+            return "had nothing to undo"
+        except errors.NexusError as error:
+            return f"could not be undone: {error}"
+        return "was undone"
+
+    async def _send(self, request: Request, body: AsyncBody | None = None, *, streamed: bool = False) -> AsyncResponse:
+        caller = [("x-nexus-session", self.session_name), *(("x-nexus-fence", quote(one)) for one in self._fences)]
+        body = body or AsyncBody(request.body)
+        return await self._transport.send(request, body, caller, self._timeout, self._retry_for, streamed)
+
+    async def _call(self, request: Request, returns: type[R], body: AsyncBody | None = None) -> R:
+        response = await self._send(request, body)
+        try:
+            return cast(R, decoder(cast(Any, returns))(json.loads(response.content or "null")))
+        except (ValueError, TypeError) as cause:
+            message = "the response is not understood; check the URL, and that the node is not older than this package"
+            raise errors.NexusError(message, outcome_unknown=request.retry != "always") from cause
+
+    async def _stream(self, request: Request, item: Any) -> AsyncGenerator[Any]:
+        if item is not bytes:
+            request.headers = {**request.headers, "accept": "application/x-ndjson"}
+        response, rest = await self._send(request, streamed=True), b""
+        try:
+            while piece := await response.piece():
+                if item is bytes:
+                    yield piece
+                    continue
+                *lines, rest = (rest + piece).split(b"\n")
+                for fields in map(json.loads, filter(None, lines)):
+                    if isinstance(fields.get("error"), dict):
+                        raise errors.from_json(fields["error"])
+                    yield decoder(item)(fields)
+        finally:
+            await response.close()
+
+
+def _change(
+    method: str, path: PathArg, query: Mapping[str, object], if_match: str | None, exclusive: bool = False
+) -> Request:
+    headers = {"if-match": if_match, "if-none-match": "*" if exclusive else None}
+    return Request(method, file_route(path), query, headers, retry="with_key")

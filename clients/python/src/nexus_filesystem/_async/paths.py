@@ -1,0 +1,185 @@
+"""Paths that read and change files."""
+
+from __future__ import annotations
+
+import functools
+import io
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from datetime import UTC, datetime
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, Self
+
+from .._async_files import AsyncOpenable
+from .._pure_path import PathArg, PureNexusPath
+from ..errors import (
+    AlreadyExistsError,
+    InvalidArgumentError,
+    IsDirectoryError,
+    LimitExceededError,
+    NotDirectoryError,
+    NotFoundError,
+)
+from ..models import Stat
+from .transfers import AsyncDownload, AsyncUpload
+
+if TYPE_CHECKING:
+    from .client import AsyncNexus
+
+
+class AsyncNexusPath(PureNexusPath, AsyncOpenable):
+    """A path on a node. Its methods behave like those of `pathlib.Path`, with `/` as the working directory."""
+
+    def __init__(self, client: AsyncNexus, *segments: PathArg) -> None:
+        super().__init__((client.urls, client._transport.config.zone), *segments)
+        self.client = client
+
+    async def stat(self, *, follow_symlinks: bool = True) -> Stat:
+        return await self.client.stat(str(self), at=self._at, no_follow=not follow_symlinks)
+
+    async def lstat(self) -> Stat:
+        return await self.stat(follow_symlinks=False)
+
+    async def exists(self, *, follow_symlinks: bool = True) -> bool:
+        return await self._kind(follow_symlinks) is not None
+
+    async def is_file(self) -> bool:
+        return await self._kind(follow_symlinks=True) == "file"
+
+    async def is_dir(self) -> bool:
+        return await self._kind(follow_symlinks=True) == "directory"
+
+    async def is_symlink(self) -> bool:
+        return await self._kind(follow_symlinks=False) == "symlink"
+
+    async def read_bytes(self) -> bytes:
+        content = await self.client.read(str(self), at=self._at)
+        return content.data
+
+    async def read_text(
+        self, encoding: str | None = None, errors: str | None = None, newline: str | None = None
+    ) -> str:
+        return io.TextIOWrapper(io.BytesIO(await self.read_bytes()), encoding or "utf-8", errors, newline).read()
+
+    async def write_bytes(self, data: bytes | bytearray | memoryview) -> int:
+        size = memoryview(data).nbytes
+        await self.client.write(self, data)
+        return size
+
+    async def write_text(
+        self, data: str, encoding: str | None = None, errors: str | None = None, newline: str | None = None
+    ) -> int:
+        await self.write_bytes(data.replace("\n", newline or "\n").encode(encoding or "utf-8", errors or "strict"))
+        return len(data)
+
+    async def iterdir(self) -> AsyncGenerator[Self]:
+        async for entry in self.client.scandir(str(self), at=self._at):
+            yield self / entry.path.rpartition("/")[2]
+
+    async def glob(self, pattern: str) -> AsyncGenerator[Self]:
+        if await self.is_dir():
+            async with aclosing(self.client.glob(pattern, path=str(self), at=self._at)) as entries:
+                async for entry in entries:
+                    yield self / entry.path
+
+    def rglob(self, pattern: str) -> AsyncGenerator[Self]:
+        return self.glob(f"**/{pattern}")
+
+    async def walk(self) -> AsyncGenerator[tuple[Self, list[str], list[str]]]:
+        """Yields each directory with the names of its directories and files, from the top down."""
+        pending = [self]
+        while pending:
+            path = pending.pop()
+            directories: list[str] = []
+            files: list[str] = []
+            async for entry in self.client.scandir(str(path), at=self._at):
+                (directories if entry.kind == "directory" else files).append(entry.path.rpartition("/")[2])
+            yield path, directories, files
+            pending += [path / name for name in reversed(directories)]
+
+    async def mkdir(self, mode: int = 0o755, parents: bool = False, exist_ok: bool = False) -> None:
+        await self.client.mkdir(self, mode=f"{mode:04o}", parents=parents, exist_ok=exist_ok)
+
+    async def touch(self, mode: int = 0o644, exist_ok: bool = True) -> None:
+        try:
+            await self.client.write(self, b"", exclusive=True, mode=f"{mode:04o}")
+        except (AlreadyExistsError, IsDirectoryError):
+            if not exist_ok:
+                raise
+            await self.client.set_attributes(self, modified=datetime.now(UTC))
+
+    async def chmod(self, mode: int) -> None:
+        await self.client.set_attributes(self, mode=f"{mode & 0o7777:04o}")
+
+    async def unlink(self, missing_ok: bool = False) -> None:
+        if await self._kind(follow_symlinks=False) == "directory":
+            raise IsDirectoryError("this is a directory; use `rmdir`", {"path": str(self)})
+        try:
+            await self.client.remove(self)
+        except NotFoundError:
+            if not missing_ok:
+                raise
+
+    async def rmdir(self) -> None:
+        stat = await self.lstat()
+        if stat.kind != "directory":
+            raise NotDirectoryError("this is not a directory; use `unlink`", {"path": str(self)})
+        await self.client.remove(self)
+
+    async def rename(self, target: PathArg) -> Self:
+        await self.client.rename(self, moved := self._other(target))
+        return moved
+
+    async def replace(self, target: PathArg) -> Self:
+        return await self.rename(target)
+
+    async def copy(self, target: PathArg) -> Self:
+        """Copies the file or directory tree on the node, without transferring its contents."""
+        await self.client.copy(self, copied := self._other(target))
+        return copied
+
+    async def symlink_to(self, target: PathArg) -> None:
+        await self.client.symlink(path=self, target=str(target))
+
+    async def hardlink_to(self, target: PathArg) -> None:
+        await self.client.hard_link(existing=self._other(target), path=self)
+
+    async def readlink(self) -> PurePosixPath:
+        stat = await self.lstat()
+        if stat.target is None:
+            raise InvalidArgumentError("this is not a symbolic link", {"path": str(self)})
+        return PurePosixPath(stat.target)
+
+    def _other(self, target: PathArg) -> Self:
+        if isinstance(target, PureNexusPath) and target._node != self._node:
+            raise InvalidArgumentError("the target is on another node or zone; read the file and write it there")
+        return self.joinpath("/", target)
+
+    async def _kind(self, follow_symlinks: bool) -> str | None:
+        try:
+            stat = await self.stat(follow_symlinks=follow_symlinks)
+        except (NotFoundError, NotDirectoryError) as error:
+            # A missing snapshot or zone says nothing about the file.
+            if "path" not in error.context:
+                raise
+            return None
+        except LimitExceededError as error:
+            if "loop" not in error.context:
+                raise
+            return None
+        return stat.kind
+
+    async def _download(self, if_match: str | None, parents: bool) -> AsyncDownload:
+        if parents:
+            raise InvalidArgumentError("`parents` applies only to writing; omit it")
+        download = AsyncDownload(self.client, str(self), self._at, if_match)
+        await download.start()
+        return download
+
+    def _upload(self, mode: str, if_match: str | None, parents: bool) -> AsyncUpload:
+        # The copy of the client keeps the current session, wherever the file is closed.
+        client, path = self.client.with_options(), self._current()
+        send = client.append if mode == "a" else client.write
+        return AsyncUpload(
+            path, functools.partial(send, path, if_match=if_match, exclusive=mode == "x", parents=parents)
+        )

@@ -1,0 +1,55 @@
+# Generated from _async/watching.py by `cargo xtask docs`. Do not edit.
+"""Follows the change feed."""
+
+import math
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Self
+
+from .. import _sync_io
+from .._request import log
+from ..errors import UnavailableError
+from ..models import Event, EventPage
+
+_POLL_SECONDS = 25
+
+
+class Watch:
+    """An iterator over changes, in order and without gaps or repeats. It needs no closing.
+
+    To continue in another process, pass `position` to `watch` as `after`.
+    """
+
+    def __init__(self, poll: Callable[..., EventPage], after: str, timeout: float | None) -> None:
+        self._poll = poll
+        self._timeout = math.inf if timeout is None else timeout
+        self._events: deque[Event] = deque()
+        self.position = self._next = after
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        deadline = time.monotonic() + self._timeout
+        while not self._events:
+            try:
+                self._fetch(min(max(deadline - time.monotonic(), 0), _POLL_SECONDS))
+            except UnavailableError as error:
+                if time.monotonic() >= deadline:
+                    raise
+                log.warning("the watch is waiting for the node: %s", error)
+                _sync_io.sleep(1)
+                continue
+            if not self._events and time.monotonic() >= deadline:
+                raise StopIteration
+        event = self._events.popleft()
+        self.position = f"{event.revision}.{event.sequence}" if self._events else self._next
+        return event
+
+    def _fetch(self, seconds: float) -> None:
+        page = self._poll(after=self._next, wait=f"{math.ceil(seconds * 1000)}ms")
+        self._events.extend(page.events)
+        self._next = page.next
+        if not page.events:
+            self.position = page.next

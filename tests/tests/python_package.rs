@@ -1,0 +1,31 @@
+//! Runs the tests, the linter and the type checker of the Python package in `clients/python`.
+
+use std::path::Path;
+use std::process::Command;
+
+use nexus_tests::{binary, client_tool, run};
+
+fn tool(name: &str) -> Command {
+    let mut command = client_tool(name);
+    command
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"))
+        .env("NEXUS_PROGRAMS", binary("nexus").with_file_name(""));
+    command
+}
+
+/// The synchronous and asynchronous clients work against a real node, also from an installed wheel.
+#[test]
+fn the_client_passes_its_tests() {
+    run(tool("pytest").args(["--quiet", "tests/client"]));
+}
+
+#[test]
+fn the_python_code_is_linted_and_formatted() {
+    run(tool("ruff").args(["check", "../.."]));
+    run(tool("ruff").args(["format", "--diff", "../.."]));
+}
+
+#[test]
+fn the_package_passes_a_strict_type_check() {
+    run(&mut tool("mypy"));
+}
